@@ -11,8 +11,7 @@ Examples of using it:
   ctr -n k8s.io images import FILE             on a node of a cluster
 
 From the environment:
-  BIN=FILE          an existing binary, as of scripts/load/arrange.sh [built here, which takes some minutes]
-  PROFILE=FILE      a profile for this build, made by scripts/load/profile.sh
+  BIN=FILE          the binary, best one of scripts/release.sh [a plain build, which takes some minutes]
   VERSION=NAME      the image's tag [the version in Cargo.toml]
   CA=FILE           the CAs in the image, for https:// URLs of billing [/etc/ssl/certs/ca-certificates.crt]
 
@@ -29,7 +28,6 @@ main() {
   command -v buildah >/dev/null || fail "buildah is missing: install it, or build with another tool from the files that this script copies to \`root\`"
   local file root=context/root version ca=${CA:-/etc/ssl/certs/ca-certificates.crt}
   file=$(realpath "$1")
-  [[ -z ${PROFILE-} ]] || PROFILE=$(realpath "$PROFILE")
   cd "$(dirname "${BASH_SOURCE[0]}")/.."
   version=${VERSION:-$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)}
   [[ -r $ca ]] || fail "$ca is missing: install ca-certificates, or set CA to another file"
@@ -63,7 +61,7 @@ main() {
 build() {
   local host
   host=$(rustc -vV | sed -n 's/^host: //p')
-  RUSTFLAGS="${RUSTFLAGS-} -Ctarget-feature=+crt-static ${PROFILE:+-Cprofile-use=$PROFILE}" \
+  RUSTFLAGS="${RUSTFLAGS-} -Ctarget-feature=+crt-static" \
     cargo build --profile dist --locked -p vedette --target "$host" >&2 || exit 1
   echo "${CARGO_TARGET_DIR:-target}/$host/dist/vedette"
 }

@@ -14,8 +14,7 @@ Without apt the tarball runs from any folder (vedette-VERSION/usr/bin/vedette up
   useradd --system vedette && systemctl daemon-reload && systemctl enable --now vedette
 
 From the environment:
-  BIN=FILE          the binary [built here, which takes some minutes]
-  PROFILE=FILE      a profile for this build, made by scripts/load/profile.sh
+  BIN=FILE          the binary, best one of scripts/release.sh [a plain build, which takes some minutes]
 
 Needs dpkg-deb. Exit status: 0 done, 1 failed, 2 wrong usage.
 EOF
@@ -30,7 +29,6 @@ main() {
   command -v dpkg-deb >/dev/null || fail "dpkg-deb is missing: install dpkg"
   local into version arch bin glibc
   into=$(realpath "$1")
-  [[ -z ${PROFILE-} ]] || PROFILE=$(realpath "$PROFILE")
   cd "$(dirname "${BASH_SOURCE[0]}")/.."
   version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
   arch=$(dpkg --print-architecture)
@@ -74,8 +72,7 @@ EOF
 }
 
 build() {
-  RUSTFLAGS="${RUSTFLAGS-} ${PROFILE:+-Cprofile-use=$PROFILE}" \
-    cargo build --profile dist --locked -p vedette >&2 || exit 1
+  cargo build --profile dist --locked -p vedette >&2 || exit 1
   echo "${CARGO_TARGET_DIR:-target}/dist/vedette"
 }
 

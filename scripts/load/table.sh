@@ -13,14 +13,16 @@ Starts clusters in a temporary folder, loads them with presload, and prints a ta
   calls        calls through an upstream, each with a lamp that follows it
   accounts     SUBSCRIBE with a digest, with and without a request to the auth-adapter
   memory       the memory of each manager per subscription
+  takeover     the delay of NOTIFYs after kill -9 of the leader, and the time of a restart
   traffic      lists, and the extensions that save messages; needs Python 3
 
   BIN=FILE        the vedette binary [built by cargo build --profile dist]
   PRESLOAD=FILE   the load generator [../shared/bench/presload, built by cargo build --release there]
   SECONDS_EACH=N  seconds per measurement [3]
   CALLS=FILE      the program that makes calls [built by cargo build --profile dist -p vedette-tests --bin calls]
+  SURVIVE=FILE    the program that kills managers [built in the same way, with --bin survive]
   REPEAT=N        repetitions, of which the median is printed [3]
-  HELD=N          the number of subscriptions for `memory` [50000]
+  HELD=N          the number of subscriptions for `memory` and `takeover` [50000]
   PIN=1           run the servers on core 0 and the generator on core 1; needs taskset
 
 CPU is the user and system time of all server processes. Each row also has the rate and the latencies p50/p99.
@@ -30,7 +32,7 @@ USAGE
 root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 BIN=${BIN:-$root/target/dist/vedette}
 PRESLOAD=${PRESLOAD:-$root/../shared/bench/presload/target/release/presload}
-CALLS=${CALLS:-$root/target/dist/calls}
+CALLS=${CALLS:-$root/target/dist/calls} SURVIVE=${SURVIVE:-$root/target/dist/survive}
 REPEAT=${REPEAT:-3} SECONDS_EACH=${SECONDS_EACH:-3} HELD=${HELD:-50000} PIN=${PIN-}
 export BIN
 
@@ -41,14 +43,15 @@ main() {
   local part program programs parts=("$@")
   for part; do
     case $part in
-      operations | latency | calls | accounts | memory | traffic) ;;
+      operations | latency | calls | accounts | memory | takeover | traffic) ;;
       -h | --help | help) usage && exit ;;
       *) usage >&2 && exit 2 ;;
     esac
   done
-  ((${#parts[@]})) || parts=(operations latency calls accounts memory traffic)
+  ((${#parts[@]})) || parts=(operations latency calls accounts memory takeover traffic)
   programs=("$BIN" "$PRESLOAD")
   [[ " ${parts[*]} " != *" calls "* ]] || programs+=("$CALLS")
+  [[ " ${parts[*]} " != *" takeover "* ]] || programs+=("$SURVIVE")
   for program in "${programs[@]}"; do
     [[ -x $program ]] || { echo "$0: $program is missing; see --help" >&2; exit 2; }
   done
@@ -124,12 +127,12 @@ accounts() {
   row 'refresh + NOTIFY' refresh.cpu_s_per_1000_refresh refresh.refresh_per_s refresh.to_first_notify_and_200
 }
 
-# With frequent snapshots; 40 s after the last SUBSCRIBE all transactions have expired.
 traffic() {
   begin_cluster open
   python3 "$load/traffic.py" "${SIP##*:}" "$(server_pids | paste -sd,)"
 }
 
+# With frequent snapshots; 40 s after the last SUBSCRIBE all transactions have expired.
 memory() {
   local before=() n grown
   VEDETTE_LIMITS__SNAPSHOT_EVERY=500 begin_cluster open
@@ -140,6 +143,15 @@ memory() {
     echo "manager $n: $((grown / HELD)) bytes per subscription, with $HELD subscriptions"
   done
   "$BIN" ctl --api "http://$HTTP" status | grep -E 'group|^1 ' || true
+}
+
+takeover() {
+  local TIMEFORMAT='a killed manager has caught up %1R s after its start'
+  begin_cluster open
+  REPEAT=1 run hold -s "$HELD" -p "$((HELD / 10))" -n 32 --settle 40 --sockets 64
+  "$SURVIVE" --fault kill-leader --rounds "$REPEAT" --script "$local_sh"
+  "$local_sh" kill 1 >/dev/null
+  time "$local_sh" restart 1 >/dev/null
 }
 
 main "$@"
