@@ -72,6 +72,8 @@ impl Segments {
         for number in numbers(folder)? {
             let path = path(folder, number);
             let file = Arc::new(File::open(&path)?);
+            // A process may have ended between a write and its sync. From now on that batch counts as stored.
+            file.sync_data()?;
             index.segments.insert(number, Segment { file, live: 0 });
             let mut at = 0;
             for batch in batch::decode_all(&fs::read(&path)?, Some(number)) {
