@@ -214,8 +214,9 @@ impl Starting {
         let not_started = |reason| StartError::Group { group: id, reason };
         let applier = applier.await.map_err(|error| not_started(error.to_string()))?;
         let leader_state = Arc::new(LeaderState::new(header.node, id, timings));
-        let (peers, appends, clock_) = (self.peers.clone(), self.appends.clone(), clock.clone());
-        let network = Network { group: id, header, peers, appends, clock: clock_, leader_state, log };
+        let (peers, appends, progress) = (self.peers.clone(), self.appends.clone(), applier.progress());
+        let network =
+            Network { group: id, header, peers, appends, clock: clock.clone(), leader_state, log, progress };
         let raft = RaftGroup::start(network, applier, snapshots, timings, limits, &mut self.tasks);
         let raft = raft.await.map_err(not_started)?;
 

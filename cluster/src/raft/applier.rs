@@ -12,13 +12,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use openraft::storage::{RaftStateMachine, Snapshot as RaftSnapshot};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
+use parking_lot::Mutex;
 use proto::v1::SnapshotHeader;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tracing::{error, info};
 
 use super::wire::{self, Malformed};
-use super::{LogId, Payload, RaftEntry, SnapshotMeta, StorageError, StoredMembership, TypeConfig};
+use super::{
+    LogId, Membership, Payload, RaftEntry, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
+};
 use crate::config::Limits;
 use crate::entry;
 use crate::events::{self, Entry, Event, SnapshotChunks};
@@ -59,6 +62,8 @@ struct Tail {
 pub struct Progress {
     applied: AtomicU64,
     advanced: Notify,
+    /// The members as of `applied`. Set before that advances.
+    members: Mutex<Arc<Membership>>,
     /// Notified when the log since the last snapshot is long enough for another one.
     pub snapshot_due: Notify,
 }
@@ -102,6 +107,15 @@ impl Progress {
     /// Returns the index of the last entry handed over; 0 before the first.
     pub fn applied(&self) -> u64 {
         self.applied.load(Ordering::Relaxed)
+    }
+
+    /// Returns the last applied members; `None` until the entry at `index` is applied.
+    pub fn members_if_applied(&self, index: u64) -> Option<Arc<Membership>> {
+        (index <= self.applied()).then(|| self.members.lock().clone())
+    }
+
+    fn set_members(&self, members: &StoredMembership) {
+        *self.members.lock() = Arc::new(members.membership().clone());
     }
 
     fn advance(&self, applied: u64) {
@@ -157,6 +171,7 @@ impl Applier {
     async fn restore(&mut self, position: Position, chunks: Vec<Bytes>) -> Result<(), StorageError> {
         let index = position.last.map_or(0, |id| id.index);
         self.clock.raise_floor(position.stamp);
+        self.progress.set_members(&position.members);
         self.progress.advance(index);
         self.since_snapshot = Tail::default();
         let restore = Event::Restore { index, stamp: position.stamp, chunks };
@@ -221,6 +236,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 EntryPayload::Normal(Payload(bytes)) => self.forward_entry(entry.log_id, bytes).await?,
                 EntryPayload::Membership(members) => {
                     self.position.members = StoredMembership::new(Some(entry.log_id), members);
+                    self.progress.set_members(&self.position.members);
                     self.forward_blank(entry.log_id).await?;
                 }
             }

@@ -50,7 +50,6 @@ pub struct RaftGroup(pub(super) Arc<Inner>);
 pub(super) struct Inner {
     pub(super) raft: Raft,
     pub(super) log: GroupLog,
-    progress: Arc<Progress>,
     snapshots: Arc<Snapshots>,
     clock: SharedClock,
     pub(super) appends: Arc<Semaphore>,
@@ -96,17 +95,16 @@ impl RaftGroup {
     ) -> Result<RaftGroup, String> {
         let config = config(network.group, timings, limits).validate().map_err(|error| error.to_string())?;
         let (node, clock) = (network.header.node, network.clock.clone());
-        let (progress, log) = (applier.progress(), network.log.clone());
+        let log = network.log.clone();
         let raft = Raft::new(node.0, Arc::new(config), network.clone(), log.clone(), applier).await;
         let raft = raft.map_err(|error| error.to_string())?;
-        tasks.spawn(snapshot_when_due(raft.clone(), progress.clone()));
+        tasks.spawn(snapshot_when_due(raft.clone(), network.progress.clone()));
         let [appends, votes, installs] =
             [CALLS_AT_ONCE, CALLS_AT_ONCE, 1].map(|n| Arc::new(Semaphore::new(n)));
         let elections = Arc::new(ElectionMetrics::new(network.group));
         let inner = Inner {
             raft,
             log,
-            progress,
             snapshots,
             clock,
             appends,
@@ -156,7 +154,7 @@ impl RaftGroup {
     pub fn status(&self) -> GroupStatus {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow();
-        let applied = self.0.progress.applied();
+        let applied = self.0.network.progress.applied();
         // Without a majority openraft's leader stays leader, and its followers still report it.
         let is_led = self.leader_state().lease_until(u64::MAX).is_some();
         GroupStatus {
@@ -218,7 +216,7 @@ impl RaftGroup {
 
     /// Returns whether the consumer keeps up with the committed entries; waits up to `ROOM_WAIT` for that.
     async fn has_room(&self) -> bool {
-        let Inner { log, progress, .. } = &*self.0;
+        let Network { log, progress, .. } = &self.0.network;
         let room = progress.reaches(|applied| log.committed().saturating_sub(applied) <= UNAPPLIED);
         tokio::time::timeout(ROOM_WAIT, room).await.is_ok()
     }

@@ -83,6 +83,16 @@ impl GroupLog {
         self.0.view.lock().last
     }
 
+    /// Returns the vote on the disk.
+    pub fn vote(&self) -> Option<Vote> {
+        self.0.view.lock().vote
+    }
+
+    /// Returns an index after which no record changes the members.
+    pub fn last_members_index(&self) -> u64 {
+        self.0.view.lock().last_members_index
+    }
+
     /// Returns the last index that openraft committed since the start; 0 before.
     pub fn committed(&self) -> u64 {
         self.0.committed.load(Ordering::Relaxed)
@@ -185,7 +195,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(self.0.view.lock().vote)
+        Ok(self.vote())
     }
 
     /// Kept in memory only: after a restart the leader sends the commit index again.

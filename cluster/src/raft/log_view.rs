@@ -17,6 +17,8 @@ pub struct LogView {
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
     pub last: Option<LogId>,
+    /// No record after this index changes the members.
+    pub last_members_index: u64,
     /// The newest records, without a gap, up to `last`.
     tail: VecDeque<RaftEntry>,
     tail_bytes: usize,
@@ -34,6 +36,9 @@ impl LogView {
     }
 
     pub fn push(&mut self, entry: RaftEntry) {
+        if let EntryPayload::Membership(_) = entry.payload {
+            self.last_members_index = entry.log_id.index;
+        }
         self.last = Some(entry.log_id);
         self.tail_bytes += weight(&entry);
         self.tail.push_back(entry);
@@ -60,6 +65,8 @@ impl LogView {
             self.tail_bytes -= weight(&entry);
         }
         self.purged = self.purged.max(Some(upto));
+        // A received snapshot may have other members.
+        self.last_members_index = self.last_members_index.max(upto.index);
         // Compares indices: uncommitted records may have a higher term than the snapshot that replaces them.
         if next(self.last) <= next(self.purged) {
             self.last = self.purged;

@@ -9,7 +9,7 @@
 //! | `recovery`, `watermark` | how a damaged log is found at the start |
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
 //! | `network`, `service`, `wire` | openraft's calls to other nodes, and their answers |
-//! | `append_size`, `commit_notification` | what the next append to a follower carries, and whether it needs an answer |
+//! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
 //! | `elections`, `leader_transfer`, `member_sync` | the tasks that decide who votes and leads |
 
 pub mod append_size;

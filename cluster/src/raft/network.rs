@@ -27,7 +27,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::append_size::AppendSize;
-use super::commit_notification::CommitNotifications;
+use super::applier::Progress;
+use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
 use super::group_log::GroupLog;
 use super::wire::{self, Malformed};
 use super::{LogId, TypeConfig, Vote};
@@ -161,6 +162,7 @@ pub struct Network {
     pub clock: SharedClock,
     pub leader_state: Arc<LeaderState>,
     pub log: GroupLog,
+    pub progress: Arc<Progress>,
 }
 
 /// The connection of one group to one other node.
@@ -203,24 +205,27 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         let wanted = rpc.entries.len();
         rpc.entries.truncate(self.size.send(wanted));
         let is_part = rpc.entries.len() < wanted;
-        let target = NodeId(self.to.target);
+        let sending = self.notifications.sending(&rpc, sent);
+        if sending == Sending::Skipped {
+            return Ok(AppendEntriesResponse::Success);
+        }
+        let (target, committed) = (NodeId(self.to.target), self.commit_index(&rpc));
         let message = v1::AppendRequest {
             to: Some(self.to),
             vote: Some(wire::vote(&rpc.vote)),
             previous: rpc.prev_log_id.as_ref().map(wire::log_id),
             records: rpc.entries.iter().map(wire::record).collect(),
-            committed: rpc.leader_commit.as_ref().map(wire::log_id),
+            committed: committed.as_ref().map(wire::log_id),
             log_now_ms: self.network.clock.synced().unwrap_or(0),
             quorum_age_ms: self.network.leader_state.quorum_age(leader_id, sent).map(wire::millis_up),
             your_clock_ms: self.their_clock.map(|(clock, came)| wire::clock_at(clock, came, sent)),
             log_end: self.network.log.last().map_or(0, |id| id.index),
             call: 0,
         };
-        if self.notifications.needs_no_answer(&rpc, sent) {
+        if sending == Sending::Unanswered {
             self.network.appends.send_unanswered(target, message).map_err(|status| self.failed(status))?;
             return Ok(AppendEntriesResponse::Success);
         }
-        self.notifications.answer_pending();
         // openraft drops this future after `Timings::append_wait`.
         let reply = self.network.appends.call(target, message).await;
         let reply = reply.map_err(|status| self.failed(status))?;
@@ -235,7 +240,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
             });
         }
         if matches!(response, AppendEntriesResponse::Success) {
-            self.notifications.confirm(last, sent);
+            self.notifications.confirm(last, committed, sent);
         }
         let followed = !matches!(response, AppendEntriesResponse::HigherVote(_));
         self.answer_received(followed.then_some((leader_id, sent)));
@@ -340,6 +345,16 @@ impl GroupLink {
         let mut client = peer.log();
         let reply = tokio::time::timeout(wait, client.hand_over(within(message, wait))).await;
         matches!(reply, Ok(Ok(reply)) if reply.get_ref().stands)
+    }
+
+    /// Returns up to which record the other node may apply the log when it has stored this append.
+    fn commit_index(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+        let Network { log, progress, .. } = &self.network;
+        let members = progress.members_if_applied(log.last_members_index());
+        // A link may outlive its leadership, and the members of a later one do not count. So the vote is read last.
+        let members = members.filter(|_| log.vote().is_some_and(|vote| vote.leader_id == rpc.vote.leader_id));
+        let stored = members.and_then(|members| committed_when_stored(rpc, &members, self.to.target));
+        rpc.leader_commit.max(stored)
     }
 
     /// Records an answer, and the append that it acknowledges.

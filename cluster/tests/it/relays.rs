@@ -25,6 +25,8 @@ pub struct Relays {
 struct Relay {
     address: SocketAddr,
     cut: watch::Sender<bool>,
+    /// Data to the connecting node waits.
+    holds_answers: watch::Sender<bool>,
     /// Bytes from the connecting node.
     sent: Arc<AtomicU64>,
 }
@@ -42,9 +44,10 @@ impl Relays {
             let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
             let address = listener.local_addr().unwrap();
             let (cut, watch) = watch::channel(false);
+            let (holds_answers, held) = watch::channel(false);
             let sent = Arc::<AtomicU64>::default();
-            runtime.spawn(relay(listener, places[to], watch, delay.clone(), sent.clone()));
-            ((from, to), Relay { address, cut, sent })
+            runtime.spawn(relay(listener, places[to], watch, held, delay.clone(), sent.clone()));
+            ((from, to), Relay { address, cut, holds_answers, sent })
         });
         Relays { relays: relays.collect(), delay, _runtime: runtime }
     }
@@ -60,6 +63,11 @@ impl Relays {
 
     pub fn mend(&self, one: usize, other: usize) {
         self.set(one, other, false);
+    }
+
+    /// Holds back the answers to the calls of `from` at `to`, or passes them on again.
+    pub fn hold_answers(&self, from: usize, to: usize, holds: bool) {
+        self.relays[&(from, to)].holds_answers.send_replace(holds);
     }
 
     /// Delays all data by this time from now on.
@@ -83,6 +91,7 @@ async fn relay(
     listener: TcpListener,
     to: SocketAddr,
     cut: watch::Receiver<bool>,
+    holds_answers: watch::Receiver<bool>,
     delay: Arc<AtomicU64>,
     sent: Arc<AtomicU64>,
 ) {
@@ -91,14 +100,14 @@ async fn relay(
         if *cut.borrow() {
             continue;
         }
-        let (delay, sent) = (delay.clone(), sent.clone());
+        let (holds_answers, delay, sent) = (holds_answers.clone(), delay.clone(), sent.clone());
         tokio::spawn(async move {
             let Ok(far) = TcpStream::connect(to).await else { return };
             let _ = (near.set_nodelay(true), far.set_nodelay(true));
             let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
             let received = AtomicU64::new(0);
-            let there = carry(near_in, far_out, &delay, &sent);
-            let back = carry(far_in, near_out, &delay, &received);
+            let there = carry(near_in, far_out, None, &delay, &sent);
+            let back = carry(far_in, near_out, Some(holds_answers), &delay, &received);
             tokio::select! {
                 _ = async { tokio::join!(there, back) } => {}
                 _ = cut.wait_for(|cut| *cut) => {}
@@ -107,7 +116,13 @@ async fn relay(
     }
 }
 
-async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: &AtomicU64, carried: &AtomicU64) {
+async fn carry(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    mut holds: Option<watch::Receiver<bool>>,
+    delay: &AtomicU64,
+    carried: &AtomicU64,
+) {
     let (sender, mut under_way) = mpsc::channel::<(Instant, Vec<u8>)>(UNDER_WAY);
     let read = async move {
         let mut buffer = vec![0; 64 * 1024];
@@ -122,6 +137,9 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: &AtomicU6
     let write = async move {
         while let Some((due, bytes)) = under_way.recv().await {
             tokio::time::sleep_until(due).await;
+            if let Some(holds) = &mut holds {
+                let _ = holds.wait_for(|holds| !holds).await;
+            }
             if to.write_all(&bytes).await.is_err() {
                 return;
             }

@@ -51,6 +51,25 @@ fn many_commands_share_an_entry() {
 }
 
 #[test]
+fn a_follower_of_three_applies_what_it_has_stored_and_that_survives_the_leader() {
+    let mut cluster = Cluster::start_wired(1, patient());
+    let leader = cluster.leader(GROUP);
+    let (follower, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.commit(leader, GROUP, 0..1);
+    cluster.ledger(follower, GROUP).until("the first command", |page| page.state.len() == 1);
+    cluster.relays().cut(leader, third);
+    cluster.relays().hold_answers(leader, follower, true);
+
+    cluster.propose(leader, GROUP, 1..2);
+
+    let applied = cluster.ledger(follower, GROUP).until("the second command", |page| page.state.len() == 2);
+    assert_eq!(cluster.ledger(leader, GROUP).page().state.len(), 1, "the leader has no answer");
+    cluster.kill(leader);
+    let at_third = cluster.ledger(third, GROUP).until("both commands", |page| page.state.len() == 2);
+    assert_eq!(at_third.state, applied.state);
+}
+
+#[test]
 fn followers_know_the_log_time_of_their_leader() {
     let cluster = Cluster::start(1, patient());
     cluster.propose(0, GROUP, 0..1);
