@@ -182,7 +182,7 @@ pub struct Limits {
     /// Entries that are proposed and not yet applied. At the limit the leader waits and its queue fills.
     pub entries_in_flight: usize,
     /// Maximum time that an entry waits for more commands after an entry with several. A single command is not
-    /// delayed, and an entry with very many waits longer.
+    /// delayed, and after a slow entry one with many waits longer.
     pub gather: Duration,
     /// How long a command waits for a leader that accepts it before it is `Failed`.
     pub leaderless_wait: Duration,

@@ -90,6 +90,7 @@ pub struct Proposer {
 struct Flight {
     submitted: InFlight,
     commands: usize,
+    since: Instant,
 }
 
 impl Proposer {
@@ -105,8 +106,9 @@ impl Proposer {
             let until = gather.until(held.len(), Instant::now()).filter(|_| !full);
             if room && !held.is_empty() && until.is_none() {
                 let (entry, commands) = self.next_entry(&mut held);
+                let since = Instant::now();
                 match self.raft.submit(entry).await {
-                    Some(submitted) => in_flight.push_back(Flight { submitted, commands }),
+                    Some(submitted) => in_flight.push_back(Flight { submitted, commands, since }),
                     None => return,
                 }
                 // More commands may have arrived meanwhile; they belong into the next entry.
@@ -124,9 +126,9 @@ impl Proposer {
                     None => return,
                 },
                 Some(applied) = OptionFuture::from(in_flight.front_mut().map(|flight| flight.submitted.applied())) => {
-                    if let Some(Flight { commands, .. }) = in_flight.pop_front() {
+                    if let Some(Flight { commands, since, .. }) = in_flight.pop_front() {
                         self.top_up(&mut held);
-                        gather.applied(commands, held.len(), Instant::now());
+                        gather.applied(commands, held.len(), since.elapsed(), Instant::now());
                     }
                     if !applied {
                         debug!(group = %self.proposals.group, "An entry was refused or overruled");
@@ -195,13 +197,17 @@ async fn sleep_until(until: Option<Instant>) {
     }
 }
 
-/// The wait grows with the number of expected commands, since a busy machine is slower.
-const EACH: Duration = Duration::from_micros(30);
+/// After a slow entry the next one waits longer than `Limits::gather`: this many times as long as the slow one took. Fewer and larger
+/// entries relieve a busy processor or disk.
+const TIMES_LAST: u32 = 3;
+/// That longer wait has two limits: this time for each expected command, so that light load adds no latency, and [`LONGEST`].
+const EACH: Duration = Duration::from_micros(300);
+const LONGEST: Duration = Duration::from_millis(10);
 
 /// Call `applied` for each applied entry. Before making the next one, wait until the time that `until` returns.
 #[derive(Debug)]
 pub struct Batcher {
-    longest: Duration,
+    usual: Duration,
     waiting: Option<Gathering>,
 }
 
@@ -213,15 +219,15 @@ struct Gathering {
 }
 
 impl Batcher {
-    pub fn new(longest: Duration) -> Batcher {
-        Batcher { longest, waiting: None }
+    pub fn new(usual: Duration) -> Batcher {
+        Batcher { usual, waiting: None }
     }
 
-    /// Records that an entry with `commands` commands is applied while `held` others wait.
-    pub fn applied(&mut self, commands: usize, held: usize, now: Instant) {
+    /// Records that an entry with `commands` commands is applied, `took` after it was made, while `held` others wait.
+    pub fn applied(&mut self, commands: usize, held: usize, took: Duration, now: Instant) {
         let enough = held + commands;
-        let waiting = Gathering { enough, until: now + self.longest.max(EACH * enough as u32) };
-        self.waiting = (commands > 1).then_some(waiting);
+        let wait = (took * TIMES_LAST).min(EACH * enough as u32).min(LONGEST).max(self.usual);
+        self.waiting = (commands > 1).then_some(Gathering { enough, until: now + wait });
     }
 
     /// Returns until when an entry with `held` commands must wait; `None` if it need not.
@@ -272,43 +278,50 @@ mod tests {
         assert_eq!(commands_in(&held(9), &Limits { entry_bytes: 9 * COMMAND, ..limits }), 3);
     }
 
-    const LONGEST: Duration = Duration::from_millis(3);
+    const USUAL: Duration = Duration::from_millis(3);
+    const QUICK: Duration = Duration::from_micros(500);
 
     #[test]
     fn a_single_command_is_not_delayed() {
-        let (mut gather, now) = (Batcher::new(LONGEST), Instant::now());
+        let (mut gather, now) = (Batcher::new(USUAL), Instant::now());
         assert_eq!(gather.until(1, now), None);
 
-        gather.applied(1, 0, now);
+        gather.applied(1, 0, QUICK, now);
 
         assert_eq!(gather.until(1, now), None);
     }
 
     #[test]
     fn after_a_shared_entry_the_next_one_waits_for_as_many_commands() {
-        let (mut gather, now) = (Batcher::new(LONGEST), Instant::now());
+        let (mut gather, now) = (Batcher::new(USUAL), Instant::now());
 
-        gather.applied(10, 6, now);
+        gather.applied(10, 6, QUICK, now);
 
-        assert_eq!(gather.until(15, now), Some(now + LONGEST));
+        assert_eq!(gather.until(15, now), Some(now + USUAL));
         assert_eq!(gather.until(16, now), None);
     }
 
     #[test]
-    fn many_commands_are_waited_for_longer_than_a_few() {
-        let (mut gather, now) = (Batcher::new(LONGEST), Instant::now());
+    fn many_commands_are_waited_for_longer_after_a_slow_entry() {
+        let (mut gather, now) = (Batcher::new(USUAL), Instant::now());
+        let mut wait = |commands, took_ms| {
+            gather.applied(commands, 0, Duration::from_millis(took_ms), now);
+            gather.until(1, now).map(|until| (until - now).as_millis())
+        };
 
-        gather.applied(150, 50, now);
-
-        assert_eq!(gather.until(199, now), Some(now + 200 * EACH));
+        assert_eq!(wait(200, 1), Some(3));
+        assert_eq!(wait(200, 2), Some(6));
+        assert_eq!(wait(200, 100), Some(10));
+        assert_eq!(wait(20, 100), Some(6));
+        assert_eq!(wait(5, 100), Some(3));
     }
 
     #[test]
     fn the_wait_has_a_limit() {
-        let (mut gather, now) = (Batcher::new(LONGEST), Instant::now());
+        let (mut gather, now) = (Batcher::new(USUAL), Instant::now());
 
-        gather.applied(2, 0, now);
+        gather.applied(2, 0, QUICK, now);
 
-        assert_eq!(gather.until(1, now + LONGEST), None);
+        assert_eq!(gather.until(1, now + USUAL), None);
     }
 }
