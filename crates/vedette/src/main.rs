@@ -14,11 +14,12 @@ mod shutdown;
 mod telemetry;
 mod up;
 
-use std::io::Write;
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use nix::sys::prctl;
+use tokio::runtime::{self, Runtime};
 
 /// Replication and SIP allocate many small, short-lived buffers, at which the system's allocator is slower.
 #[global_allocator]
@@ -67,10 +68,19 @@ Examples:
 /// The exit status for wrong usage, unreadable files and ports in use.
 const USAGE: u8 = 2;
 
-#[tokio::main]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     spare_huge_pages();
     descriptors::raise_limit();
+    match runtime() {
+        Ok(runtime) => runtime.block_on(run()),
+        Err(error) => {
+            eprintln!("vedette: cannot start: {error}; check the limits of open files and threads");
+            ExitCode::from(USAGE)
+        }
+    }
+}
+
+async fn run() -> ExitCode {
     let command = match Cli::try_parse() {
         Ok(cli) => cli.command.unwrap_or_else(|| Command::Up(up::Args::default())),
         Err(error) => return explain(&error),
@@ -95,6 +105,18 @@ async fn main() -> ExitCode {
     }
 }
 
+/// Returns a runtime with a worker for each core. With a single core, by affinity or by the CPU limit of a container, tasks run on
+/// the main thread instead: that scheduler needs less CPU time than the one for several workers. Tokio's own variable
+/// for the number of workers has priority.
+fn runtime() -> io::Result<Runtime> {
+    let has_one_core = std::thread::available_parallelism().is_ok_and(|cores| cores.get() == 1);
+    let mut builder = match has_one_core && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        true => runtime::Builder::new_current_thread(),
+        false => runtime::Builder::new_multi_thread(),
+    };
+    builder.enable_all().build()
+}
+
 /// Turns transparent huge pages off. The allocator returns large blocks after a burst, and with huge pages the next burst would
 /// clear 2 MiB for each small allocation. A kernel that does not allow this only makes the process slower.
 fn spare_huge_pages() {
@@ -105,7 +127,7 @@ fn spare_huge_pages() {
 fn explain(error: &clap::Error) -> ExitCode {
     if !error.use_stderr() {
         // The pipe may be closed: `vedette --help | head -1`.
-        let _ = write!(std::io::stdout(), "{error}");
+        let _ = write!(io::stdout(), "{error}");
         return ExitCode::SUCCESS;
     }
     let text = error.to_string();
