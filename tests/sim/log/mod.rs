@@ -1,10 +1,10 @@
 //! A model of a group's replicated log: the contract of the crate `cluster`, with every behaviour that it allows.
 //!
-//! All nodes apply the committed entries in the same order, each at its own pace. A proposed command ends as *committed*
-//! (the node applied it, with its ticket), *failed* (no leader received it) or *lost* (the outcome is unknown; it may
-//! still be committed). It may be committed twice, because it is proposed again after a change of leader. A leader that
-//! is cut off keeps its role until it receives a later term; its entries are not committed, and its lease expires. A node
-//! that lags too far receives a snapshot instead of entries.
+//! All nodes apply the committed entries in the same order, each at its own pace; with three voters a follower may be
+//! ahead of its leader. A proposed command ends as *committed* (the node applied it, with its ticket), *failed* (no
+//! leader received it) or *lost* (the outcome is unknown; it may still be committed). It may be committed twice, because
+//! it is proposed again after a change of leader. A leader that is cut off keeps its role until it receives a later term;
+//! its entries are not committed, and its lease expires. A node that lags too far receives a snapshot instead of entries.
 //!
 //! [`Log::heartbeat`] decides elections without votes, 500 ms to four seconds after a leader last had a majority. Terms,
 //! commitment by a majority and the overwriting of conflicting entries are those of Raft.

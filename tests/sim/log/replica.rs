@@ -91,6 +91,9 @@ impl Log {
                     self.append(node, &entries);
                     self.send(node, from, Message::Matched { from: node, term, upto });
                     self.advance(node, commit.min(upto));
+                    if after.1 == term && !entries.is_empty() {
+                        self.commit_at_follower(from, node, upto);
+                    }
                 }
             }
             Message::Snapshot { from, term, snapshot } => {
@@ -169,7 +172,7 @@ impl Log {
     pub(super) fn replicate(&mut self, leader: usize, follower: usize) {
         let (disk, term) = (&self.disks[leader], self.disks[leader].term);
         let (led, own) = (&self.replicas[follower], &self.replicas[leader]);
-        if own.matched[follower] == disk.last() && led.commit == own.commit {
+        if own.matched[follower] == disk.last() && led.commit >= own.commit {
             return;
         }
         let message = match disk.common_with(&self.disks[follower]) {
@@ -218,11 +221,7 @@ impl Log {
         held.sort_unstable();
         let held = held[held.len() - self.majority()];
         if disk.entry(held).is_some_and(|entry| entry.term == disk.term) {
-            for index in self.committed() + 1..=held {
-                let entry = disk.entry(index).expect("a leader keeps all uncommitted entries").clone();
-                self.committed.push(entry.clone());
-                self.outputs.push(Output::Committed(entry));
-            }
+            self.note_committed(leader, held);
             if self.replicas[leader].commit < held {
                 self.advance(leader, held);
                 self.replicate_to_all(leader);
@@ -230,6 +229,25 @@ impl Log {
         }
         if self.settings.commits_early {
             self.advance(leader, self.disks[leader].last());
+        }
+    }
+
+    /// Commits the entries of the leader's term that a follower has just stored, if the two are a majority. The leader learns of
+    /// that later, or never.
+    fn commit_at_follower(&mut self, leader: usize, follower: usize, upto: u64) {
+        let is_at_both = self.disks[leader].term_at(upto) == Some(self.disks[follower].term);
+        if is_at_both && self.majority() == 2 && self.votes(leader) && self.votes(follower) {
+            self.note_committed(follower, upto);
+            self.advance(follower, upto);
+        }
+    }
+
+    /// Records that the log of `node` is committed up to this index.
+    fn note_committed(&mut self, node: usize, upto: u64) {
+        for index in self.committed() + 1..=upto {
+            let entry = self.disks[node].entry(index).expect("a node keeps all uncommitted entries").clone();
+            self.committed.push(entry.clone());
+            self.outputs.push(Output::Committed(entry));
         }
     }
 
