@@ -433,11 +433,12 @@ pid_of() { # PROCESS
   [[ -z $at || $(start_time "$pid") != "$at" ]] || echo "$pid"
 }
 
-# The start time of a process in ticks since boot; nothing if there is none or it is a zombie.
+# The start time of a process in ticks since boot; nothing if there is none or it has ended. The main thread of a killed process is a
+# zombie at once, but the ports are free only when the last thread has released the memory.
 start_time() { # PID
   local fields
   read -ra fields < <(process_fields "$1") || return 0
-  [[ ${fields[0]} == Z ]] || echo "${fields[19]}"
+  [[ ${fields[0]} == Z && ${fields[17]} == 1 ]] || echo "${fields[19]}"
 }
 
 is_paused() { # PID
