@@ -8,6 +8,7 @@ Usage: compare.sh
 
 Starts a dispatcher with three managers, which replicate to synced disks, and Kamailio, which keeps its state in memory and in one place. Both
 run on core 0 and are loaded in turns from core 1. Prints the CPU time of both for each operation, and their ratio: medians of several rounds.
+The last column has the lowest and the highest ratio of a single round.
 
   BIN=FILE        the vedette binary [built by cargo build --profile dist]
   PRESLOAD=FILE   the load generator [../shared/bench/presload, built by cargo build --release there]
@@ -105,7 +106,7 @@ note() { # SERVER TITLE FIGURE
 }
 
 table() {
-  printf '%-30s %12s %12s %8s\n' 'CPU us per operation' Vedette Kamailio ratio
+  printf '%-30s %12s %12s %8s %14s\n' 'CPU us per operation' Vedette Kamailio ratio 'single rounds'
   python3 - "$folder/figures" <<'TABLE'
 import statistics, sys
 rows = {}
@@ -114,7 +115,8 @@ for line in open(sys.argv[1]):
     rows.setdefault(title, {}).setdefault(server, []).append(float(seconds) * 1000)
 for title, costs in rows.items():
     ours, theirs = (statistics.median(costs[server]) for server in ("vedette", "kamailio"))
-    print(f"{title:30} {ours:12.1f} {theirs:12.1f} {ours / theirs:8.2f}")
+    rounds = [one / other for one, other in zip(costs["vedette"], costs["kamailio"])]
+    print(f"{title:30} {ours:12.1f} {theirs:12.1f} {ours / theirs:8.2f} {min(rounds):7.2f} - {max(rounds):.2f}")
 TABLE
 }
 
