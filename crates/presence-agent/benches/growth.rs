@@ -64,9 +64,6 @@ fn main() {
         // The first part of its start. It would propose the others.
         manager.boot(3, 2);
     });
-    manager.measure("a search for stored documents", |manager| {
-        manager.step(Box::new(|agent, _| assert!(agent.deleted_histories().is_empty())));
-    });
     let started = Instant::now();
     let snapshot = manager.agent.snapshot();
     println!("{:40} {:8.1} ms", "a snapshot", millis(started.elapsed()));

@@ -228,14 +228,19 @@ impl Driver {
         }
     }
 
-    /// Replaces the state by a snapshot. It is decoded on another thread, so that the other groups of this manager go on.
+    /// Replaces the state by a snapshot. It is decoded and searched on another thread, so that the other groups of this manager go on.
     async fn restore(&mut self, chunks: Vec<Bytes>, index: u64) {
-        let decoded = tokio::task::spawn_blocking(move || Shard::restore(chunks, index)).await;
-        let shard = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
+        let decode = move || {
+            let shard = Shard::restore(chunks, index);
+            let deleted = shard.as_ref().map(Shard::deleted_histories).unwrap_or_default();
+            (shard, deleted)
+        };
+        let decoded = tokio::task::spawn_blocking(decode).await;
+        let (shard, deleted) = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
         let before = self.agent.replace(shard, index, self.now());
         tokio::task::spawn_blocking(move || drop(before));
         if !self.agent.is_stopped() {
-            self.record.restore(index, self.agent.deleted_histories());
+            self.record.restore(index, deleted);
         }
         self.reports.forget_stored();
         self.update_all_followers();

@@ -19,8 +19,9 @@ pub(crate) struct NameMigration {
     is_moving: bool,
 }
 
-/// Slots scanned in one step.
+/// A step ends after this many slots, or after the slot in which it has read this many records.
 const SLOTS: usize = 16;
+const RECORDS: usize = 3_000;
 
 impl NameMigration {
     /// Restarts the scan, because another node has led or state was stored under an old name.
@@ -39,8 +40,10 @@ impl Agent {
         if self.name_migration.is_moving || self.shard.level() < Level::SECOND {
             return;
         }
+        let mut read = 0;
         for _ in 0..SLOTS {
-            let Some(slot) = Slot::new(self.name_migration.next) else { return };
+            let Some(slot) = Slot::new(self.name_migration.next).filter(|_| read < RECORDS) else { return };
+            read += self.shard.count_in(slot);
             let Some(old) = self.shard.old_name_in(slot) else {
                 self.name_migration.next += 1;
                 continue;

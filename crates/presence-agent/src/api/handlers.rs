@@ -259,14 +259,6 @@ impl Agent {
         self.shard.presentities_in(slot).filter_map(named).collect()
     }
 
-    /// Returns the presentities whose history was deleted, with the positions of that.
-    pub fn deleted_histories(&self) -> Vec<(PresentityKey, Position)> {
-        let deleted = |(key, held): (&PresentityKey, &Presentity)| {
-            Some((key.clone(), held.documents.get(StoredDocuments::HISTORY_DELETED)?.changed_at))
-        };
-        self.shard.presentities().filter_map(deleted).collect()
-    }
-
     /// Returns the managers that own subscriptions.
     pub fn owners(&self) -> impl Iterator<Item = NodeId> {
         self.shard.owners()

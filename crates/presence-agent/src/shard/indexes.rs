@@ -347,6 +347,11 @@ impl Shard {
         self.slots.values().map(|slot| slot.subscriptions.len()).sum::<usize>() - self.indexes.ended
     }
 
+    /// Returns the number of presentities and subscriptions in a slot.
+    pub fn count_in(&self, slot: Slot) -> usize {
+        self.slots.get(slot).map_or(0, |slot| slot.presentities.len() + slot.subscriptions.len())
+    }
+
     pub fn publication_count(&self) -> usize {
         self.indexes.records.publications as usize
     }

@@ -297,6 +297,14 @@ impl Shard {
         held.map(|(key, presentity)| (key, presentity.as_ref()))
     }
 
+    /// Returns the presentities whose history was deleted, with the positions of that. Reads all presentities.
+    pub fn deleted_histories(&self) -> Vec<(PresentityKey, Position)> {
+        let deleted = |(key, held): (&PresentityKey, &Presentity)| {
+            Some((key.clone(), held.documents.get(StoredDocuments::HISTORY_DELETED)?.changed_at))
+        };
+        self.presentities().filter_map(deleted).collect()
+    }
+
     pub fn node(&self, node: NodeId) -> Option<&NodeState> {
         self.nodes.get(&node)
     }
