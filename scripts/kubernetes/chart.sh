@@ -25,7 +25,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=scripts/kubernetes/tools.sh
 . scripts/kubernetes/tools.sh
 if [[ -z $HELM || -z $VALIDATE ]]; then
-  echo "chart.sh: helm, or Python's kubernetes-validate, is missing and cannot be installed; the chart is not checked"
+  echo "chart.sh: helm, or Python's kubernetes-validate, is missing and cannot be installed with micromamba or pip; the chart is not checked"
   exit 0
 fi
 export HELM PROMTOOL BIN=${BIN-}
