@@ -55,9 +55,9 @@ fn a_follower_of_three_applies_what_it_has_stored_and_that_survives_the_leader()
     let mut cluster = Cluster::start_wired(1, patient());
     let leader = cluster.leader(GROUP);
     let (follower, third) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.commit(leader, GROUP, 0..1);
-    cluster.ledger(follower, GROUP).until("the first command", |page| page.state.len() == 1);
     cluster.relays().cut(leader, third);
+    // This needs the follower's answer. Without one for an earlier record, the leader would only repeat that record.
+    cluster.commit(leader, GROUP, 0..1);
     cluster.relays().hold_answers(leader, follower, true);
 
     cluster.propose(leader, GROUP, 1..2);
