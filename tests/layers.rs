@@ -8,18 +8,18 @@ use std::path::{Path, PathBuf};
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("cluster", &["placement", "proto", "tls"]),
-    ("crates/placement", &[]),
-    ("crates/sip", &[]),
-    ("crates/text", &[]),
-    ("crates/tls", &["text"]),
-    ("crates/http-client", &["tls"]),
-    ("crates/traces", &["placement", "proto", "sip", "tls"]),
-    ("crates/presence", &["sip"]),
-    ("crates/presence-agent", &["call-rules", "presence", "sip", "placement", "proto"]),
-    ("crates/proxy", &["presence", "sip", "placement"]),
-    ("crates/dispatcher", &["proxy", "sip", "placement", "proto", "tls", "traces"]),
+    ("crates/core/placement", &[]),
+    ("crates/protocol/sip", &[]),
+    ("crates/support/settings", &[]),
+    ("crates/support/tls", &["settings"]),
+    ("crates/support/http-client", &["tls"]),
+    ("crates/support/traces", &["placement", "proto", "sip", "tls"]),
+    ("crates/protocol/presence", &["sip"]),
+    ("crates/core/presence-agent", &["call-rules", "presence", "sip", "placement", "proto"]),
+    ("crates/core/proxy", &["presence", "sip", "placement"]),
+    ("crates/roles/dispatcher", &["proxy", "sip", "placement", "proto", "tls", "traces"]),
     (
-        "crates/subscription-manager",
+        "crates/roles/subscription-manager",
         &[
             "presence-agent",
             "calendar",
@@ -30,36 +30,36 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "placement",
             "cluster",
             "proto",
-            "record",
+            "history",
             "tls",
             "traces",
         ],
     ),
-    ("crates/auth-adapter", &["http-client", "sip", "placement", "proto", "text", "tls"]),
-    ("crates/web", &["calendar", "call-rules", "presence", "sip", "placement", "proto", "tls", "xcap"]),
-    ("crates/xcap", &[]),
-    ("crates/call-rules", &["presence", "sip", "placement"]),
-    ("crates/calendar", &["presence"]),
-    ("crates/connectors", &["http-client", "presence", "sip", "placement", "text", "tls"]),
-    ("crates/record", &[]),
+    ("crates/roles/auth-adapter", &["http-client", "sip", "placement", "proto", "settings", "tls"]),
+    ("crates/roles/web", &["calendar", "call-rules", "presence", "sip", "placement", "proto", "tls", "xcap"]),
+    ("crates/protocol/xcap", &[]),
+    ("crates/protocol/call-rules", &["presence", "sip", "placement"]),
+    ("crates/protocol/calendar", &["presence"]),
+    ("crates/features/connectors", &["http-client", "presence", "sip", "placement", "settings", "tls"]),
+    ("crates/features/history", &[]),
     (
-        "crates/ctl",
-        &["auth-adapter", "cluster", "http-client", "placement", "proto", "sip", "text", "tls", "web"],
+        "crates/roles/ctl",
+        &["auth-adapter", "cluster", "http-client", "placement", "proto", "sip", "settings", "tls", "web"],
     ),
-    ("crates/load", &["sip"]),
+    ("crates/roles/load", &["sip"]),
 ];
 
 /// Crates without I/O, clocks and randomness.
 const PURE: &[&str] = &[
-    "crates/placement",
-    "crates/sip",
-    "crates/text",
-    "crates/presence",
-    "crates/presence-agent",
-    "crates/proxy",
-    "crates/xcap",
-    "crates/call-rules",
-    "crates/calendar",
+    "crates/core/placement",
+    "crates/protocol/sip",
+    "crates/support/settings",
+    "crates/protocol/presence",
+    "crates/core/presence-agent",
+    "crates/core/proxy",
+    "crates/protocol/xcap",
+    "crates/protocol/call-rules",
+    "crates/protocol/calendar",
 ];
 
 /// Dependencies that a pure crate must not have.
@@ -68,27 +68,30 @@ const IMPURE: &[&str] =
 
 /// The files that may use each external library, separated by spaces; a folder ends with a slash.
 const USERS: &[(&str, &str)] = &[
-    ("rsip::", "crates/sip/src/status.rs"),
-    ("quick_xml::", "crates/presence/src/format/xml.rs"),
-    ("roxmltree::", "crates/xcap/src/document.rs"),
-    ("miniz_oxide::", "crates/presence/src/format/resource_lists.rs crates/record/src/sealed.rs"),
+    ("rsip::", "crates/protocol/sip/src/status.rs"),
+    ("quick_xml::", "crates/protocol/presence/src/format/xml.rs"),
+    ("roxmltree::", "crates/protocol/xcap/src/document.rs"),
+    (
+        "miniz_oxide::",
+        "crates/protocol/presence/src/format/resource_lists.rs crates/features/history/src/sealed.rs",
+    ),
     (
         "encoding_rs::",
-        "crates/text/src/encoding.rs crates/presence/src/format/encoding.rs crates/calendar/src/component.rs",
+        "crates/support/settings/src/encoding.rs crates/protocol/presence/src/format/encoding.rs crates/protocol/calendar/src/component.rs",
     ),
-    ("icalendar::", "crates/calendar/src/component.rs"),
-    ("rrule::", "crates/calendar/src/rule/tests.rs"),
-    ("saphyr_parser::", "crates/text/src/yaml.rs"),
-    ("use csv::", "crates/auth-adapter/src/backend/accounts_file/ crates/web/src/api/csv.rs"),
+    ("icalendar::", "crates/protocol/calendar/src/component.rs"),
+    ("rrule::", "crates/protocol/calendar/src/rule/tests.rs"),
+    ("saphyr_parser::", "crates/support/settings/src/yaml.rs"),
+    ("use csv::", "crates/roles/auth-adapter/src/backend/accounts_file/ crates/roles/web/src/api/csv.rs"),
     ("sled::", "cluster/src/raft/"),
     ("openraft::", "cluster/src/raft/"),
-    ("rustls::", "crates/tls/src/ tests/authority/"),
-    ("hyper_util::client", "crates/http-client/ crates/tls/src/stream.rs"),
-    ("nix::sys::socket", "crates/dispatcher/src/transport/datagrams.rs crates/load/"),
-    ("nix::sys::prctl", "crates/vedette/src/main.rs"),
+    ("rustls::", "crates/support/tls/src/ tests/authority/"),
+    ("hyper_util::client", "crates/support/http-client/ crates/support/tls/src/stream.rs"),
+    ("nix::sys::socket", "crates/roles/dispatcher/src/transport/datagrams.rs crates/roles/load/"),
+    ("nix::sys::prctl", "crates/roles/vedette/src/main.rs"),
     ("nix::sys::statvfs", "cluster/src/disk_space.rs"),
-    ("nix::sys::resource", "crates/vedette/src/descriptors.rs crates/vedette/src/metrics.rs"),
-    ("hickory_resolver::", "crates/dispatcher/src/upstream/dns.rs"),
+    ("nix::sys::resource", "crates/roles/vedette/src/descriptors.rs crates/roles/vedette/src/metrics.rs"),
+    ("hickory_resolver::", "crates/roles/dispatcher/src/upstream/dns.rs"),
 ];
 
 #[test]
@@ -121,7 +124,7 @@ fn a_pure_crate_depends_on_nothing_that_does_io_and_bans_clocks_by_lint() {
 
 #[test]
 fn every_dependency_of_a_crate_is_named_in_its_code() {
-    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/vedette", "tests"]) {
+    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/roles/vedette", "tests"]) {
         let files = sources(&root().join(folder)).into_iter();
         let code: String = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
         for table in ["dependencies", "dev-dependencies", "build-dependencies"] {

@@ -15,10 +15,10 @@ use sip::{FlowToken, Frame, Limits, Message, NameAddr, NotSip, Secret, StreamFra
 
 // The file instead of its crate, whose gRPC dependencies would make a fuzz build take many minutes.
 #[allow(dead_code)]
-#[path = "../../../crates/presence-agent/src/requests/sdp.rs"]
+#[path = "../../../crates/core/presence-agent/src/requests/sdp.rs"]
 mod session;
 
-#[path = "../../../crates/sip/tests/messages/exercise.rs"]
+#[path = "../../../crates/protocol/sip/tests/messages/exercise.rs"]
 pub mod exercise;
 
 pub type Target = fn(&[u8]);

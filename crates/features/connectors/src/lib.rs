@@ -1,0 +1,49 @@
+//! Reports presence to other systems: signed webhooks, Microsoft Graph, and any HTTP service by a template.
+//!
+//! A node runs a [`Connector`] with [`run`] and sends it the newest state of each presentity for which this node is
+//! responsible. After a takeover the next node sends the last states again, with the same ids.
+//!
+//! | file | what | |
+//! |---|---|---|
+//! | `deliveries` | order, repeats, pauses and limits | pure |
+//! | `state`, `template` | the values of a state, and their places in a request | pure |
+//! | `webhook`, `http_service` | the requests of these connectors | pure |
+//! | `graph` | Microsoft Graph, with its login | |
+//! | `guard` | servers that a URL may lead to, and an HTTP client for such URLs | |
+//! | `stored` | connectors that came through the API, and their secrets | pure |
+//! | `run` | the task of a connector | |
+
+mod connector;
+mod connectors;
+mod deliveries;
+mod graph;
+pub mod guard;
+mod http_service;
+pub mod metrics;
+mod reply;
+mod run;
+mod secret;
+mod settings;
+mod state;
+mod stored;
+mod template;
+mod webhook;
+
+use std::time::Duration;
+
+pub use crate::settings::{
+    BadSettings, Flaw, GraphSettings, HttpSettings, Settings, Target, WebhookSettings,
+};
+pub use connector::{Connector, normalized};
+pub use connectors::{BadConnectors, Connectors};
+pub use deliveries::{
+    Counts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, Full, OwnStates,
+};
+pub use run::run;
+pub use secret::Secret;
+pub use state::State;
+pub use stored::{Author, BadRequest, StoredConnector};
+
+/// The limits of each request. Responses are short: a token or an error.
+const LIMITS: guard::RequestLimits =
+    guard::RequestLimits { timeout: Duration::from_secs(15), body: 64 * 1024 };

@@ -1,0 +1,233 @@
+//! The accounts file: TOML, one `[[account]]` for each account.
+//!
+//! ```toml
+//! [[account]]
+//! uri = "sip:alice@lab.test"
+//! password = "alicepw"
+//!
+//! [[account]]
+//! uri = "sip:bob@lab.test"
+//! ha1 = "58a81adbd40f2b3fc2c1c5e1b2c7b3f2"   # or 64 hex digits of SHA-256; of username:realm:password
+//! # All of these may be left out.
+//! blocked = true                            # denied whatever it asks [false]
+//! approve = "ask"                           # who is not `allowed` to watch bob waits for approval ["everybody"]
+//! allowed = ["sip:alice@lab.test"]
+//! max_expires = 600                         # seconds [0: as the manager is configured]
+//! max_subscriptions = 100                   # at one time [0: no limit]
+//! tenant = "acme"                           # whose customer it is [its domain says it]
+//! publishes_for_domain = true               # a PBX, which reports the calls of all users of its domain [false]
+//! publishes_for = ["sip:boss@lab.test"]     # a secretary or a door phone, which publishes for these users
+//! login = "9901"                            # the digest username [the user of `uri`]; an `ha1` is over this name
+//! addresses = ["sip:+49301234@lab.test"]    # bob has these addresses too
+//! ```
+//!
+//! `uri` is the main address, under which watchers see the user. The other lists may contain any address of a user.
+//!
+//! A spreadsheet that was saved as CSV contains the same (see `sheet`).
+//!
+//! An error is one line with the file and its line number, and nothing of the file is used: a server that starts
+//! without one of its accounts is harder to notice than one that does not start.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use icu_normalizer::ComposingNormalizerBorrowed;
+use placement::PresentityKey;
+use serde::Deserialize;
+use serde::de::Error;
+use settings::{Problem, Value};
+
+use super::sheet;
+use crate::accounts::{Account, Accounts, BadAccount, Secret, Watchers, logins};
+use crate::response::is_tenant;
+
+/// Why a file is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    #[error("cannot read the accounts file {file}: {error}")]
+    Unreadable { file: String, error: std::io::Error },
+    /// The message contains the file and the line.
+    #[error("{0}")]
+    Unusable(String),
+    #[error("{file}: it contains no {what}")]
+    Empty { file: String, what: &'static str },
+}
+
+/// The content of a file.
+pub struct Loaded {
+    pub accounts: Accounts,
+    /// Possible mistakes in the file.
+    pub warnings: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry {
+    uri: String,
+    password: Option<String>,
+    ha1: Option<String>,
+    #[serde(default)]
+    blocked: bool,
+    #[serde(default)]
+    approve: Approve,
+    #[serde(default)]
+    allowed: Vec<String>,
+    #[serde(default)]
+    max_expires: u32,
+    #[serde(default)]
+    max_subscriptions: u32,
+    #[serde(default)]
+    tenant: String,
+    #[serde(default)]
+    publishes_for_domain: bool,
+    #[serde(default)]
+    publishes_for: Vec<String>,
+    login: Option<String>,
+    #[serde(default)]
+    addresses: Vec<String>,
+}
+
+/// Whether watchers need approval.
+#[derive(Clone, Copy, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Approve {
+    #[default]
+    Everybody,
+    Ask,
+}
+
+pub(super) fn load(path: &Path) -> Result<Loaded, LoadError> {
+    let file = path.display().to_string();
+    let bytes = match std::fs::read(path) {
+        Ok(bytes) => bytes,
+        Err(error) => return Err(LoadError::Unreadable { file, error }),
+    };
+    read(&file, &bytes)
+}
+
+fn read(file: &str, bytes: &[u8]) -> Result<Loaded, LoadError> {
+    let decoded = settings::decode(bytes).map_err(|problem| LoadError::Unusable(problem.in_file(file)))?;
+    // Phones send a letter with its accent as one character (RFC 7616 section 4); macOS stores it as two.
+    let text = ComposingNormalizerBorrowed::new_nfc().normalize(&decoded.text);
+    let mut warnings = Vec::new();
+    if decoded.assumed {
+        warnings.push("it is not in UTF-8 and is read as Windows-1252: save it as UTF-8".to_owned());
+    }
+    if !is_sheet(file, &text) {
+        return Ok(Loaded { accounts: parse(file, &text)?, warnings });
+    }
+    let sheet = sheet::read(&text).map_err(|problem| LoadError::Unusable(problem.in_file(file)))?;
+    if !sheet.unused.is_empty() {
+        let known = |name: &String| match settings::closest(name, &sheet::KEYS) {
+            Some(known) => format!("{name} (did you mean `{known}`?)"),
+            None => name.clone(),
+        };
+        let unused: Vec<_> = sheet.unused.iter().map(known).collect();
+        warnings.push(format!("no account has these columns: {}", unused.join(", ")));
+    }
+    let accounts = accounts(sheet.accounts).map_err(|problem| LoadError::Unusable(problem.in_file(file)))?;
+    match accounts.is_empty() {
+        true => Err(LoadError::Empty { file: file.to_owned(), what: "account" }),
+        false => Ok(Loaded { accounts, warnings }),
+    }
+}
+
+/// Detects a spreadsheet by the name of the file. A `.txt` file is one unless it contains a TOML table.
+fn is_sheet(file: &str, text: &str) -> bool {
+    let extension = Path::new(file).extension().unwrap_or_default().to_ascii_lowercase();
+    match extension.to_str() {
+        Some("csv" | "tsv" | "tab") => true,
+        Some("txt") => !text.lines().any(|line| line.trim_start().starts_with('[')),
+        _ => false,
+    }
+}
+
+fn parse(file: &str, text: &str) -> Result<Accounts, LoadError> {
+    let read = settings::toml(text).and_then(Value::into_table).and_then(|mut table| {
+        let entries = table.remove("account").map(Value::into_list).unwrap_or_default();
+        match table.into_iter().next() {
+            Some((key, value)) => Err(Problem::unknown_field(&key, &["account"]).at(&value.origin)),
+            None => accounts(entries),
+        }
+    });
+    // The key is left out: the line is enough.
+    let place = |problem: &Problem| problem.line().map_or(file.to_owned(), |line| format!("{file}:{line}"));
+    let accounts = read.map_err(|problem| LoadError::Unusable(format!("{}: {problem}", place(&problem))))?;
+    match accounts.is_empty() {
+        true => Err(LoadError::Empty { file: file.to_owned(), what: "[[account]]" }),
+        false => Ok(accounts),
+    }
+}
+
+fn accounts(entries: Vec<Value>) -> Result<Accounts, Problem> {
+    let mut accounts = Accounts::default();
+    for value in entries {
+        let place = value.get("uri").unwrap_or(&value).origin.clone();
+        let added = Entry::deserialize(value)?.add_to(&mut accounts);
+        added.map_err(|bad| Problem::new(bad.to_string()).at(&place))?;
+    }
+    Ok(accounts)
+}
+
+impl Entry {
+    fn add_to(self, accounts: &mut Accounts) -> Result<(), BadAccount> {
+        let uri = self.uri.clone();
+        accounts.add(&uri, self.account(&uri)?)
+    }
+
+    fn account(self, uri: &str) -> Result<Account, BadAccount> {
+        let secret = match (self.password, self.ha1) {
+            (Some(password), None) => Secret::password(uri, password)?,
+            (None, Some(ha1)) => Secret::ha1(uri, &ha1)?,
+            (None, None) => return Err(BadAccount::NoSecret(uri.to_owned())),
+            (Some(_), Some(_)) => return Err(BadAccount::TwoSecrets(uri.to_owned())),
+        };
+        if !is_tenant(&self.tenant) {
+            return Err(BadAccount::Tenant(uri.to_owned()));
+        }
+        let address = PresentityKey::read(uri)?;
+        let read = |uris: &[String]| {
+            // A number or a name alone is in the domain of the user. Several in one text are refused.
+            let whole = |uri: &str| match uri.contains(['@', ':', ',', ' ']) {
+                true => uri.to_owned(),
+                false => format!("{uri}@{}", address.domain()),
+            };
+            let read = |uri: &String| {
+                PresentityKey::read(&whole(uri)).map_err(|bad| bad.in_domain(address.domain()))
+            };
+            uris.iter().map(read).collect::<Result<BTreeSet<_>, _>>()
+        };
+        let addresses = read(&self.addresses)?;
+        let login = self.login.unwrap_or_else(|| address.to_string());
+        if PresentityKey::of_username(&login, address.domain(), None).is_none() {
+            return Err(BadAccount::Login { account: uri.to_owned(), login });
+        }
+        let logins = logins(&login, &address, &addresses);
+        let publishes_for = read(&self.publishes_for)?;
+        if let Some(all) = publishes_for.iter().find(|address| address.user() == "*") {
+            return Err(BadAccount::WholeDomain { account: uri.to_owned(), address: all.to_string() });
+        }
+        let watchers = match self.approve {
+            Approve::Ask => Watchers::Only(read(&self.allowed)?),
+            Approve::Everybody if self.allowed.is_empty() => Watchers::All,
+            Approve::Everybody => return Err(BadAccount::AllowedUnasked(uri.to_owned())),
+        };
+        let Entry { blocked, max_expires, max_subscriptions, tenant, publishes_for_domain, .. } = self;
+        Ok(Account {
+            address: Some(address),
+            addresses,
+            logins,
+            secret,
+            blocked,
+            watchers,
+            max_expires,
+            max_subscriptions,
+            tenant,
+            publishes_for_domain,
+            publishes_for,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

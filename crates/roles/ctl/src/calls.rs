@@ -1,0 +1,102 @@
+//! `vedette ctl calls`: what happens to the calls of a user.
+
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+
+use web::json::CallDecision;
+
+use super::client::Client;
+use super::failure::Failure;
+use super::table::printable;
+
+#[derive(Debug, clap::Args)]
+pub struct Calls {
+    /// An address such as alice@vedette.test
+    uri: String,
+    /// The caller, a number or an address
+    #[arg(long, value_name = "CALLER", default_value = "", hide_default_value = true)]
+    from: String,
+    /// Replace the rules by those in a JSON file; - is the standard input
+    #[arg(long, value_name = "FILE", conflicts_with = "remove")]
+    set: Option<PathBuf>,
+    /// Remove the rules
+    #[arg(long)]
+    remove: bool,
+}
+
+pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+    let Calls { uri, from, set, remove } = args;
+    if remove {
+        client.remove_call_rules(&uri).await?;
+    }
+    let rules = match set {
+        Some(file) => client.set_call_rules(&uri, text(&file)?).await?,
+        None => client.call_rules(&uri).await?,
+    };
+    let decision = client.decide_call(&uri, &from).await?;
+    if as_json {
+        return super::answer(
+            out,
+            true,
+            &serde_json::json!({ "rules": rules, "decision": decision }),
+            |_| String::new(),
+        );
+    }
+    let from = if from.is_empty() { String::new() } else { format!(" from {}", printable(&from)) };
+    let rules = match rules.as_object().is_some_and(serde_json::Map::is_empty) {
+        true => "no rules\n".to_owned(),
+        false => format!("rules: {}\n", serde_json::to_string_pretty(&rules)?),
+    };
+    writeln!(out, "a call to {}{from} {}\n\n{}", printable(&uri), view(&decision), rules.trim_end())?;
+    Ok(())
+}
+
+/// Reads a file; - is the standard input.
+pub fn text(file: &Path) -> Result<String, Failure> {
+    let mut bytes = Vec::new();
+    let read = match file.as_os_str() == "-" {
+        true => std::io::stdin().read_to_end(&mut bytes).map(drop),
+        false => std::fs::read(file).map(|content| bytes = content),
+    };
+    let problem = |problem: String| Failure::Usage(format!("{}: {problem}", file.display()));
+    read.map_err(|error| problem(error.to_string()))?;
+    Ok(settings::decode(&bytes).map_err(|error| problem(error.to_string()))?.text.into_owned())
+}
+
+fn view(decision: &CallDecision) -> String {
+    let CallDecision { action, target, reason, if_busy, if_unanswered, answer_seconds } = decision;
+    match action.as_str() {
+        "forward" => format!("is forwarded to {}", printable(target)),
+        "refuse" => format!("is refused: {}", printable(reason)),
+        _ => {
+            let busy = (!if_busy.is_empty()).then(|| format!("if busy it goes to {}", printable(if_busy)));
+            let unanswered = (!if_unanswered.is_empty()).then(|| {
+                format!("after {answer_seconds} s without an answer to {}", printable(if_unanswered))
+            });
+            ["rings".to_owned()].into_iter().chain(busy).chain(unanswered).collect::<Vec<_>>().join("; ")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_decision_is_a_sentence() {
+        let rings = CallDecision {
+            action: "ring".into(),
+            if_unanswered: "sip:201@a.test".into(),
+            answer_seconds: 20,
+            ..CallDecision::default()
+        };
+        let refused = CallDecision {
+            action: "refuse".into(),
+            reason: "In a meeting".into(),
+            ..CallDecision::default()
+        };
+
+        assert_eq!(view(&rings), "rings; after 20 s without an answer to sip:201@a.test");
+        assert_eq!(view(&refused), "is refused: In a meeting");
+    }
+}

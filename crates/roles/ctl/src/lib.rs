@@ -1,0 +1,452 @@
+//! `vedette ctl`: queries and controls a running cluster from a shell.
+//!
+//! It only uses the HTTP API. On the host of a role the caller provides a [`LocalApi`]. Results go to standard
+//! output, errors to standard error. The exit status is 0 after success, 1 if the server refused, and 2 for wrong usage or an
+//! unreachable server.
+
+mod auth;
+mod backup;
+pub mod backup_progress;
+mod calls;
+mod client;
+mod connectors;
+mod failure;
+mod history;
+mod member;
+mod policy;
+mod probe;
+mod sse;
+mod table;
+mod token;
+mod upgrade;
+mod view;
+mod watch;
+
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use futures_util::future::LocalBoxFuture;
+use serde::Serialize;
+
+use client::Client;
+use failure::Failure;
+pub use token::token_file;
+pub use view::span;
+use web::json;
+
+/// The environment variable that names the settings file of a role.
+pub const CONFIG_VARIABLE: &str = "VEDETTE_CONFIG";
+const API: &str = "http://127.0.0.1:8080";
+/// The default lifetime of a status in seconds, the same as that of a phone's publication.
+const DEFAULT_EXPIRES: u64 = 3600;
+/// The default name of the source that `publish` sets.
+const SOURCE: &str = "ctl";
+
+/// Query and control a running cluster, and test a billing server.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  vedette ctl status
+  vedette ctl publish alice@vedette.test away --note Lunch
+  vedette ctl publish alice@vedette.test --remove
+  vedette ctl sources alice@vedette.test
+  vedette ctl history alice@vedette.test
+  vedette ctl presence alice@vedette.test
+  vedette ctl watch alice@vedette.test
+  vedette ctl --api http://10.0.0.7:8080 watchers sip:alice@vedette.test
+
+On the host of a role, such as in its container, the settings of that role are enough: its file (--config, VEDETTE_CONFIG) or
+VEDETTE_* variables have the managers and the certificate. --api overrides them.
+
+A URI needs no `sip:`. The token is read from VEDETTE_TOKEN, or from the file that `vedette up` writes for its user. Writes
+always need one, reads only on some servers. Tables are at most 100 characters wide, or COLUMNS. Exits with 1 if the server refused, and
+with 2 if it was not reached.")]
+pub struct Args {
+    /// The URL of the HTTP API [default: the managers in the settings, or http://127.0.0.1:8080]
+    #[arg(long, value_name = "URL", global = true, env = "VEDETTE_API")]
+    api: Option<String>,
+    /// The settings file of a role on this host
+    #[arg(long, value_name = "FILE", global = true, env = CONFIG_VARIABLE, value_parser = path_flag())]
+    pub config: Option<PathBuf>,
+    /// Print the API's JSON instead of tables
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Show members, roles, the leader of each group, log positions and counts
+    Status,
+    /// Show the state of a presentity as its watchers see it, with the document
+    #[command(after_help = "\
+Examples:
+  vedette ctl presence alice@vedette.test
+  vedette ctl presence alice@vedette.test --consistent")]
+    Presence {
+        /// An address such as alice@vedette.test
+        uri: String,
+        /// Read through the log, so that the state is not older than any earlier answer
+        #[arg(long)]
+        consistent: bool,
+    },
+    /// List the sources of a presentity: programs and phones, with the status of each
+    #[command(after_help = "\
+Example:
+  vedette ctl sources alice@vedette.test
+
+`vedette ctl publish URI --remove --source NAME` removes the source of a program. That of a phone ends when it expires.")]
+    Sources {
+        /// An address such as alice@vedette.test
+        uri: String,
+    },
+    /// List the watchers of a presentity, phones and programs, and the node that notifies each
+    #[command(after_help = "Example:\n  vedette ctl watchers alice@vedette.test")]
+    Watchers {
+        /// An address such as alice@vedette.test
+        uri: String,
+    },
+    /// Print a line for each change of a presentity until Ctrl-C
+    #[command(after_help = "\
+Examples:
+  vedette ctl watch alice@vedette.test
+  vedette ctl watch alice@vedette.test --json | jq .basic")]
+    Watch {
+        /// An address such as alice@vedette.test
+        uri: String,
+    },
+    /// List, export or delete the recorded changes of presentities, with their sources and times
+    #[command(after_help = "\
+Examples:
+  vedette ctl history alice@vedette.test                                   the latest changes
+  vedette ctl history alice@vedette.test --from 2026-03-01 --to 2026-03-31 --format csv > alice.csv
+  vedette ctl history alice@vedette.test --since 812.3                     the changes after that position
+  vedette ctl history vedette.test --from 2026-03-01 > march.csv           a domain; without it everybody
+  vedette ctl history alice@vedette.test --delete                          at all managers, for good")]
+    History(history::History),
+    /// Set the status of a presentity as a source beside its phones, or remove it
+    #[command(after_help = "\
+Examples:
+  vedette ctl publish alice@vedette.test away --note \"Back at two\"
+  vedette ctl publish alice@vedette.test donotdisturb --expires 0
+  vedette ctl publish alice@vedette.test --remove
+  vedette ctl publish alice@vedette.test --remove --source calendar
+  vedette ctl publish alice@vedette.test --contact tel:+4930123456,0.8
+
+The token is read from VEDETTE_TOKEN, or from the file that `vedette up` writes for its user.")]
+    Publish(Publish),
+    /// Show or change who may see what of a presentity, or of all users of a domain
+    #[command(after_help = "\
+Examples:
+  vedette ctl policy alice@vedette.test                                        list the rules
+  vedette ctl policy alice@vedette.test allow bob@vedette.test
+  vedette ctl policy alice@vedette.test allow '*@partner.test' --shows availability
+  vedette ctl policy alice@vedette.test block eve@vedette.test
+  vedette ctl policy alice@vedette.test remove eve@vedette.test
+  vedette ctl policy vedette.test confirm '*' --except '*@vedette.test'        the default of a domain
+
+A rule about somebody by name takes precedence over those about domains and everybody. Changes apply to present watchers at once.")]
+    Policy(policy::Policy),
+    /// Show or change a list to which phones subscribe under its address
+    #[command(after_help = "\
+Examples:
+  vedette ctl list reception@vedette.test alice@vedette.test bob@vedette.test
+  vedette ctl list reception@vedette.test
+  vedette ctl list reception@vedette.test --remove")]
+    List(policy::ListArgs),
+    /// Show or change what happens to a user's calls: forwards, do not disturb, callers that ring through
+    #[command(after_help = "\
+Examples:
+  vedette ctl calls alice@vedette.test --from 100         the rules, and what happens to a call from 100 now
+  echo '{\"forward\": {\"default\": {\"busy\": \"201\"}}}' | vedette ctl calls alice@vedette.test --set -
+  vedette ctl calls alice@vedette.test --remove
+
+docs/calls.md describes the rules.")]
+    Calls(calls::Calls),
+    /// List, set or remove the connectors, which report presence to other systems
+    #[command(after_help = "\
+Examples:
+  vedette ctl connectors                                  all, with what waits, the last delivery and the last error
+  vedette ctl connectors helpdesk --set helpdesk.json     {\"kind\": \"webhook\", \"url\": \"https://...\", \"secret\": \"whsec_...\"}
+  vedette ctl connectors helpdesk --remove
+
+docs/connectors.md describes the settings. Secrets are not shown, and stay if the file leaves them out.")]
+    Connectors(connectors::Args),
+    /// Explain why a watcher sees of a presentity what it sees: rules, subscription, last NOTIFY, sources
+    #[command(after_help = "Example:\n  vedette ctl explain bob@vedette.test alice@vedette.test")]
+    Explain(policy::Explain),
+    /// List the managers of the cluster, or drain, remove or add one
+    #[command(after_help = "\
+Examples:
+  vedette ctl member                     list the members and their states
+  vedette ctl member drain manager-2     before maintenance of its host; its next start ends the drain
+  vedette ctl member remove manager-4    permanently; it does not join again automatically
+  vedette ctl member add manager-4       lets it join again
+
+A new manager joins automatically when it is started. A manager can only be removed while a majority of the others answers.")]
+    Member {
+        #[command(subcommand)]
+        step: Option<member::Step>,
+    },
+    /// Show the state of an upgrade to a newer release, and finish it
+    #[command(after_help = "\
+Examples:
+  vedette ctl upgrade            the feature level that each manager supports
+  vedette ctl upgrade check      before an upgrade: check that every manager votes and no change is in progress
+  vedette ctl upgrade finish     use the new features; afterwards no manager can be downgraded
+
+Until an upgrade is finished the cluster behaves like the older release. It finishes automatically an hour after the last manager
+was upgraded, or after manager.finish_upgrade_seconds.")]
+    Upgrade {
+        #[command(subcommand)]
+        step: Option<upgrade::Step>,
+    },
+    /// Test the connection of a phone: a SIP round trip, also through load balancers and firewalls
+    #[command(after_help = "\
+Examples:
+  vedette ctl probe sip:sip.example.com
+  vedette ctl probe 'sip:192.0.2.1:5060;transport=tcp' --as alice@example.com --password alicepw
+
+Exits with 0 if the service answers and tells phones to use the same address; otherwise it prints one line with the problem.")]
+    Probe(probe::Args),
+    /// Write a backup of the cluster, from which `vedette restore` creates a new one
+    Backup(backup::Args),
+    /// Test a billing server against the gRPC interface vedette.v1.Auth
+    Auth(auth::Args),
+}
+
+#[derive(Debug, clap::Args)]
+struct Publish {
+    /// An address such as alice@vedette.test
+    uri: String,
+    /// The status: available, away, busy, donotdisturb, ...
+    #[arg(required_unless_present_any = ["contact", "remove"])]
+    status: Option<String>,
+    /// Another address of the person, with a priority from 0 to 1; may be repeated
+    #[arg(long, value_name = "URI[,P]", value_parser = contact)]
+    contact: Vec<json::Contact>,
+    /// A text that is displayed with the status
+    #[arg(long, value_name = "T", default_value = "", hide_default_value = true)]
+    note: String,
+    /// The lifetime in seconds; 0 keeps the status until --remove
+    #[arg(long, value_name = "S", default_value_t = DEFAULT_EXPIRES, value_parser = seconds)]
+    expires: u64,
+    /// Remove the source instead of setting a status
+    #[arg(long, conflicts_with_all = ["status", "contact", "note", "expires"])]
+    remove: bool,
+    /// The name of the source; `vedette ctl sources` lists them
+    #[arg(long, value_name = "NAME", default_value = SOURCE)]
+    source: String,
+}
+
+/// An API in this process, with the operator's token.
+pub struct LocalApi {
+    pub address: SocketAddr,
+    pub token: String,
+}
+
+impl Args {
+    /// Returns whether the command needs an API, and neither `--api` nor its variable names one.
+    pub fn lacks_api(&self) -> bool {
+        self.api.is_none() && !matches!(self.command, None | Some(Command::Auth(_) | Command::Probe(_)))
+    }
+}
+
+/// Runs the command with `local`, or else `--api`, or else the default address of `vedette up`. Returns the exit status of the process.
+pub fn run(args: Args, local: Option<LocalApi>) -> LocalBoxFuture<'static, ExitCode> {
+    Box::pin(async move {
+        let Some(command) = args.command else {
+            eprint!("{}", help());
+            return ExitCode::from(2);
+        };
+        let done = async {
+            let client = match local {
+                Some(local) => Client::new(&format!("http://{}", local.address))?.with_token(local.token),
+                None => Client::new(args.api.as_deref().unwrap_or(API))?,
+            };
+            perform(&client, command, args.json, &mut std::io::stdout()).await
+        };
+        match done.await {
+            // The reader of a pipe has ended, as in `vedette ctl watch ... | head`.
+            Ok(()) | Err(Failure::ReaderGone) => ExitCode::SUCCESS,
+            Err(failure) => {
+                eprintln!("vedette ctl: {failure}");
+                failure.exit_code()
+            }
+        }
+    })
+}
+
+/// Returns the parser of a flag that names a file or folder. It replaces `~`, which the shell does not do in `--data=~/vedette`.
+pub fn path_flag() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(|path| settings::in_home(path, std::env::var_os("HOME").as_deref()))
+}
+
+async fn perform(
+    client: &Client,
+    command: Command,
+    as_json: bool,
+    out: &mut impl Write,
+) -> Result<(), Failure> {
+    match command {
+        Command::Status => answer(out, as_json, &client.status().await?, view::status),
+        Command::Presence { uri, consistent } => {
+            answer(out, as_json, &client.presence(&uri, consistent).await?, view::presence)
+        }
+        Command::Sources { uri } => answer(out, as_json, &client.sources(&uri).await?, view::sources),
+        Command::Watchers { uri } => answer(out, as_json, &client.watchers(&uri).await?, view::watchers),
+        Command::Watch { uri } => watch::until_interrupted(client, &uri, as_json, out).await,
+        Command::History(args) => history::run(client, args, as_json, out).await,
+        Command::Publish(Publish { uri, source, remove: true, .. }) => {
+            answer(out, as_json, &client.remove(&uri, &source).await?, view::removed)
+        }
+        Command::Publish(publish) => {
+            let body = json::SetSource {
+                status: publish.status.unwrap_or_default(),
+                note: publish.note,
+                expires: publish.expires,
+                contacts: publish.contact,
+                mailbox: None,
+            };
+            let done = client.publish(&publish.uri, &publish.source, &body).await?;
+            answer(out, as_json, &done, |done| view::published(done, &body))
+        }
+        Command::Policy(args) => policy::policy(client, args, as_json, out).await,
+        Command::List(args) => policy::list(client, args, as_json, out).await,
+        Command::Calls(args) => calls::run(client, args, as_json, out).await,
+        Command::Connectors(args) => connectors::run(client, args, as_json, out).await,
+        Command::Explain(args) => policy::explain(client, args, as_json, out).await,
+        Command::Member { step } => member::run(client, step, as_json, out).await,
+        Command::Upgrade { step } => upgrade::run(client, step, as_json, out).await,
+        Command::Probe(args) => answer(out, as_json, &probe::run(&args).await?, ToString::to_string),
+        Command::Backup(args) => backup::run(client, &args, as_json, out).await,
+        Command::Auth(auth) => auth::run(auth, as_json, out).await,
+    }
+}
+
+/// Parses a number like the API; the server checks its range.
+fn seconds(text: &str) -> Result<u64, String> {
+    json::whole_in(text).ok_or_else(|| "write a number of seconds such as 3600".to_owned())
+}
+
+/// Parses an address with an optional priority after the last comma.
+fn contact(text: &str) -> Result<json::Contact, String> {
+    let (uri, priority) = match text.rsplit_once(',') {
+        Some((uri, priority)) => (uri, priority.trim().parse::<f64>().ok()),
+        None => (text, Some(0.0)),
+    };
+    let contact = priority.map(|priority| json::Contact { uri: uri.to_owned(), priority });
+    contact
+        .filter(|contact| contact.thousandths().is_some())
+        .ok_or_else(|| "write it as tel:+4930123456,0.8 with a priority from 0 to 1".to_owned())
+}
+
+fn answer<T: Serialize>(
+    out: &mut impl Write,
+    as_json: bool,
+    value: &T,
+    view: impl Fn(&T) -> String,
+) -> Result<(), Failure> {
+    let text = if as_json { serde_json::to_string_pretty(value)? } else { view(value) };
+    writeln!(out, "{}", text.trim_end())?;
+    Ok(())
+}
+
+fn help() -> String {
+    let ctl = clap::Command::new("ctl").bin_name("vedette ctl").disable_help_subcommand(true);
+    <Args as clap::Args>::augment_args(ctl).render_help().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    fn parse(line: &str) -> Result<Args, clap::Error> {
+        Line::try_parse_from(["ctl"].into_iter().chain(line.split(' '))).map(|line| line.args)
+    }
+
+    #[test]
+    fn flags_may_be_before_and_after_the_command() {
+        for line in ["--json watch alice@a.test", "watch alice@a.test --json", "watch --json alice@a.test"] {
+            let args = parse(line).unwrap();
+            assert!(args.json && matches!(args.command, Some(Command::Watch { .. })), "{line}");
+        }
+        assert_eq!(parse("status --api http://b:1").unwrap().api.as_deref(), Some("http://b:1"));
+    }
+
+    #[test]
+    fn a_wrong_command_line_is_refused() {
+        for line in [
+            "",
+            "presence",
+            "publish alice@a.test",
+            "publish a@a.test away --expires soon",
+            "publish a@a.test away --remove",
+            "publish a@a.test --remove --expires 60",
+            "publish a@a.test --contact tel:+49,2",
+            "history a@a.test --format xml",
+            "restart",
+        ] {
+            assert!(parse(line).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_source_may_have_contacts_and_no_status() {
+        let args = parse("publish a@a.test --contact tel:+4930,0.8 --contact sip:a@b.test;lr").unwrap();
+        let Some(Command::Publish(publish)) = args.command else { panic!("this is publish") };
+
+        let contact = |uri: &str, priority| json::Contact { uri: uri.into(), priority };
+        assert_eq!(publish.contact, [contact("tel:+4930", 0.8), contact("sip:a@b.test;lr", 0.0)]);
+        assert_eq!(publish.status, None);
+    }
+
+    #[test]
+    fn publish_and_remove_use_the_same_default_source() {
+        let named = |line| match parse(line).unwrap().command {
+            Some(Command::Publish(Publish { source, remove, .. })) => (source, remove),
+            _ => panic!("this is publish"),
+        };
+
+        assert_eq!(named("publish a@a.test away --expires 3600.0"), ("ctl".into(), false));
+        assert_eq!(named("publish a@a.test --remove"), ("ctl".into(), true));
+        assert_eq!(named("publish a@a.test --remove --source calendar"), ("calendar".into(), true));
+    }
+
+    #[test]
+    fn the_help_has_every_command_and_examples() {
+        let help = help();
+
+        for word in [
+            "status", "presence", "sources", "watchers", "watch", "history", "publish", "policy", "list",
+            "calls", "explain", "member", "upgrade", "probe", "backup", "auth",
+        ] {
+            assert!(help.contains(&format!("  {word} ")), "{help}");
+        }
+        assert!(help.contains("Usage: vedette ctl [OPTIONS]") && help.contains("Examples:"), "{help}");
+    }
+
+    #[tokio::test]
+    async fn an_unreachable_server_is_reported_with_the_remedy() {
+        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let client = Client::new(&format!("http://{closed}")).unwrap();
+
+        let failure =
+            perform(&client, Command::Status, false, &mut Vec::new()).await.unwrap_err().to_string();
+
+        assert!(failure.starts_with(&format!("no server answers at http://{closed}")), "{failure}");
+        assert!(failure.contains("vedette up") && !failure.contains('\n'), "{failure}");
+    }
+}

@@ -1,0 +1,580 @@
+//! Conversion between the values of the agent and the messages of the gRPC API.
+
+use bytes::Bytes;
+use calendar::UserCalendar;
+use call_rules::{CallRules, Decision};
+use cluster::{
+    Group, MemberAction, MemberState, MemberStatus, MemberSupport, MembersStatus, Role, UpgradeStatus,
+};
+use history::{Change, ChangeKind, Gap, Query, Span};
+use placement::directory::Member;
+use placement::{Directory, NodeId, PresentityKey};
+use presence::document_summary::summarize;
+use presence::format::pidf::{Document, DocumentLimits, STORED_DOCUMENT_BYTES};
+use presence::format::resource_lists::MOST_ENTRIES;
+use presence::package;
+use presence::policy::Ruleset;
+use presence::position::Position;
+use presence::status::{AltContact, MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, Status, is_source_name};
+use presence_agent::api::{
+    Counts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials, SetDocument,
+    SetSource, SourceState, WatcherState,
+};
+use presence_agent::feature_code::{FeatureCode, SOURCE};
+use presence_agent::shard::StoredDocuments;
+use prost::Message as _;
+use proto::v1;
+
+/// The longest address of a following program, in bytes.
+const MAX_PROGRAM: usize = 128;
+/// The longest field of credentials, in bytes.
+const MAX_CREDENTIAL: usize = 512;
+
+/// Refuses a call. `hint`: the remedy.
+pub fn refused(code: tonic::Code, error: String, hint: &'static str) -> tonic::Status {
+    tonic::Status::with_details(code, error, Bytes::from_static(hint.as_bytes()))
+}
+
+/// The reason why a request is invalid, and what would be valid.
+pub type Invalid = String;
+
+pub fn presentity(text: &str, domains: &[String]) -> Result<PresentityKey, Invalid> {
+    let example = domains.first().map_or("", String::as_str);
+    let key = PresentityKey::read(text).map_err(|bad| bad.in_domain(example).to_string())?;
+    if !domains.iter().any(|domain| domain == key.domain()) {
+        return Err(format!(
+            "the domain {:?} is not served here; use one of {}",
+            key.domain(),
+            domains.join(", ")
+        ));
+    }
+    Ok(key)
+}
+
+/// Parses the address of a presentity, or a domain as `@example.com`.
+pub fn owner(text: &str, domains: &[String]) -> Result<PresentityKey, Invalid> {
+    let Some(domain) = text.strip_prefix('@') else { return presentity(text, domains) };
+    match domains.iter().find(|served| served.eq_ignore_ascii_case(domain)) {
+        Some(served) => Ok(PresentityKey::of_domain(served)),
+        None => Err(format!("the domain {domain:?} is not served here; use one of {}", domains.join(", "))),
+    }
+}
+
+/// Checks a document about a presentity. XCAP documents were checked by the HTTP role.
+pub fn set_document(request: v1::SetDocumentRequest, domains: &[String]) -> Result<SetDocument, Invalid> {
+    let v1::SetDocumentRequest { presentity, name, mut document, replaces } = request;
+    let key = owner(&presentity, domains)?;
+    if document.len() > STORED_DOCUMENT_BYTES {
+        let size = document.len();
+        return Err(format!("the document has {size} bytes; the limit is {STORED_DOCUMENT_BYTES}"));
+    }
+    let checked = match name.as_str() {
+        // `Record.DeleteHistory` sets it, and it stays.
+        StoredDocuments::HISTORY_DELETED => Err("the history is deleted in another way".to_owned()),
+        _ if document.is_empty() => Ok(()),
+        StoredDocuments::RULES => Ruleset::parse(&document).map(drop).map_err(|bad| bad.to_string()),
+        StoredDocuments::LIST => {
+            document = list(&document, domains)?.into();
+            Ok(())
+        }
+        StoredDocuments::OWN_LISTS => {
+            let lines = document.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+            let lines = lines.map(|line| list(line, domains)).collect::<Result<Vec<_>, _>>()?;
+            document = lines.join("\n").into();
+            Ok(())
+        }
+        StoredDocuments::CALL_RULES => CallRules::parse(&document).map(drop).map_err(|bad| bad.to_string()),
+        StoredDocuments::CALENDAR => {
+            let read = serde_json::from_slice::<UserCalendar>(&document);
+            read.map(drop).map_err(|error| error.to_string())
+        }
+        StoredDocuments::PERMANENT_STATUS => {
+            package::presence().check_body(&document, None).map(drop).map_err(|bad| bad.to_string())
+        }
+        "resource-lists" | "rls-services" => Ok(()),
+        name => Err(format!("{name:?} is not a document that a presentity has")),
+    };
+    checked?;
+    let replaces = position(&replaces)?.unwrap_or_default();
+    Ok(SetDocument { key, name, document, replaces })
+}
+
+/// Returns the keys of a list of addresses, separated by spaces.
+fn list(document: &[u8], domains: &[String]) -> Result<String, Invalid> {
+    let text = std::str::from_utf8(document).map_err(|_| "the list is not UTF-8".to_owned())?;
+    let example = domains.first().map_or("", String::as_str);
+    let key = |entry| PresentityKey::read(entry).map_err(|bad| bad.in_domain(example).to_string());
+    let keys = text.split_whitespace().map(key).collect::<Result<Vec<_>, _>>()?;
+    match keys.len() {
+        0..=MOST_ENTRIES => Ok(keys.iter().map(PresentityKey::as_str).collect::<Vec<_>>().join(" ")),
+        count => Err(format!("the list has {count} entries; the limit is {}", MOST_ENTRIES)),
+    }
+}
+
+/// `domain` is that of the called user.
+pub fn call_decision(decision: Decision, domain: &str) -> v1::CallDecision {
+    let mut made = v1::CallDecision::default();
+    let action = match decision {
+        Decision::Ring { if_busy, if_unanswered } => {
+            made.if_busy = if_busy.map(|target| target.uri(domain)).unwrap_or_default();
+            if let Some((target, seconds)) = if_unanswered {
+                (made.if_unanswered, made.answer_seconds) = (target.uri(domain), seconds);
+            }
+            "ring"
+        }
+        Decision::Forward(target) => {
+            made.target = target.uri(domain);
+            "forward"
+        }
+        Decision::Refuse { reason } => {
+            made.reason = reason;
+            "refuse"
+        }
+    };
+    v1::CallDecision { action: action.to_owned(), ..made }
+}
+
+pub fn explanation(explained: Explanation, directory: &Directory) -> v1::Explanation {
+    let subscription = |held: ExplainedSubscription| v1::ExplainedSubscription {
+        state: held.state.to_owned(),
+        owner: held.owner.0,
+        owner_name: directory.name_of(held.owner),
+        expires: held.seconds_left,
+        call_id: held.call_id,
+        last_notify: held.last_notify,
+        is_list: held.is_list,
+    };
+    v1::Explanation {
+        decided_by: explained.decided_by.to_owned(),
+        rules: explained.rules,
+        handling: explained.handling.to_owned(),
+        document: explained.document,
+        status: explained.status.name().to_owned(),
+        position: explained.position.to_string(),
+        subscriptions: explained.subscriptions.into_iter().map(subscription).collect(),
+    }
+}
+
+pub fn set_source(request: v1::PublishRequest, domains: &[String]) -> Result<SetSource, Invalid> {
+    let presentity = presentity(&request.presentity, domains)?;
+    let credentials = credentials(request.credentials)?;
+    let contacts = request.contacts.iter().map(|contact| (contact.uri.as_str(), contact.priority));
+    let contacts = AltContact::list(contacts).map_err(|error| error.to_string())?;
+    let status = match request.status.as_str() {
+        "" if !contacts.is_empty() || request.mailbox.is_some() => None,
+        name => Some(status(name)?),
+    };
+    if request.note.len() > MAX_NOTE {
+        return Err(format!("the note has {} bytes; the limit is {MAX_NOTE}", request.note.len()));
+    }
+    if request.expires > MAX_EXPIRES {
+        return Err(format!(
+            "`expires` is {} seconds, which is more than a year; give the remaining seconds, not a Unix time",
+            request.expires
+        ));
+    }
+    let note = Some(request.note).filter(|note| !note.is_empty());
+    let voice_messages = request.mailbox.map(|v1::Mailbox { new, old }| (new, old));
+    let state = Some(SourceState { status, note, contacts, expires: request.expires, voice_messages });
+    Ok(SetSource { presentity, source: source(request.source)?, state, credentials })
+}
+
+fn status(name: &str) -> Result<Status, Invalid> {
+    Status::parse(name).ok_or_else(|| {
+        let names: Vec<_> = Status::names().collect();
+        format!("the status {name:?} is unknown; use one of {}", names.join(", "))
+    })
+}
+
+/// Returns the dialled status and the change that sets it.
+pub fn dial(
+    request: v1::DialRequest,
+    feature_code: &str,
+    domains: &[String],
+) -> Result<(Status, SetSource), Invalid> {
+    let presentity = presentity(&request.account, domains)?;
+    let dialled = FeatureCode::parse(feature_code, &request.code, &request.digit);
+    let dialled = dialled.ok_or_else(|| match feature_code {
+        "" => "feature codes are disabled (`feature_code` is empty)".to_owned(),
+        code => format!("{:?} is not a feature code; the configured one is {code}", request.code),
+    })?;
+    let FeatureCode { status, note } = dialled.map_err(|error| error.to_string())?;
+    let note = Some(request.note).filter(|note| !note.is_empty()).or(note);
+    if note.as_ref().is_some_and(|note| note.len() > MAX_NOTE) {
+        return Err(format!("the note is longer than {MAX_NOTE} bytes"));
+    }
+    let state = Some(SourceState { status: Some(status), note, ..SourceState::default() });
+    Ok((status, SetSource { presentity, source: SOURCE.to_owned(), state, credentials: None }))
+}
+
+pub fn remove_source(request: v1::RemoveRequest, domains: &[String]) -> Result<SetSource, Invalid> {
+    let presentity = presentity(&request.presentity, domains)?;
+    let credentials = credentials(request.credentials)?;
+    Ok(SetSource { presentity, source: source(request.source)?, state: None, credentials })
+}
+
+fn credentials(credentials: Option<v1::Credentials>) -> Result<Option<ProgramCredentials>, Invalid> {
+    let Some(v1::Credentials { username, realm, password, source }) = credentials else { return Ok(None) };
+    let is_short = [&username, &realm, &password, &source].iter().all(|text| text.len() <= MAX_CREDENTIAL);
+    match is_short && !username.is_empty() && !realm.is_empty() {
+        true => Ok(Some(ProgramCredentials { username, realm, password, source })),
+        false => Err(format!(
+            "credentials need a username and a realm, and each field has at most {MAX_CREDENTIAL} bytes"
+        )),
+    }
+}
+
+/// Parses a position in the form "index.offset"; `None` for an empty text.
+pub fn position(text: &str) -> Result<Option<Position>, Invalid> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let position = Position::parse(text);
+    position
+        .map(Some)
+        .ok_or_else(|| format!("{text:?} is not a position; use one from a response, such as 120.3"))
+}
+
+fn source(name: String) -> Result<String, Invalid> {
+    if is_source_name(&name) {
+        Ok(name)
+    } else {
+        Err(format!(
+            "the name of a source needs 1 to {MAX_SOURCE} bytes without control characters, and must not start with \"phone \""
+        ))
+    }
+}
+
+pub fn state(state: PresentityState) -> v1::PresentityState {
+    v1::PresentityState {
+        presentity: state.presentity.renamed().unwrap_or(state.presentity).uri(),
+        position: state.position.to_string(),
+        basic: basic(state.open).to_owned(),
+        notes: state.notes,
+        activities: state.activities,
+        publications: state.publications as u32,
+        sources: state.sources as u32,
+        bindings: state.bindings as u32,
+        document: state.document,
+        status: state.status.name().to_owned(),
+    }
+}
+
+fn basic(open: bool) -> &'static str {
+    if open { "open" } else { "closed" }
+}
+
+pub fn live_source(live: LiveSource) -> v1::Source {
+    let said = summarize(&live.document);
+    v1::Source {
+        source: live.source,
+        event: live.event,
+        status: said.status.map(Status::name).unwrap_or_default().to_owned(),
+        basic: said.basic.map_or("", |basic| basic.as_str()).to_owned(),
+        activities: said.activities,
+        note: said.note.unwrap_or_default(),
+        contacts: contacts(&live.document),
+        expires: live.seconds_left.unwrap_or(0),
+        position: live.documented_at.to_string(),
+    }
+}
+
+/// Returns the contacts of a document besides the presentity itself; none if the document is invalid.
+fn contacts(document: &[u8]) -> Vec<v1::Contact> {
+    let Ok(document) = Document::parse(document, &DocumentLimits::default()) else { return Vec::new() };
+    let entity = document.entity().unwrap_or_default();
+    let without_scheme = |uri: &str| uri.split_once(':').map_or("", |(_, rest)| rest).to_owned();
+    let contacts = document.tuples().filter_map(|tuple| tuple.contact());
+    let contacts = contacts.filter(|contact| without_scheme(&contact.uri) != without_scheme(&entity));
+    let contact = |contact: presence::format::pidf::Contact<'_>| {
+        let priority = contact.priority.and_then(|text| text.parse::<f64>().ok()).unwrap_or(0.0);
+        v1::Contact { uri: contact.uri.into_owned(), priority: (priority * 1_000.0).round() as u32 }
+    };
+    contacts.map(contact).collect()
+}
+
+/// Checks the address of a following program.
+pub fn program(program: String) -> Result<String, Invalid> {
+    let valid = program.len() <= MAX_PROGRAM && !program.chars().any(char::is_control);
+    if valid {
+        Ok(program)
+    } else {
+        Err(format!("the address of a program has at most {MAX_PROGRAM} bytes, without control characters"))
+    }
+}
+
+pub fn follower(program: String, node: NodeId, directory: &Directory) -> v1::Follower {
+    v1::Follower { program, owner: node.0, owner_name: directory.name_of(node) }
+}
+
+pub fn watcher(watcher: WatcherState, directory: &Directory) -> v1::Watcher {
+    v1::Watcher {
+        watcher: PresentityKey::restored(&watcher.watcher).uri(),
+        event: watcher.event,
+        state: if watcher.pending { "pending" } else { "active" }.to_owned(),
+        expires: watcher.seconds_left,
+        owner: watcher.owner.0,
+        owner_name: directory.name_of(watcher.owner),
+        call_id: watcher.call_id,
+        tenant: watcher.tenant,
+    }
+}
+
+/// Returns a span of milliseconds; `to` is 0 without an end.
+pub fn span(from: u64, to: u64) -> Span {
+    Span { from, to: if to == 0 { u64::MAX } else { to } }
+}
+
+pub fn recorded_change(change: Change) -> v1::Change {
+    let (what, said) = match &change.kind {
+        ChangeKind::Published(summary) => ("said", v1::Said::decode(&**summary).unwrap_or_default()),
+        ChangeKind::Removed => ("removed", v1::Said::default()),
+        ChangeKind::Expired => ("expired", v1::Said::default()),
+    };
+    v1::Change {
+        position: Position(change.position).to_string(),
+        at: change.at,
+        source: change.source.into(),
+        what: what.to_owned(),
+        status: said.status,
+        basic: said.open.map_or("", basic).to_owned(),
+        activities: said.activities,
+        note: said.note,
+    }
+}
+
+pub fn export_piece(changes: Vec<Change>) -> v1::ExportPiece {
+    let change = |change: Change| v1::PresentityChange {
+        presentity: PresentityKey::restored(&change.presentity).uri(),
+        change: Some(recorded_change(change)),
+    };
+    v1::ExportPiece { changes: changes.into_iter().map(change).collect(), incomplete: false }
+}
+
+pub fn gap(gap: v1::RecordGap) -> Gap {
+    let v1::RecordGap { group, after, upto, day } = gap;
+    Gap { group, after, upto, day }
+}
+
+pub fn record_gap(gap: Gap) -> v1::RecordGap {
+    let Gap { group, after, upto, day } = gap;
+    v1::RecordGap { group, after, upto, day }
+}
+
+/// Returns changes for another manager.
+pub fn fill_piece(changes: Vec<Change>) -> v1::FillPiece {
+    let change = |change: Change| {
+        let (kind, said) = match change.kind {
+            ChangeKind::Published(summary) => (v1::DeedKind::Said, summary.into_vec()),
+            ChangeKind::Removed => (v1::DeedKind::Removed, Vec::new()),
+            ChangeKind::Expired => (v1::DeedKind::Expired, Vec::new()),
+        };
+        let deed = v1::DeedRecord { source: change.source.into(), kind: kind.into(), said: said.into() };
+        let (presentity, at, position) = (change.presentity.into(), change.at, change.position);
+        v1::RecordedChange { presentity, at, position, deed: Some(deed) }
+    };
+    v1::FillPiece { changes: changes.into_iter().map(change).collect(), missing: Vec::new() }
+}
+
+/// Returns the changes of another manager that belong to this gap.
+pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<Change> {
+    let change = |change: v1::RecordedChange| {
+        let deed = change.deed.unwrap_or_default();
+        let kind = match deed.kind() {
+            v1::DeedKind::Said => ChangeKind::Published((&*deed.said).into()),
+            v1::DeedKind::Removed => ChangeKind::Removed,
+            v1::DeedKind::Expired => ChangeKind::Expired,
+        };
+        let (presentity, source) = (change.presentity.into(), deed.source.into());
+        Change { presentity, at: change.at, group: gap.group, position: change.position, source, kind }
+    };
+    let query = Query::of_gap(gap);
+    piece.changes.into_iter().map(change).filter(|change| query.admits(change)).collect()
+}
+
+pub fn member(node: NodeId, member: &Member) -> v1::Member {
+    let Member { name, grpc, sip, advertise, .. } = member.clone();
+    v1::Member { node: node.0, name, grpc, sip, advertise }
+}
+
+pub fn members(status: MembersStatus) -> v1::MembersStatus {
+    let member = |MemberStatus { node, name, grpc, sip, state, error }| v1::MemberStatus {
+        node: node.0,
+        name,
+        grpc,
+        sip,
+        state: match state {
+            MemberState::Voter => "voter",
+            MemberState::Learner => "learner",
+            MemberState::Drained => "drained",
+            MemberState::Leaving => "leaving",
+        }
+        .to_owned(),
+        error: error.unwrap_or_default(),
+    };
+    v1::MembersStatus { members: status.members.into_iter().map(member).collect(), removed: status.removed }
+}
+
+/// Returns `None` for an action that is missing or unknown to this build.
+pub fn member_action(change: v1::MemberChange) -> Option<MemberAction> {
+    match change {
+        v1::MemberChange::Unspecified => None,
+        v1::MemberChange::Add => Some(MemberAction::Add),
+        v1::MemberChange::Drain => Some(MemberAction::Drain),
+        v1::MemberChange::Remove => Some(MemberAction::Remove),
+    }
+}
+
+pub fn upgrade(status: UpgradeStatus) -> v1::UpgradeStatus {
+    let (next, prevented) = match status.next_level() {
+        Ok(next) => (next.unwrap_or(0), String::new()),
+        Err(prevented) => (0, prevented.to_string()),
+    };
+    let member = |MemberSupport { node, name, supports }| {
+        let (supports, error) = match supports {
+            Ok(supports) => (supports, String::new()),
+            Err(error) => (0, error),
+        };
+        v1::MemberSupport { node: node.0, name, supports, error }
+    };
+    let members = status.members.into_iter().map(member).collect();
+    v1::UpgradeStatus { level: status.level, members, prevented, next }
+}
+
+pub fn group(group: &Group, counts: Counts) -> v1::GroupStatus {
+    let status = group.status();
+    let role = match status.role {
+        Role::Leader => "leader",
+        Role::Candidate => "candidate",
+        Role::Follower => "follower",
+        Role::Learner => "learner",
+        Role::Stopped => "stopped",
+    };
+    v1::GroupStatus {
+        group: group.id().0,
+        role: role.to_owned(),
+        leader: status.leader.map_or(0, |leader| leader.0),
+        term: status.term,
+        last_log: status.last_log,
+        committed: status.committed,
+        applied: status.applied,
+        snapshot: status.snapshot,
+        voters: group.voters().into_iter().map(|node| node.0).collect(),
+        counts: Some(v1::Counts {
+            presentities: counts.presentities as u64,
+            publications: counts.publications as u64,
+            sources: counts.sources as u64,
+            bindings: counts.bindings as u64,
+            subscriptions: counts.subscriptions as u64,
+            owned: counts.owned as u64,
+            dirty: counts.dirty as u64,
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_is_parsed_as_it_is_written() {
+        let position_7_3 = Position::new(7, 3);
+
+        assert_eq!(position(&position_7_3.to_string()), Ok(Some(position_7_3)));
+        assert_eq!(position(""), Ok(None));
+        for nonsense in ["7", "7.x", "-1.0", "1.1024", "99999999999999999999.0", "9007199254740992.0"] {
+            assert!(position(nonsense).is_err(), "{nonsense}");
+        }
+    }
+
+    fn published(status: &str, contacts: &[(&str, u32)]) -> Result<SourceState, Invalid> {
+        let contact =
+            |(uri, priority): &(&str, u32)| v1::Contact { uri: (*uri).to_owned(), priority: *priority };
+        let request = v1::PublishRequest {
+            presentity: "sip:alice@lab.test".into(),
+            source: "portal".into(),
+            status: status.into(),
+            contacts: contacts.iter().map(contact).collect(),
+            ..v1::PublishRequest::default()
+        };
+        set_source(request, &["lab.test".to_owned()]).map(|change| change.state.expect("it says something"))
+    }
+
+    #[test]
+    fn a_source_needs_a_status_or_contacts() {
+        let number = ("tel:+4930123456", 800);
+
+        assert_eq!(published("away", &[]).unwrap().status, Some(Status::Away));
+        assert_eq!(published("", &[number]).unwrap().status, None);
+        assert_eq!(published("away", &[number]).unwrap().contacts.len(), 1);
+        assert!(published("", &[]).is_err());
+        assert!(published("away", &[("javascript:x", 0)]).is_err());
+        assert!(published("away", &[("tel:1", 1_001)]).is_err());
+    }
+
+    #[test]
+    fn a_source_is_described_by_the_summary_of_its_document() {
+        let number = AltContact::new("tel:+4930123456", 800).unwrap();
+        let document = Status::document(Some(Status::Away), "sip:alice@lab.test", Some("Lunch"), &[number]);
+        let live = LiveSource {
+            source: "portal".into(),
+            event: "presence".into(),
+            document: document.into(),
+            seconds_left: None,
+            documented_at: Position::new(7, 3),
+        };
+
+        let source = live_source(live);
+
+        assert_eq!(
+            (&*source.status, &*source.basic, &*source.note, source.expires),
+            ("away", "open", "Lunch", 0)
+        );
+        let contacts: Vec<_> = source.contacts.iter().map(|found| (&*found.uri, found.priority)).collect();
+        assert_eq!(contacts, [("tel:+4930123456", 800)], "the presentity's own address is left out");
+    }
+
+    #[test]
+    fn a_lifetime_above_a_year_is_refused() {
+        let request = v1::PublishRequest {
+            presentity: "sip:alice@lab.test".into(),
+            source: "portal".into(),
+            status: "away".into(),
+            expires: 1_798_135_200,
+            ..v1::PublishRequest::default()
+        };
+
+        let refused = set_source(request, &["lab.test".to_owned()]).unwrap_err();
+
+        assert!(refused.contains("`expires` is 1798135200 seconds"), "{refused}");
+    }
+
+    fn dialled(code: &str, digit: &str) -> Result<(Status, SetSource), Invalid> {
+        let request = v1::DialRequest {
+            account: "sip:alice@lab.test".into(),
+            code: code.into(),
+            digit: digit.into(),
+            note: String::new(),
+        };
+        dial(request, "*48", &["lab.test".to_owned()])
+    }
+
+    #[test]
+    fn a_voice_menu_sets_a_status_that_does_not_expire() {
+        let (status, change) = dialled("*48", "5").unwrap();
+        let state = change.state.unwrap();
+        assert_eq!(
+            (status, state.status, state.expires),
+            (Status::DoNotDisturb, Some(Status::DoNotDisturb), 0)
+        );
+
+        let (status, change) = dialled("*482", "").unwrap();
+        assert_eq!((status, change.state.unwrap().status), (Status::Available, Some(Status::Available)));
+    }
+
+    #[test]
+    fn a_wrong_code_or_digit_is_refused_with_the_valid_ones() {
+        assert!(dialled("*99", "5").unwrap_err().contains("*48"));
+        assert!(dialled("*48", "9").unwrap_err().contains("5 do not disturb"));
+    }
+}

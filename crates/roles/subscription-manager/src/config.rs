@@ -1,0 +1,137 @@
+//! The configuration of a manager.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cluster::{DeclaredMember, Timings};
+use presence_agent::Tenants;
+use presence_agent::config::{AgentLimits, Expires};
+use sip::Secret;
+use sip::digest::Algorithm;
+
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The name of this manager in the cluster.
+    pub name: String,
+    /// The address for connections of dispatchers. Internal: loopback or a closed network.
+    pub sip: SocketAddr,
+    /// The `host:port` for dispatchers.
+    pub advertise_sip: String,
+    /// The address for other managers, the HTTP role and operators. Internal too.
+    pub grpc: SocketAddr,
+    /// The `host:port` by which the other managers know this one.
+    pub known_grpc: String,
+    /// The `host:port` that other managers connect to first; `None` uses `known_grpc` only.
+    pub advertise_grpc: Option<String>,
+    /// The folder of the log, the snapshots and the node's identity.
+    pub data: PathBuf,
+    /// TLS for all internal connections, in both directions.
+    pub internal_tls: tls::InternalTls,
+    /// The managers that bootstrap a cluster. A manager that is not listed joins an existing one.
+    pub members: Vec<DeclaredMember>,
+    /// The number of presence groups, set when the cluster is bootstrapped.
+    pub groups: u32,
+    pub domains: Vec<String>,
+    /// Which users may watch which across domains.
+    pub tenants: Tenants,
+    pub secret: Secret,
+    pub auth: Auth,
+    /// The digest algorithms to offer, in this order.
+    pub algorithms: Vec<Algorithm>,
+    /// Prefixes of User-Agent values that are offered MD5 alone.
+    pub md5_only: Vec<String>,
+    /// The prefix of a dialled status; empty disables feature codes.
+    pub feature_code: String,
+    /// Whether P-Asserted-Identity is trusted.
+    pub trust_asserted_identity: bool,
+    /// Whether a digest with a used `nc` is challenged again.
+    pub check_nc: bool,
+    /// Whether a NOTIFY without a response ends the subscription.
+    pub end_on_timeout: bool,
+    /// Whether watchers of the same domain see the other party of a call.
+    pub expose_remote: bool,
+    pub subscribe: Expires,
+    pub publish: Expires,
+    pub register: Expires,
+    pub agent_limits: AgentLimits,
+    pub cluster_limits: cluster::Limits,
+    pub levels: cluster::Levels,
+    pub timings: Timings,
+    pub limits: LinkLimits,
+    pub room: RoomLimits,
+    /// What the permanent record of presence changes keeps; with 0 days there is none.
+    pub record: history::Limits,
+    /// Receives the spans of traced requests.
+    pub traces: traces::Traces,
+    /// Other systems that get the states of presentities.
+    pub connectors: connectors::Connectors,
+}
+
+/// How requests are authorised.
+#[derive(Clone, Debug)]
+pub enum Auth {
+    /// No authentication; everything is allowed.
+    Open,
+    /// By the auth-adapters at these URLs. A URL may resolve to several.
+    Adapters(Vec<String>),
+}
+
+/// Limits of memory and disk. Beyond them new state is refused: 503 with Retry-After.
+#[derive(Clone, Copy, Debug)]
+pub struct RoomLimits {
+    /// The usable part of the memory limit, in percent; 100 disables this limit.
+    pub memory_percent: u8,
+    /// The part of the data folder's disk that must stay free, in percent; 0 disables this limit.
+    pub free_disk_percent: u8,
+    /// The memory limit of this process in bytes; 0 uses that of the system.
+    pub memory: u64,
+}
+
+/// Limits of the links.
+#[derive(Clone, Copy, Debug)]
+pub struct LinkLimits {
+    /// Inputs waiting for the driver of one group. At the limit the links stop reading.
+    pub inputs: usize,
+    /// Messages waiting for one dispatcher. At the limit its connection is closed, because it does not read.
+    pub link_queue: usize,
+    /// The bytes of these messages, with the same consequence.
+    pub link_bytes: usize,
+    /// Connections of dispatchers. Above: new ones are closed at once.
+    pub links: usize,
+    /// How long a dispatcher may be silent. Dispatchers ping four times per second, so a silent one has lost its
+    /// host or network (otherwise the connection would have been closed). Its connection is closed, and another
+    /// dispatcher with its listener sends the NOTIFYs within 2 s.
+    pub silence: Duration,
+    /// Pending authorisation requests. Above: the request is answered 503.
+    pub questions: usize,
+    /// The time for an answer of billing. After it the request is answered 503.
+    pub verdict_timeout: Duration,
+    /// Programs that follow presentities of one group. Above: the API answers RESOURCE_EXHAUSTED.
+    pub followers: usize,
+    /// Connectors that come through the API, for each domain and for all domains. Above: the API answers FAILED_PRECONDITION.
+    pub connectors: usize,
+}
+
+impl Default for RoomLimits {
+    fn default() -> RoomLimits {
+        RoomLimits { memory_percent: 85, free_disk_percent: 10, memory: 0 }
+    }
+}
+
+impl Default for LinkLimits {
+    fn default() -> LinkLimits {
+        LinkLimits {
+            inputs: 4_096,
+            link_queue: 16_384,
+            link_bytes: 64 * 1024 * 1024,
+            links: 256,
+            silence: Duration::from_millis(1_250),
+            questions: 1_024,
+            // Less than the second after which a dispatcher tries the next manager, which would ask billing again.
+            verdict_timeout: Duration::from_millis(800),
+            followers: 1_024,
+            connectors: 16,
+        }
+    }
+}

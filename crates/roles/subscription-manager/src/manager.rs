@@ -1,0 +1,429 @@
+//! Starts a manager: its cluster node, a driver for each group, and the links.
+//!
+//! It answers other managers as soon as it runs. Dispatchers and API clients are served once it is a member of a
+//! cluster and has read its log.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use anyhow::Context;
+use cluster::{Declared, DiskSpace, Group, GroupEvents, Keys, Members, Node, NodeConfig, Startup};
+use history::Recorder;
+use placement::{GroupId, rendezvous};
+use presence_agent::{Agent, Bound};
+use proto::v1::admin_server::AdminServer;
+use proto::v1::call_policy_server::CallPolicyServer;
+use proto::v1::connectors_server::ConnectorsServer;
+use proto::v1::presence_server::PresenceServer;
+use proto::v1::record_server::RecordServer;
+use tls::{Incoming, Protocol};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+use tracing::{error, info, warn};
+
+use crate::api_link::{Api, ApiLink};
+use crate::auth_link::AuthLink;
+use crate::calendars::Calendars;
+use crate::config::{Auth, Config};
+use crate::demux::Demux;
+use crate::driver::{Clock, Driver, Input, Replies};
+use crate::followers::Followers;
+use crate::known_connectors::KnownConnectors;
+use crate::metrics::{Gauges, Meters};
+use crate::record_gaps::GapFiller;
+use crate::record_reader::RecordReader;
+use crate::record_writer::RecordWriter;
+use crate::reports::Reports;
+use crate::shortage;
+use crate::sip_link::Links;
+use crate::spans::Tracer;
+
+/// A manager whose ports are bound and whose data folder is locked.
+pub struct Manager {
+    config: Config,
+    startup: Startup,
+    auth: Option<AuthLink>,
+    api: ApiLink,
+    demux: Arc<OnceLock<Demux>>,
+    members: Arc<OnceLock<Members>>,
+    /// Bound to reserve the port. It listens once the manager can answer.
+    sip: TcpSocket,
+    grpc: TcpListener,
+}
+
+/// The folder of the record, in the data folder.
+const RECORD: &str = "record";
+/// The record takes at most this part of the disk.
+const RECORD_SHARE: u64 = 4;
+/// Connections waiting to be accepted.
+const BACKLOG: u32 = 1_024;
+
+#[derive(Debug, thiserror::Error)]
+pub enum BindError {
+    #[error("cannot listen on {address}: {error}")]
+    Listen { address: SocketAddr, error: std::io::Error },
+    #[error(transparent)]
+    Start(#[from] cluster::StartError),
+    #[error("{0:#}")]
+    Config(anyhow::Error),
+}
+
+impl Manager {
+    pub async fn bind(config: Config) -> Result<Manager, BindError> {
+        let listen = |address| move |error| BindError::Listen { address, error };
+        let sip = bind(config.sip).map_err(listen(config.sip))?;
+        let grpc = TcpListener::bind(config.grpc).await.map_err(listen(config.grpc))?;
+        let auth = match &config.auth {
+            Auth::Open => {
+                warn!("auth = \"open\": NO AUTHENTICATION, everything is allowed to everyone");
+                None
+            }
+            Auth::Adapters(urls) => {
+                Some(AuthLink::new(urls, config.limits, &config.internal_tls).map_err(BindError::Config)?)
+            }
+        };
+        let startup = Startup::open(node_config(&config)).await?;
+        let (api, demux, members) = (ApiLink::new(), Arc::default(), Arc::default());
+        Ok(Manager { config, startup, auth, api, demux, members, sip, grpc })
+    }
+
+    /// Checks the configuration without binding ports or opening files.
+    pub fn check(config: &Config) -> anyhow::Result<()> {
+        node_config(config).check().context("`manager.members`")?;
+        match &config.auth {
+            Auth::Open => Ok(()),
+            Auth::Adapters(urls) => AuthLink::check(urls),
+        }
+    }
+
+    /// Returns a check for readiness probes: whether this manager votes in every group and serves it, or why not.
+    /// An orchestrator must not replace the next manager before this one is ready.
+    pub fn ready(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {
+        let (demux, members, waiting) = (self.demux.clone(), self.members.clone(), self.startup.waiting());
+        move || match (demux.get(), members.get()) {
+            (Some(demux), Some(members)) => {
+                members.votes_here()?;
+                if demux.serves_all() { Ok(()) } else { Err("not every group is served".to_owned()) }
+            }
+            _ => Err(waiting.borrow().clone()),
+        }
+    }
+
+    /// Returns the members of the cluster, once this manager is one.
+    pub fn members(&self) -> Arc<OnceLock<Members>> {
+        self.members.clone()
+    }
+
+    /// Serves until `shutdown`, then completes pending requests and closes the log. If a group fails, the whole
+    /// node stops: it would otherwise accept requests that it cannot answer.
+    pub async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        let connections = CancellationToken::new();
+        let routes = self
+            .startup
+            .routes()
+            .add_service(PresenceServer::new(self.api.clone()))
+            .add_service(CallPolicyServer::new(self.api.clone()))
+            .add_service(RecordServer::new(self.api.clone()))
+            .add_service(ConnectorsServer::new(self.api.clone()))
+            .add_service(AdminServer::new(self.api.clone()));
+        let incoming = self.config.internal_tls.accept(self.grpc, Protocol::Grpc);
+        let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
+        let entered = tokio::select! {
+            () = shutdown.cancelled() => None,
+            entered = self.startup.run() => Some(entered),
+        };
+        let outcome = match entered {
+            None => Ok(()),
+            Some(Err(error)) => Err(error.into()),
+            Some(Ok((node, groups))) => {
+                // Set only here, so it is empty.
+                let _ = self.members.set(node.members());
+                let table = node.directory().borrow().slots.clone();
+                let demux = self.demux.get_or_init(|| Demux::new(table)).clone();
+                let active =
+                    ActiveManager { config: self.config, auth: self.auth, api: self.api, demux, node };
+                let sip = self.sip.listen(BACKLOG)?;
+                active.serve(groups, sip, &connections, &shutdown).await
+            }
+        };
+        connections.cancel();
+        let served = grpc.await.map_err(anyhow::Error::from).flatten();
+        info!("The manager stopped");
+        outcome.and(served)
+    }
+}
+
+/// A manager that is a member of a cluster and serves.
+struct ActiveManager {
+    config: Config,
+    auth: Option<AuthLink>,
+    api: ApiLink,
+    demux: Demux,
+    node: Node,
+}
+
+impl ActiveManager {
+    async fn serve(
+        self,
+        groups: Vec<(Group, GroupEvents)>,
+        sip: TcpListener,
+        connections: &CancellationToken,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<()> {
+        let (senders, receivers) = queues(&groups, self.config.limits.inputs);
+        let recorder = self.open_record().await;
+        let internal_tls = self.config.internal_tls.clone();
+        let flow_key = self.config.secret.derive("flow");
+        let links =
+            Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone(), senders.clone());
+        let connectors = KnownConnectors::new(self.config.connectors.clone());
+        self.api.open(Api {
+            name: self.config.name.clone(),
+            directory: self.node.directory(),
+            system: self.node.system(),
+            upgrade: self.node.upgrade(),
+            backups: self.node.backups(),
+            members: self.node.members(),
+            domains: self.config.domains.clone(),
+            feature_code: self.config.feature_code.clone(),
+            demux: self.demux.clone(),
+            groups: groups.iter().map(|(group, _)| group.clone()).collect(),
+            drivers: senders.clone(),
+            record: recorder.clone().map(RecordReader::new),
+            keeps_record: self.config.record.keep_days > 0,
+            connectors: connectors.clone(),
+            most_connectors: self.config.limits.connectors,
+        });
+        let filling = recorder.clone().map(|recorder| {
+            let (members, directory) = (self.node.members(), self.node.directory());
+            let filler = GapFiller { recorder, members, directory, me: self.node.system().node() };
+            tokio::spawn(filler.run())
+        });
+        let following =
+            self.auth.clone().map(|auth| tokio::spawn(auth.follow(senders.values().cloned().collect())));
+        let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
+        let (sender, shortage) = watch::channel(None);
+        tokio::spawn(shortage::monitor(self.config.data.clone(), self.config.room, sender));
+        let mut drivers = JoinSet::new();
+        for ((group, events), inputs) in groups.into_iter().zip(receivers) {
+            let own_inputs = senders[&group.id()].clone();
+            let drivers_of = senders.clone();
+            let (shortage, connectors) = (shortage.clone(), connectors.clone());
+            let channels = DriverChannels {
+                group,
+                events,
+                inputs,
+                own_inputs,
+                drivers: drivers_of,
+                shortage,
+                connectors,
+            };
+            let driver = self.driver(channels, &links, recorder.clone());
+            drivers.spawn(driver.run(shutdown.clone()));
+        }
+        let links = tokio::spawn(links.serve(sip, connections.clone()));
+        let outcome = self.until_drivers_end(drivers, shutdown).await;
+        fresh.abort();
+        [following, filling].into_iter().flatten().for_each(|task| task.abort());
+        // The other managers still need this node's vote, so the links stay open until leadership is transferred.
+        self.node.transfer_leadership().await;
+        connections.cancel();
+        // Its errors were logged.
+        let _ = links.await;
+        self.node.shutdown().await;
+        outcome
+    }
+
+    /// Waits for all drivers. Returns the first failure, which also stops the others.
+    async fn until_drivers_end(
+        &self,
+        mut drivers: JoinSet<anyhow::Result<GroupEvents>>,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<()> {
+        let mut ended = std::pin::pin!(self.node.ended());
+        let mut outcome = Ok(());
+        loop {
+            let failed = tokio::select! {
+                reason = &mut ended, if outcome.is_ok() => Err(anyhow::Error::msg(reason)),
+                driver = drivers.join_next() => match driver {
+                    Some(driver) => driver.map_err(anyhow::Error::from).flatten().map(drain_events),
+                    None => return outcome,
+                },
+            };
+            if failed.is_err() {
+                shutdown.cancel();
+                outcome = outcome.and(failed);
+            }
+        }
+    }
+
+    /// Opens the permanent record. Without it the manager serves presence, and the changes are a gap at the next start.
+    async fn open_record(&self) -> Option<Recorder> {
+        let (data, mut limits) = (self.config.data.clone(), self.config.record);
+        let (folder, cluster) = (data.join(RECORD), self.node.directory().borrow().cluster.0);
+        let opened = tokio::task::spawn_blocking(move || {
+            if limits.keep_days == 0 {
+                return if folder.exists() {
+                    std::fs::remove_dir_all(&folder).map(|()| None)
+                } else {
+                    Ok(None)
+                };
+            }
+            // Presence refuses new state when the disk is nearly full.
+            let size = DiskSpace::of(&data).map_or(u64::MAX, |disk| disk.size);
+            limits.bytes = limits.bytes.min(size / RECORD_SHARE);
+            Recorder::open(&folder, cluster, limits).map(Some)
+        });
+        opened.await.map_err(std::io::Error::other).flatten().unwrap_or_else(|error| {
+            let folder = self.config.data.join(RECORD);
+            error!(%error, folder = %folder.display(), "Cannot open the record of presence changes; they are not recorded here until the next start");
+            None
+        })
+    }
+
+    fn driver(&self, channels: DriverChannels, links: &Links, recorder: Option<Recorder>) -> Driver {
+        let (clock, config) = (Clock::start(), &self.config);
+        let (cluster, level, slots) = {
+            let directory = self.node.directory();
+            let known = directory.borrow();
+            (known.cluster, known.level, known.slots.clone())
+        };
+        let agent = presence_agent::Config {
+            cluster,
+            level,
+            node: channels.group.node(),
+            rank: rendezvous::rank_of(&config.name),
+            group: channels.group.id(),
+            incarnation: channels.group.incarnation(),
+            domains: config.domains.clone(),
+            tenants: config.tenants.clone(),
+            secret: config.secret.clone(),
+            open: self.auth.is_none(),
+            algorithms: config.algorithms.clone(),
+            md5_only: config.md5_only.clone(),
+            feature_code: config.feature_code.clone(),
+            trust_asserted_identity: config.trust_asserted_identity,
+            end_on_timeout: config.end_on_timeout,
+            expose_remote: config.expose_remote,
+            slots,
+            check_nc: config.check_nc,
+            sent_by: config.advertise_sip.clone(),
+            subscribe: config.subscribe,
+            publish: config.publish,
+            register: config.register,
+            limits: config.agent_limits,
+        };
+        let mut agent = Agent::new(agent, clock.now(&channels.group, 0));
+        agent.trace(config.traces.sampling());
+        Driver {
+            agent,
+            tracer: Tracer::new(config.traces.clone(), channels.group.id()),
+            directory: self.node.directory(),
+            gauges: Gauges::registered(channels.group.id()),
+            record: RecordWriter::new(recorder, channels.group.id()),
+            group: channels.group,
+            events: channels.events,
+            inputs: channels.inputs,
+            own_inputs: channels.own_inputs,
+            drivers: channels.drivers,
+            unreported: BTreeMap::new(),
+            shortage: channels.shortage,
+            links: links.clone(),
+            reached: {
+                let mut reached = links.reached();
+                reached.mark_changed();
+                reached
+            },
+            auth: self.auth.clone(),
+            demux: self.demux.clone(),
+            followers: Followers::new(config.limits.followers),
+            reports: Reports::new(channels.connectors),
+            calendars: Calendars::default(),
+            scan_at: None,
+            calendar_client: config.connectors.calendars().cloned(),
+            clock,
+            replies: Replies::default(),
+            meters: Meters::registered(),
+        }
+    }
+}
+
+/// Serves until `stop`. If the server ends earlier, the manager shuts down, because other managers could not reach
+/// it.
+async fn serve_grpc(
+    incoming: Incoming,
+    routes: Routes,
+    stop: CancellationToken,
+    shutdown: CancellationToken,
+) -> anyhow::Result<()> {
+    let _ends_the_manager = shutdown.drop_guard();
+    // Streams of other managers never end, so they are dropped at `stop`.
+    let serving = cluster::server().add_routes(routes).serve_with_incoming(incoming);
+    tokio::select! {
+        () = stop.cancelled() => Ok(()),
+        served = serving => {
+            served.context("the gRPC server failed")?;
+            anyhow::bail!("the gRPC server ended")
+        }
+    }
+}
+
+/// The connections of a driver to the cluster and the other drivers.
+struct DriverChannels {
+    group: Group,
+    events: GroupEvents,
+    inputs: mpsc::Receiver<Input>,
+    own_inputs: mpsc::Sender<Input>,
+    drivers: HashMap<GroupId, mpsc::Sender<Input>>,
+    shortage: watch::Receiver<Option<Bound>>,
+    connectors: KnownConnectors,
+}
+
+fn node_config(config: &Config) -> NodeConfig {
+    NodeConfig {
+        name: config.name.clone(),
+        grpc: config.known_grpc.clone(),
+        keys: Keys::new(config.secret.derive("members").keys().map(|key| key.sign(&[]))),
+        declared: Declared { members: config.members.clone(), groups: config.groups },
+        sip: config.advertise_sip.clone(),
+        secrets: config.secret.ids(),
+        advertise: config.advertise_grpc.clone(),
+        data: config.data.clone(),
+        detours: [].into(),
+        internal_tls: config.internal_tls.clone(),
+        timings: config.timings.clone(),
+        limits: config.cluster_limits.clone(),
+        levels: config.levels.clone(),
+    }
+}
+
+fn queues(
+    groups: &[(Group, GroupEvents)],
+    capacity: usize,
+) -> (HashMap<GroupId, mpsc::Sender<Input>>, Vec<mpsc::Receiver<Input>>) {
+    let (mut senders, mut receivers) = (HashMap::new(), Vec::new());
+    for (group, _) in groups {
+        let (sender, receiver) = mpsc::channel(capacity);
+        senders.insert(group.id(), sender);
+        receivers.push(receiver);
+    }
+    (senders, receivers)
+}
+
+fn bind(address: SocketAddr) -> std::io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    // After a restart, connections of the previous process may still be open.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
+/// Reads the remaining events of a group. A group whose events are not read stops, and then cannot transfer its
+/// leadership. The events are in the log, so none is lost.
+fn drain_events(mut events: GroupEvents) {
+    tokio::spawn(async move { while events.next().await.is_some() {} });
+}

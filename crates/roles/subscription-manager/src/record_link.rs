@@ -1,0 +1,127 @@
+//! The gRPC service of the permanent record: exports, deletion, and changes for other managers.
+
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use history::{Query, Who};
+use placement::GroupId;
+use presence_agent::shard::StoredDocuments;
+use proto::v1::record_server::Record;
+use proto::v1::{
+    DeleteHistoryRequest, DeleteHistoryResponse, ExportPiece, ExportRequest, FillPiece, HistoryRequest,
+    HistoryResponse, RecordGap,
+};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Request, Response, Status};
+
+use crate::api_link::ApiLink;
+use crate::codec::{self, refused};
+use crate::driver::Driver;
+use crate::record_reader::{MOST_CHANGES, RecordReader};
+use crate::record_writer::change;
+
+/// The changes of an answer without a limit.
+const LATEST: usize = 32;
+
+type Pieces<T> = BoxStream<'static, Result<T, Status>>;
+
+impl ApiLink {
+    fn record(&self) -> Result<&RecordReader, Status> {
+        let api = self.api()?;
+        api.record.as_ref().ok_or_else(|| match api.keeps_record {
+            true => Status::unavailable("this manager cannot open its record; its log has the reason"),
+            false => {
+                let error = "this manager keeps no record: `history.keep_days` is 0".to_owned();
+                refused(Code::Unimplemented, error, "set it to a number of days, and restart the managers")
+            }
+        })
+    }
+
+    /// Returns the latest changes of a presentity, from memory and from the record.
+    pub(crate) async fn read_history(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
+        let span = codec::span(request.from, request.to);
+        let after = codec::position(&request.after).map_err(Status::invalid_argument)?.unwrap_or_default();
+        let limit = if request.limit == 0 { LATEST } else { MOST_CHANGES.min(request.limit as usize) };
+        let (key, group) = self.key(&request.presentity).await?;
+        // It may just have been deleted at another manager.
+        self.catch_up(group).await?;
+        let asked = key.clone();
+        let held = self.read(group, move |driver, _| driver.agent.history(&asked)).await?;
+        let has_all = held.len() >= limit && request.to == 0
+            || held.first().is_some_and(|first| first.position <= after || first.at.0 < span.from);
+        let mut changes: Vec<_> = held.iter().map(|entry| change(&key, entry, group.0)).collect();
+        changes.retain(|change| span.contains(change.at));
+        let mut incomplete = false;
+        if let Some(record) = self.api()?.record.as_ref().filter(|_| !has_all) {
+            let name = StoredDocuments::HISTORY_DELETED.to_owned();
+            let (_, deleted) = self.document(group, key.clone(), name).await?;
+            let recorded = record.latest(key.as_str(), span, limit).await?;
+            changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
+            incomplete = record.with(|recorder| !recorder.store().gaps().is_empty()).await?;
+        }
+        changes.retain(|change| change.position > after.0);
+        changes.sort_unstable();
+        changes.dedup();
+        let skipped = changes.len().saturating_sub(limit);
+        let changes = changes.into_iter().skip(skipped).map(codec::recorded_change).collect();
+        Ok(HistoryResponse { changes, incomplete })
+    }
+}
+
+#[tonic::async_trait]
+impl Record for ApiLink {
+    type ExportStream = Pieces<ExportPiece>;
+    type FillStream = Pieces<FillPiece>;
+
+    async fn export(&self, request: Request<ExportRequest>) -> Result<Response<Self::ExportStream>, Status> {
+        let ExportRequest { domains, from, to } = request.into_inner();
+        let record = self.record()?;
+        let place = record.reserve()?;
+        let groups: Vec<_> = self.api()?.drivers.keys().copied().collect();
+        for group in groups {
+            self.ask(group, Driver::report_record).await?;
+        }
+        let incomplete = record.with(|recorder| {
+            recorder.sync();
+            !recorder.store().gaps().is_empty()
+        });
+        let first = ExportPiece { incomplete: incomplete.await?, changes: Vec::new() };
+        let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
+        let query = Query::new(who, codec::span(from, to));
+        let pieces = record.stream(place, query, first, codec::export_piece);
+        Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
+    }
+
+    async fn delete_history(
+        &self,
+        request: Request<DeleteHistoryRequest>,
+    ) -> Result<Response<DeleteHistoryResponse>, Status> {
+        let (key, group) = self.key(&request.get_ref().presentity).await?;
+        // An equal document would be taken for a repeated command.
+        let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
+        let (position, _) =
+            self.change_document(group, &key, StoredDocuments::HISTORY_DELETED, document).await?;
+        Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
+    }
+
+    async fn fill(&self, request: Request<RecordGap>) -> Result<Response<Self::FillStream>, Status> {
+        let gap = codec::gap(request.into_inner());
+        let record = self.record()?;
+        let place = record.reserve()?;
+        self.ask(GroupId(gap.group), Driver::report_record).await?;
+        let known = record.with(move |recorder| {
+            recorder.sync();
+            let store = recorder.store();
+            (store.complete(gap.group), store.missing(gap))
+        });
+        let (complete, missing) = known.await?;
+        if complete < gap.upto {
+            return Err(Status::unavailable("this manager has not applied that part of the log yet"));
+        }
+        // The caller asks for the other parts one by one.
+        let query = if missing.is_empty() { Query::of_gap(gap) } else { Query::of_nothing() };
+        let first =
+            FillPiece { missing: missing.into_iter().map(codec::record_gap).collect(), changes: Vec::new() };
+        let pieces = record.stream(place, query, first, codec::fill_piece);
+        Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
+    }
+}

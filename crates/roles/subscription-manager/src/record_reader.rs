@@ -1,0 +1,126 @@
+//! Reads the permanent record for API clients and for other managers.
+
+use std::io;
+use std::sync::Arc;
+
+use history::{Change, Query, Recorder, Span, Who};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tonic::Status;
+use tracing::warn;
+
+/// The most changes in the answer about one presentity.
+pub const MOST_CHANGES: usize = 10_000;
+/// Exports and transfers at a time.
+const READERS: usize = 4;
+/// Pieces that wait for the reader, and the changes of each.
+const PIECES: usize = 4;
+const PIECE: usize = 1_000;
+
+/// Clones share the limit.
+#[derive(Clone)]
+pub struct RecordReader {
+    recorder: Recorder,
+    readers: Arc<Semaphore>,
+}
+
+impl RecordReader {
+    pub fn new(recorder: Recorder) -> RecordReader {
+        RecordReader { recorder, readers: Arc::new(Semaphore::new(READERS)) }
+    }
+
+    /// Calls a function with the record on a thread that may block.
+    pub async fn with<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Recorder) -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        let recorder = self.recorder.clone();
+        let read = tokio::task::spawn_blocking(move || read(&recorder));
+        read.await.map_err(|error| Status::internal(error.to_string()))
+    }
+
+    /// Returns the latest changes of a presentity, oldest first, at most `limit`.
+    pub async fn latest(&self, presentity: &str, span: Span, limit: usize) -> Result<Vec<Change>, Status> {
+        let query = Query::new(Who::Presentity(presentity.into()), span);
+        let read = self.with(move |recorder| latest(recorder, &query, limit)).await?;
+        read.map_err(|error| failed(&error))
+    }
+
+    /// Reserves a place for a stream.
+    pub fn reserve(&self) -> Result<OwnedSemaphorePermit, Status> {
+        self.readers.clone().try_acquire_owned().map_err(|_| {
+            Status::resource_exhausted(format!("this manager already serves {READERS} exports; retry later"))
+        })
+    }
+
+    /// Streams changes in pieces, after the piece `first`.
+    pub fn stream<T: Send + 'static>(
+        &self,
+        place: OwnedSemaphorePermit,
+        query: Query,
+        first: T,
+        piece: impl Fn(Vec<Change>) -> T + Send + 'static,
+    ) -> mpsc::Receiver<Result<T, Status>> {
+        let (sender, pieces) = mpsc::channel(PIECES);
+        let recorder = self.recorder.clone();
+        tokio::task::spawn_blocking(move || {
+            let _until_it_ends = place;
+            // A reader that is gone ends the stream.
+            let send = |item| sender.blocking_send(Ok(item)).map_err(|_| io::ErrorKind::BrokenPipe.into());
+            let sent =
+                send(first).and_then(|()| each_piece(&recorder, &query, |changes| send(piece(changes))));
+            if let Err(error) =
+                sent.inspect_err(|error: &io::Error| warn!(%error, "An export of the record ended early"))
+            {
+                let _ = sender.blocking_send(Err(failed(&error)));
+            }
+        });
+        pieces
+    }
+}
+
+/// A piece never has changes of two days.
+fn each_piece(
+    recorder: &Recorder,
+    query: &Query,
+    mut send: impl FnMut(Vec<Change>) -> io::Result<()>,
+) -> io::Result<()> {
+    let days = recorder.store().days(query.span);
+    for day in days {
+        let mut merge = recorder.store().day(day, query)?;
+        loop {
+            let changes: Vec<_> = merge.by_ref().take(PIECE).collect();
+            if changes.is_empty() {
+                break;
+            }
+            send(changes)?;
+        }
+        merge.finish()?;
+    }
+    Ok(())
+}
+
+fn latest(recorder: &Recorder, query: &Query, limit: usize) -> io::Result<Vec<Change>> {
+    let days = recorder.store().days(query.span);
+    let (mut found, mut count) = (Vec::new(), 0);
+    for day in days.into_iter().rev() {
+        let mut of_day = std::collections::VecDeque::new();
+        let mut merge = recorder.store().day(day, query)?;
+        for change in &mut merge {
+            if of_day.len() >= limit - count {
+                of_day.pop_front();
+            }
+            of_day.push_back(change);
+        }
+        merge.finish()?;
+        count += of_day.len();
+        found.push(of_day);
+        if count >= limit {
+            break;
+        }
+    }
+    Ok(found.into_iter().rev().flatten().collect())
+}
+
+fn failed(error: &io::Error) -> Status {
+    Status::internal(format!("the record of changes cannot be read: {error}"))
+}

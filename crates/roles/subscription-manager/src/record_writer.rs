@@ -1,0 +1,87 @@
+//! Hands the changes of a group to the permanent record.
+
+use history::{Applied, Change, ChangeKind, Recorder};
+use placement::{GroupId, PresentityKey};
+use presence::position::Position;
+use presence_agent::shard::{HistoryEntry, SourceEventKind};
+
+/// Changes that are handed over at once.
+const MANY: usize = 1_024;
+
+/// The changes of one group that are not handed over yet.
+pub struct RecordWriter {
+    /// `None` if nothing is recorded.
+    recorder: Option<Recorder>,
+    /// Begins where the last part ended.
+    next: Applied,
+}
+
+impl RecordWriter {
+    pub fn new(recorder: Option<Recorder>, group: GroupId) -> RecordWriter {
+        RecordWriter { recorder, next: Applied { group: group.0, ..Applied::default() } }
+    }
+
+    pub fn add(&mut self, key: &PresentityKey, entry: &HistoryEntry) {
+        if self.recorder.is_some() {
+            self.next.changes.push(change(key, entry, self.next.group));
+        }
+    }
+
+    pub fn delete(&mut self, key: &PresentityKey, position: Position) {
+        if self.recorder.is_some() {
+            self.next.deleted.push((key.as_str().into(), position.0));
+        }
+    }
+
+    /// Hands over what there is if that is much; `applied` is the last log entry of which all changes were added. The driver hands
+    /// over the rest every second: each part wakes the thread of the record. After a crash the log has what is missing.
+    pub fn flush(&mut self, applied: u64) {
+        if self.next.changes.len() >= MANY || !self.next.deleted.is_empty() {
+            self.report(applied);
+        }
+    }
+
+    /// Hands over all changes up to an entry, and that there were no others.
+    pub fn report(&mut self, applied: u64) {
+        let Some(recorder) = &self.recorder else { return };
+        let (group, upto) = (self.next.group, Position::last_of(applied).0);
+        let next = Applied { group, after: upto, ..Applied::default() };
+        let part = Applied { upto, ..std::mem::replace(&mut self.next, next) };
+        self.next.deleted = recorder.apply(part);
+    }
+
+    /// Continues after a snapshot as of an entry. If the record ends before, it has a gap. `deleted` has the deleted
+    /// histories of the snapshot.
+    pub fn restore(&mut self, entry: u64, deleted: Vec<(PresentityKey, Position)>) {
+        let deleted = deleted.into_iter().map(|(key, position)| (key.as_str().into(), position.0));
+        self.next.after = Position::last_of(entry).0;
+        self.next.deleted.extend(deleted);
+        self.report(entry);
+    }
+
+    pub fn set_time(&self, now: u64) {
+        if let Some(recorder) = &self.recorder {
+            recorder.set_time(now);
+        }
+    }
+
+    pub fn recorder(&self) -> Option<&Recorder> {
+        self.recorder.as_ref()
+    }
+}
+
+/// Returns an entry of the history as the record has it.
+pub fn change(key: &PresentityKey, entry: &HistoryEntry, group: u32) -> Change {
+    Change {
+        presentity: key.as_str().into(),
+        at: entry.at.0,
+        group,
+        position: entry.position.0,
+        source: entry.event.source.clone(),
+        kind: match &entry.event.kind {
+            SourceEventKind::Published(summary) => ChangeKind::Published(summary.clone()),
+            SourceEventKind::Removed => ChangeKind::Removed,
+            SourceEventKind::Expired => ChangeKind::Expired,
+        },
+    }
+}

@@ -1,0 +1,190 @@
+//! Logs on standard error, as text or as JSON, and metrics for Prometheus.
+
+mod json;
+
+use std::io::IsTerminal;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use tokio::time::MissedTickBehavior;
+use tracing::{error, warn};
+use tracing_subscriber::EnvFilter;
+use web::health::Metrics;
+
+use crate::config::{LogFormat, Settings};
+use crate::metrics;
+use json::Json;
+
+/// Buckets from a sync on a fast disk to a time-out.
+const SECONDS: [f64; 12] = [0.000_1, 0.000_3, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0];
+/// Buckets for commands per entry and entries per sync.
+const COUNTS: [f64; 8] = [1.0, 2.0, 4.0, 8.0, 32.0, 128.0, 256.0, 512.0];
+
+/// Histograms store each sample until it is counted in a bucket. This interval limits the memory for them even if `/metrics` is
+/// never read.
+const UPKEEP: Duration = Duration::from_secs(5);
+
+/// The end of the roles' help texts.
+pub const HELP: &str = "\
+Logs go to standard error. VEDETTE_LOG sets the level: error, warn, info, debug or trace, also for a single module:
+  VEDETTE_LOG=info,dispatcher=debug vedette up";
+
+/// The collector of this process's spans.
+static TRACES: OnceLock<traces::Collector> = OnceLock::new();
+/// Whether the log is JSON.
+static IS_JSON: OnceLock<bool> = OnceLock::new();
+
+/// Starts logs, traces and metrics. `VEDETTE_LOG` overrides `log.level`, and that overrides `default`; all have the syntax of tracing's
+/// EnvFilter.
+pub fn start(default: &str, settings: &mut Settings) -> anyhow::Result<Metrics> {
+    let variable = std::env::var("VEDETTE_LOG").ok().filter(|chosen| !chosen.trim().is_empty());
+    let (chosen, key) = match (&variable, &settings.log.level) {
+        (Some(chosen), _) => (chosen.as_str(), "VEDETTE_LOG"),
+        (None, chosen) => (chosen.as_deref().unwrap_or_default(), "`log.level`"),
+    };
+    let (filter, mistake) = match filter(chosen) {
+        Ok(Some(filter)) => (filter, None),
+        Ok(None) => (EnvFilter::new(default), None),
+        Err(mistake) => (EnvFilter::new(default), Some(mistake)),
+    };
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    // A failed write would be reported to standard error too, which panics on a full disk or a closed pipe.
+    let log = log.log_internal_errors(false);
+    match settings.log.format {
+        LogFormat::Text => log.with_ansi(std::io::stderr().is_terminal()).init(),
+        LogFormat::Json => log.event_format(Json).init(),
+    }
+    let _ = IS_JSON.set(settings.log.format == LogFormat::Json);
+    if let Some(mistake) = mistake {
+        warn!("{key} is ignored: {mistake}");
+    }
+    settings.warnings.iter().for_each(|warning| warn!("{warning}"));
+    settings.traces = settings.log.collector(settings.limits.traces())?;
+    let _ = TRACES.set(settings.traces.clone());
+    let handle = PrometheusBuilder::new()
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS)?
+        .set_buckets_for_metric(Matcher::Suffix("_per_entry".into()), &COUNTS)?
+        .set_buckets_for_metric(Matcher::Suffix("_per_sync".into()), &COUNTS)?
+        .install_recorder()?;
+    describe_metrics();
+    metrics::start();
+    tokio::spawn(keep_up(handle.clone(), UPKEEP));
+    Ok(Arc::new(move || handle.render() + &metrics::process()))
+}
+
+/// Sends the queued spans before the process ends.
+pub async fn finish() {
+    if let Some(traces) = TRACES.get() {
+        traces.flush().await;
+    }
+}
+
+/// Reports the error that ends the process, one line per problem.
+pub fn fail(error: &anyhow::Error) {
+    for line in format!("{error:#}").lines() {
+        match IS_JSON.get() {
+            Some(true) => error!("{line}"),
+            _ => eprintln!("vedette: {line}"),
+        }
+    }
+}
+
+/// Describes the metrics of all roles, whatever role this process has.
+fn describe_metrics() {
+    auth_adapter::metrics::describe();
+    cluster::metrics::describe();
+    connectors::metrics::describe();
+    dispatcher::metrics::describe();
+    metrics::describe();
+    history::metrics::describe();
+    subscription_manager::metrics::describe();
+    tls::metrics::describe();
+    traces::metrics::describe();
+    web::metrics::describe();
+}
+
+async fn keep_up(handle: PrometheusHandle, every: Duration) {
+    let mut ticks = tokio::time::interval(every);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        handle.run_upkeep();
+    }
+}
+
+/// Words that the filter would read as module names, so that nothing would be logged.
+const NO_LEVELS: [&str; 8] = ["all", "critical", "err", "fatal", "none", "notice", "verbose", "warning"];
+
+/// Parses a filter; `None` if the text is empty.
+fn filter(chosen: &str) -> Result<Option<EnvFilter>, String> {
+    let chosen = chosen.trim();
+    let word = chosen.to_ascii_lowercase();
+    if NO_LEVELS.contains(&word.as_str()) {
+        return Err(format!("{chosen:?} is no level: write error, warn, info, debug, trace or off"));
+    }
+    let filter = (!chosen.is_empty()).then(|| chosen.parse::<EnvFilter>()).transpose();
+    filter.map_err(|error| format!("{chosen:?} cannot be read ({error}): write it as info,dispatcher=debug"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use ::metrics::{counter, histogram, with_local_recorder};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn samples_are_drained_although_the_metrics_are_not_read() {
+        let recorder = PrometheusBuilder::new().build_recorder();
+        let handle = recorder.handle();
+        // `render` would drain them too, so the test reads the recorder's Debug text.
+        let is_drained = || !format!("{handle:?}").contains("distributions: RwLock { data: {}");
+        with_local_recorder(&recorder, || histogram!("vedette_test_seconds").record(0.1));
+        assert!(!is_drained());
+
+        let upkeep = tokio::spawn(keep_up(handle.clone(), Duration::from_millis(1)));
+        let drained = async {
+            while !is_drained() {
+                tokio::task::yield_now().await;
+            }
+        };
+
+        assert!(tokio::time::timeout(Duration::from_secs(10), drained).await.is_ok());
+        upkeep.abort();
+    }
+
+    #[test]
+    fn every_metric_has_a_help_text() {
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+        let folders = |folder| std::fs::read_dir(folder).unwrap().map(|found| found.unwrap().path());
+        let crates = folders(workspace.join("crates")).flat_map(folders).chain([workspace.join("cluster")]);
+        let texts = crates.filter_map(|folder| std::fs::read_to_string(folder.join("src/metrics.rs")).ok());
+        let text: String = texts.collect();
+        let names: Vec<_> = text.split('"').filter(|word| word.starts_with("vedette_")).collect();
+        assert!(names.len() > 90, "{names:?}");
+
+        let recorder = PrometheusBuilder::new().build_recorder();
+        with_local_recorder(&recorder, || {
+            describe_metrics();
+            names.iter().for_each(|name| counter!((*name).to_owned()).increment(1));
+        });
+
+        let shown = recorder.handle().render();
+        let without: Vec<_> =
+            names.into_iter().filter(|name| !shown.contains(&format!("# HELP {name} "))).collect();
+        assert!(without.is_empty(), "add them to `describe` in their metrics.rs: {without:?}");
+    }
+
+    #[test]
+    fn a_filter_with_an_unknown_level_is_refused() {
+        assert!(filter(" ").unwrap().is_none());
+        for good in ["info", "DEBUG", "off", "info,dispatcher=debug", "dispatcher"] {
+            assert!(filter(good).unwrap().is_some(), "{good}");
+        }
+        for bad in ["warning", "Verbose", "dispatcher=loud"] {
+            assert!(filter(bad).unwrap_err().contains("write "), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! Tests of `vedette up` with the real binary and SIP phones over sockets.
+
+mod accounts;
+mod command_line;
+mod connectors;
+mod documents;
+mod hard_state;
+mod listeners;
+mod phone;
+#[path = "../../../../../cluster/tests/it/ports.rs"]
+mod ports;
+mod released;
+mod restart;
+mod server;
+mod watching;
