@@ -1,9 +1,10 @@
 //! Compiles the .proto files with a compiler written in Rust, so that the build needs no protoc.
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "auth",
     "presence",
     "call_policy",
+    "readers",
     "record",
     "connectors",
     "admin",

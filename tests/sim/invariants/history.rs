@@ -248,7 +248,12 @@ fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
     let facts = Facts { entity: &key.uri(), contributions, is_reachable, ..Facts::default() };
     let rules = presentity.documents.get(StoredDocuments::RULES);
     let rules = rules.map(|held| Ruleset::parse(&held.document).expect("a program has stored valid rules"));
-    let watcher = policy::Watcher { address: "watcher@lab.test", sphere: None, now: Timestamp(0) };
+    let watcher = policy::Watcher {
+        address: "watcher@lab.test",
+        further_addresses: &[],
+        sphere: None,
+        now: Timestamp(0),
+    };
     match rules.as_ref().and_then(|rules| rules.decide(&watcher)) {
         Some(verdict) if verdict.handling == Handling::PoliteBlock => nothing(key).body,
         Some(verdict) if !verdict.shows.is_everything() => {

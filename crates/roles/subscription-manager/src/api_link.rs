@@ -359,10 +359,10 @@ impl Presence for ApiLink {
         let request = LogIn { authorization, method, realm, source };
         match self.submit(group, |agent, ticket, now| agent.log_in(ticket, request, now)).await? {
             ApiReply::LoggedIn(account) => {
-                Ok(Response::new(LogInResponse { account: account.uri(), challenges: Vec::new() }))
+                Ok(Response::new(LogInResponse { account: account.uri(), ..LogInResponse::default() }))
             }
             ApiReply::Challenge(challenges) => {
-                Ok(Response::new(LogInResponse { account: String::new(), challenges }))
+                Ok(Response::new(LogInResponse { challenges, ..LogInResponse::default() }))
             }
             refused => done(refused).and(Err(Status::internal("the reply belongs to another request"))),
         }

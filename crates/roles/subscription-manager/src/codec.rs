@@ -459,6 +459,7 @@ pub fn group(group: &Group, counts: Counts) -> v1::GroupStatus {
         committed: status.committed,
         applied: status.applied,
         snapshot: status.snapshot,
+        log_time: group.log_now(),
         voters: group.voters().into_iter().map(|node| node.0).collect(),
         counts: Some(v1::Counts {
             presentities: counts.presentities as u64,

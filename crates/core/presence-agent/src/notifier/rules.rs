@@ -130,7 +130,12 @@ impl Rules {
             self.deadlines.insert((at, key.clone()));
         }
         let sphere = rules.depends_on_sphere().then(|| sphere(presentity)).flatten();
-        let verdict = rules.decide(&Watcher { address: watcher, sphere: sphere.as_deref(), now })?;
+        let verdict = rules.decide(&Watcher {
+            address: watcher,
+            further_addresses: &[],
+            sphere: sphere.as_deref(),
+            now,
+        })?;
         let rules = verdict.rules.into_iter().map(str::to_owned).collect();
         Some(Permit { handling: verdict.handling, shows: verdict.shows, rules, is_default: key.is_domain() })
     }

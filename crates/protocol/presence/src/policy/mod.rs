@@ -51,6 +51,8 @@ pub struct Rule {
 pub struct Watcher<'a> {
     /// `user@domain`, as accounts are named. Empty if the watcher was not authenticated: only rules without an identity apply.
     pub address: &'a str,
+    /// The further addresses of the same user, in the same form. A condition that names one of them names the watcher.
+    pub further_addresses: &'a [&'a str],
     /// The sphere of the presentity (`<rpid:sphere>`), if its sources agree on one (RFC 5025 section 3.1.2).
     pub sphere: Option<&'a str>,
     pub now: Timestamp,

@@ -42,12 +42,12 @@ fn moment(text: &str) -> Timestamp {
 
 /// Returns the ids of the rules that apply, separated by blanks.
 fn applicable(ruleset: &Ruleset, address: &str, sphere: Option<&str>, now: &str) -> String {
-    let verdict = ruleset.decide(&Watcher { address, sphere, now: moment(now) });
+    let verdict = ruleset.decide(&Watcher { address, further_addresses: &[], sphere, now: moment(now) });
     verdict.map(|verdict| verdict.rules.join(" ")).unwrap_or_default()
 }
 
 fn decide<'r>(ruleset: &'r Ruleset, address: &str) -> Option<Verdict<'r>> {
-    ruleset.decide(&Watcher { address, sphere: None, now: moment(CHRISTMAS_EVE) })
+    ruleset.decide(&Watcher { address, further_addresses: &[], sphere: None, now: moment(CHRISTMAS_EVE) })
 }
 
 fn handling(ruleset: &Ruleset, address: &str) -> Option<Handling> {
@@ -174,7 +174,12 @@ fn the_combination_of_rfc_4745_section_10_3() {
         )
     });
     let ruleset = ruleset(&rules.concat());
-    let watcher = Watcher { address: "bob@example.com", sphere: Some("work"), now: moment(CHRISTMAS_EVE) };
+    let watcher = Watcher {
+        address: "bob@example.com",
+        further_addresses: &[],
+        sphere: Some("work"),
+        now: moment(CHRISTMAS_EVE),
+    };
 
     let verdict = ruleset.decide(&watcher).unwrap();
 

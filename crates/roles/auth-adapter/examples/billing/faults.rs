@@ -168,5 +168,6 @@ fn garbage() -> AuthoriseResponse {
         identity: "4711".into(),
         is_delegate: true,
         owns_watcher: true,
+        ..AuthoriseResponse::default()
     }
 }

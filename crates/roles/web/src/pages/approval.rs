@@ -146,6 +146,7 @@ mod tests {
 
     fn decision(rules: &[Rule]) -> Option<Handling> {
         let watcher = presence::policy::Watcher {
+            further_addresses: &[],
             address: "bob@vedette.test",
             sphere: None,
             now: presence::time::Timestamp(0),
