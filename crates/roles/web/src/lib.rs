@@ -26,6 +26,7 @@ mod address_selection;
 mod api;
 mod caller;
 mod checks;
+mod config;
 mod connectors;
 mod error;
 mod events;
@@ -56,6 +57,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use crate::api::CallState;
 use crate::caller::{Access, OpenReads};
+pub use crate::config::*;
 use crate::managers::Managers;
 pub use crate::rights::Rights;
 use crate::server::Server;
@@ -64,35 +66,6 @@ pub use crate::throttle::Rates;
 use crate::throttle::Throttle;
 use crate::tokens::Tokens;
 pub use crate::tokens::{BadToken, Token, TokenSecret};
-
-/// The default limit of presentities that the event streams of one process follow. Beyond it the answer is 503.
-pub const DEFAULT_EVENT_STREAMS: usize = 1024;
-
-/// The settings of the role.
-pub struct Config {
-    pub listen: SocketAddr,
-    /// The gRPC addresses of managers, `host:port`. One address of any of them is enough: managers return those of
-    /// all members.
-    pub managers: Vec<String>,
-    /// Connects to managers.
-    pub internal_tls: tls::InternalTls,
-    /// The accepted tokens. Without tokens, writes are refused.
-    pub tokens: Vec<Token>,
-    /// Whether reading needs no token. Default: only for clients on this machine, and if the API listens on a loopback address.
-    pub open_reads: Option<bool>,
-    pub rates: Rates,
-    /// The reverse proxies whose X-Forwarded-For is used.
-    pub trusted_proxies: Vec<IpNet>,
-    pub call_state: CallState,
-    pub event_streams: usize,
-    /// The served domains. The first one is used in examples.
-    pub domains: Vec<String>,
-    /// The readiness of the process, for `/readyz`.
-    pub ready: health::Ready,
-    /// Whether `/readyz` also needs a manager that serves. Not set if the API is a secondary function of the process.
-    pub needs_manager: bool,
-    pub metrics: health::Metrics,
-}
 
 /// The role, with an open port, before it serves.
 pub struct Web {
