@@ -68,12 +68,27 @@ impl Condition {
         }
     }
 
-    /// Returns how the identities include a watcher, whose address may be unknown; `None` for another condition.
-    pub(super) fn inclusion(&self, party: Option<&Party>) -> Option<Inclusion> {
+    /// Returns how the identities include the watcher with these addresses; `None` for another condition.
+    pub(super) fn inclusion(&self, parties: &[Party]) -> Option<Inclusion> {
         let Condition::Identity(watchers) = self else { return None };
-        let each =
-            party.into_iter().flat_map(|party| watchers.iter().map(|watchers| watchers.include(party)));
-        Some(each.max().unwrap_or(Inclusion::Absent))
+        Some(watchers.iter().map(|watchers| watchers.include(parties)).max().unwrap_or(Inclusion::Absent))
+    }
+
+    pub(super) fn named_watchers(&self) -> Vec<&str> {
+        let Condition::Identity(watchers) = self else { return Vec::new() };
+        let mut uris = Vec::new();
+        for watchers in watchers {
+            match watchers {
+                Watchers::One(uri) => uris.push(uri.as_str()),
+                Watchers::Many { except, .. } => {
+                    uris.extend(except.iter().filter_map(|except| match except {
+                        Except::Id(uri) => Some(uri.as_str()),
+                        Except::Domain(_) => None,
+                    }))
+                }
+            }
+        }
+        uris
     }
 
     pub(super) fn periods(&self) -> &[Period] {
@@ -95,12 +110,13 @@ impl Condition {
 }
 
 impl Watchers {
-    fn include(&self, party: &Party) -> Inclusion {
+    /// Any address of a watcher is enough to include the watcher, and any is enough for an exception.
+    fn include(&self, parties: &[Party]) -> Inclusion {
         match self {
-            Watchers::One(uri) if party.is(uri) => Inclusion::ByName,
+            Watchers::One(uri) if parties.iter().any(|party| party.is(uri)) => Inclusion::ByName,
             Watchers::Many { domain, except }
-                if domain.as_ref().is_none_or(|domain| party.is_in(domain))
-                    && !except.iter().any(|except| except.excludes(party)) =>
+                if parties.iter().any(|party| domain.as_ref().is_none_or(|domain| party.is_in(domain)))
+                    && !parties.iter().any(|party| except.iter().any(|except| except.excludes(party))) =>
             {
                 Inclusion::InGroup
             }

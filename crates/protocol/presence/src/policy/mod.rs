@@ -117,10 +117,16 @@ impl Ruleset {
         &self.rules
     }
 
+    /// Returns the URIs that conditions and exceptions name one by one, as they are written. A URI may be repeated.
+    pub fn named_watchers(&self) -> impl Iterator<Item = &str> {
+        self.rules.iter().flat_map(|rule| &rule.conditions).flat_map(Condition::named_watchers)
+    }
+
     /// Returns the combination of the rules that apply to the watcher; `None` if there is none.
     pub fn decide(&self, watcher: &Watcher<'_>) -> Option<Verdict<'_>> {
-        let party = Party::of(watcher.address);
-        let inclusions: Vec<_> = self.rules.iter().map(|rule| rule.inclusion(party.as_ref())).collect();
+        let addresses = std::iter::once(&watcher.address).chain(watcher.further_addresses);
+        let parties: Vec<_> = addresses.filter_map(|address| Party::of(address)).collect();
+        let inclusions: Vec<_> = self.rules.iter().map(|rule| rule.inclusion(&parties)).collect();
         let is_listed = inclusions.iter().flatten().any(|inclusion| *inclusion > Inclusion::Absent);
         let applicable: Vec<(&Rule, Option<Inclusion>)> = self
             .rules
@@ -166,8 +172,8 @@ impl Ruleset {
 
 impl Rule {
     /// Returns how the identities of the rule include the watcher; `None` if it has no identity condition.
-    fn inclusion(&self, party: Option<&Party>) -> Option<Inclusion> {
-        let each = self.conditions.iter().filter_map(|condition| condition.inclusion(party));
+    fn inclusion(&self, parties: &[Party]) -> Option<Inclusion> {
+        let each = self.conditions.iter().filter_map(|condition| condition.inclusion(parties));
         // Every condition must include the watcher, and one of them by name is enough to name it.
         each.reduce(
             |one, other| if one.min(other) == Inclusion::Absent { Inclusion::Absent } else { one.max(other) },

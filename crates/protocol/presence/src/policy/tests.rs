@@ -360,6 +360,28 @@ fn other_identities_are_those_that_no_rule_lists() {
 }
 
 #[test]
+fn a_condition_or_an_exception_that_names_any_address_of_a_watcher_names_the_watcher() {
+    let ruleset = ruleset(
+        &[
+            rule("blocked", "<one id='sip:201@lab.test'/>", "block", ""),
+            rule("domain", "<many domain='lab.test'><except id='tel:+4930123'/></many>", "allow", ""),
+        ]
+        .concat(),
+    );
+
+    for (address, further, expected) in [
+        ("bob@lab.test", "202@lab.test", Some(Handling::Allow)),
+        ("bob@lab.test", "201@lab.test", Some(Handling::Block)),
+        ("bob@lab.test", "+4930123@lab.test", None),
+        ("bob@other.test", "202@lab.test", Some(Handling::Allow)),
+    ] {
+        let watcher = Watcher { address, further_addresses: &[further], sphere: None, now: Timestamp(0) };
+        assert_eq!(ruleset.decide(&watcher).map(|verdict| verdict.handling), expected, "{further}");
+    }
+    assert_eq!(ruleset.named_watchers().collect::<Vec<_>>(), ["sip:201@lab.test", "tel:+4930123"]);
+}
+
+#[test]
 fn prefixes_entities_and_white_space_make_no_difference() {
     let usual = ruleset(&rule(
         "a",
