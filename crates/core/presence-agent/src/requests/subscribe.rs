@@ -303,7 +303,10 @@ fn entries(request: &Message, package: &Package, config: &Config) -> Result<Stri
     }
     let is_deflated =
         request.values(Name::ContentEncoding).any(|coding| coding.eq_ignore_ascii_case(b"deflate"));
-    let uris = resource_lists::parse(&body, is_deflated).map_err(|bad| Refusal::BadBody(bad.to_string()))?;
+    let inflated = is_deflated.then(|| resource_lists::inflate(&body, resource_lists::MAX_BYTES)).transpose();
+    let listed = inflated.and_then(|inflated| resource_lists::parse(inflated.as_deref().unwrap_or(&body)));
+    let listed = listed.map_err(|bad| Refusal::BadBody(bad.to_string()))?;
+    let uris: Vec<_> = listed.into_iter().map(|entry| entry.uri).collect();
     let domain = config.domains.first().map_or("", String::as_str);
     let (mut entries, mut known) = (Vec::new(), BTreeSet::new());
     for (uri, key) in uris.iter().filter_map(|uri| Some((uri, PresentityKey::of_uri_in(uri, domain)?))) {

@@ -177,6 +177,16 @@ impl<'m> Node<'m> {
         &self.markup.text[start as usize..end as usize]
     }
 
+    /// Where the element is in the document, tags included.
+    pub fn span(self) -> Range<usize> {
+        self.element().outer.start as usize..self.element().outer.end as usize
+    }
+
+    /// Where the content of the element is in the document.
+    pub fn inner_span(self) -> Range<usize> {
+        self.element().inner.start as usize..self.element().inner.end as usize
+    }
+
     pub fn children(self) -> impl Iterator<Item = Node<'m>> {
         let markup = self.markup;
         let end = self.element().end;

@@ -1,6 +1,6 @@
-//! Writes a PIDF document, and copies parts of other documents into it.
+//! Writes XML documents, and copies parts of other documents into a PIDF document.
 //!
-//! The default namespace is PIDF; the other vocabularies have the prefixes that phones expect, declared on the root
+//! There the default namespace is PIDF; the other vocabularies have the prefixes that phones expect, declared on the root
 //! if they are used. A foreign element is copied byte for byte. The namespace declarations that it uses from its
 //! ancestors are added to its own tag (as in Exclusive XML Canonicalization).
 
@@ -47,6 +47,32 @@ pub struct Mark {
 }
 
 impl Page {
+    /// Begins a document other than PIDF. The tag of its root is left open for attributes.
+    pub fn root(name: &str, namespace: &str) -> Page {
+        let mut page = Page::default();
+        page.markup("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<");
+        page.markup(name);
+        page.declare("", namespace);
+        page
+    }
+
+    /// Returns what was written.
+    pub fn into_text(self) -> String {
+        self.body
+    }
+
+    /// Returns the number of bytes written.
+    pub fn size(&self) -> usize {
+        self.body.len()
+    }
+
+    /// Writes `<name>text</name>` in the default namespace, unless the text is empty.
+    pub fn unless_empty(&mut self, name: &str, text: &str) {
+        if !text.is_empty() {
+            self.simple(Namespace::Unbound, name, text);
+        }
+    }
+
     pub fn mark(&self) -> Mark {
         Mark { length: self.body.len(), used: self.used }
     }

@@ -1,10 +1,8 @@
 //! The packages `presence.winfo` and `dialog.winfo` (RFC 3857): they tell users who watches them, and who waits for approval.
 
-use std::fmt::Write as _;
-
 use super::{Facts, PLAIN, Package};
 use crate::compositor::Composed;
-use crate::format::escape_attribute;
+use crate::format::page::Page;
 
 pub const OF_PRESENCE: Package = Package {
     name: "presence.winfo",
@@ -23,34 +21,39 @@ pub const OF_DIALOG: Package = Package {
 };
 
 /// The largest document in bytes: dispatchers accept messages of 60 KiB.
-const LARGEST: usize = 40 * 1024;
+const MAX_BYTES: usize = 40 * 1024;
 
 /// Writes the full state (RFC 3858). Those who wait come first, so that a very long list lacks none of them.
 fn compose(package: &str, facts: &Facts<'_>) -> Composed {
-    let mut text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<watcherinfo xmlns=\"urn:ietf:params:xml:ns:watcherinfo\" \
-                    version=\""
-        .to_owned();
-    let version_at = text.len();
-    text.push_str("\" state=\"full\">\n<watcher-list resource=\"");
-    escape_attribute(facts.entity, &mut text);
-    let _ = writeln!(text, "\" package=\"{package}\">");
+    let mut page = Page::root("watcherinfo", "urn:ietf:params:xml:ns:watcherinfo");
+    page.markup(" version=\"");
+    let version_at = page.size();
+    page.markup("\" state=\"full\">\n<watcher-list");
+    page.attribute("resource", facts.entity);
+    page.attribute("package", package);
+    page.markup(">\n");
     let (waiting, others): (Vec<_>, Vec<_>) = facts.watchers.iter().partition(|watcher| watcher.is_pending);
     for watcher in waiting.into_iter().chain(others) {
-        if text.len() > LARGEST {
+        if page.size() > MAX_BYTES {
             break;
         }
         let (status, event) = match watcher.ended {
+            // RFC 3857 section 4.7.1.
+            Some("timeout") if watcher.is_pending => ("waiting", "timeout"),
             Some(reason) => ("terminated", reason),
             None if watcher.is_pending => ("pending", "subscribe"),
             None => ("active", "subscribe"),
         };
-        let _ = write!(text, "<watcher id=\"{}\" status=\"{status}\" event=\"{event}\">", watcher.id);
-        // A URI has no characters that differ between text and attributes.
-        escape_attribute(&watcher.uri, &mut text);
-        text.push_str("</watcher>\n");
+        page.markup("<watcher");
+        page.attribute("id", &watcher.id);
+        page.attribute("status", status);
+        page.attribute("event", event);
+        page.markup(">");
+        page.text(&watcher.uri);
+        page.markup("</watcher>\n");
     }
-    text.push_str("</watcher-list>\n</watcherinfo>\n");
-    Composed { version_at: Some(version_at), ..Composed::of(text.into()) }
+    page.markup("</watcher-list>\n</watcherinfo>\n");
+    Composed { version_at: Some(version_at), ..Composed::of(page.into_text().into()) }
 }
 
 #[cfg(test)]
