@@ -14,7 +14,7 @@ use placement::PresentityKey;
 use proto::v1::{AuthoriseResponse, Decision, Proof};
 use sip::digest::{Algorithm, ha1};
 
-use crate::accounts::{Account, Secret, Watchers};
+use crate::accounts::{Account, Accounts, Secret, Watchers};
 use crate::request::{AuthorisationRequest, Method};
 use crate::response::CheckedResponse;
 
@@ -30,6 +30,17 @@ struct User<'a> {
     account: Option<&'a Account>,
 }
 
+/// Authorises a request by a back end that has all accounts, and so knows which addresses belong to none.
+pub fn authorise_by(
+    accounts: &Accounts,
+    request: &AuthorisationRequest,
+    life: Duration,
+) -> AuthoriseResponse {
+    let presentity = PresentityKey::of(&request.message.presentity).map(|address| accounts.find(&address));
+    let response = authorise(request, accounts.find(&request.account), presentity.flatten(), life);
+    AuthoriseResponse { unknown_presentity: matches!(presentity, Some(None)), ..response }
+}
+
 /// Authorises a request of `account` (`None`: unknown) concerning `presentity` (`None`: unknown or not in this back
 /// end).
 pub fn authorise(
@@ -40,9 +51,7 @@ pub fn authorise(
 ) -> AuthoriseResponse {
     let response = match account {
         None => AuthoriseResponse { unknown_account: true, ..CheckedResponse::denial(UNKNOWN) },
-        Some(account) if account.blocked => {
-            with_ha1s(request, &account.secret, CheckedResponse::denial(BLOCKED))
-        }
+        Some(account) if account.blocked => denied(request, account, CheckedResponse::denial(BLOCKED)),
         Some(account) => authorise_account(request, account, presentity),
     };
     AuthoriseResponse { cache_seconds: life.as_secs() as u32, ..response }
@@ -66,8 +75,8 @@ fn authorise_account(
     };
     // Some phones use their login name as address.
     let is_login = requested == request.account;
-    let presentity =
-        User { requested: &requested, account: presentity.or_else(|| is_login.then_some(account)) };
+    let own_account = account.is_requested_by(request).then_some(account);
+    let presentity = User { requested: &requested, account: presentity.or(own_account) };
     let is_own = is_login || presentity.address() == sender.address();
     let is_publish = request.method == Method::Publish;
     let is_delegate = is_publish && presentity.is_in(&account.publishes_for);
@@ -82,21 +91,32 @@ fn authorise_account(
         }
         _ => Decision::Allow,
     };
+    let presentity_tenant = presentity.account.map_or_else(String::new, |account| account.tenant.clone());
     let presentity = presentity.address().uri();
-    AuthoriseResponse { presentity, is_delegate, ..granted(request, account, decision) }
+    AuthoriseResponse { presentity, presentity_tenant, is_delegate, ..granted(request, account, decision) }
 }
 
-/// Adds the HA1s to a denial, so that only a client with the correct password receives its reason.
-pub fn with_ha1s(
+/// Completes the denial of an account that exists. With the HA1s only a client with the correct password receives the
+/// reason. With the addresses a manager finds the state of a blocked user.
+pub fn denied(
     request: &AuthorisationRequest,
-    secret: &Secret,
+    account: &Account,
     denial: AuthoriseResponse,
 ) -> AuthoriseResponse {
-    if request.proof() != Proof::Digest {
-        return denial;
+    let AuthoriseResponse { sip_status, sip_reason, .. } = denial;
+    let described = described(request, account, Decision::Deny);
+    let presentity =
+        if account.is_requested_by(request) { described.identity.clone() } else { String::new() };
+    AuthoriseResponse { sip_status, sip_reason, presentity, ..described }
+}
+
+impl Account {
+    /// Returns whether the presentity of this account's request is the account itself.
+    fn is_requested_by(&self, request: &AuthorisationRequest) -> bool {
+        let mut names = iter::once(&request.account).chain(self.names());
+        PresentityKey::of(&request.message.presentity)
+            .is_some_and(|requested| names.any(|name| *name == requested))
     }
-    let [ha1_md5, ha1_sha256, ha1_sha512_256] = ha1s(request, secret);
-    AuthoriseResponse { ha1_md5, ha1_sha256, ha1_sha512_256, ..denial }
 }
 
 impl User<'_> {
@@ -119,22 +139,29 @@ impl User<'_> {
 
 /// Returns a grant, ALLOW or PENDING. With a digest to verify, ALLOW becomes VERIFY.
 fn granted(request: &AuthorisationRequest, account: &Account, decision: Decision) -> AuthoriseResponse {
-    let to_verify = request.proof() == Proof::Digest;
+    let to_verify = request.proof() == Proof::Digest && decision == Decision::Allow;
+    AuthoriseResponse {
+        max_expires: account.max_expires,
+        max_subscriptions: account.max_subscriptions,
+        publishes_for_domain: account.publishes_for_domain,
+        owns_watcher: PresentityKey::of(&request.message.watcher)
+            .is_some_and(|watcher| account.names().any(|name| *name == watcher)),
+        ..described(request, account, if to_verify { Decision::Verify } else { decision })
+    }
+}
+
+/// Returns a response with the addresses and the tenant of the account, and its HA1s if there is a digest to verify.
+fn described(request: &AuthorisationRequest, account: &Account, decision: Decision) -> AuthoriseResponse {
     let [ha1_md5, ha1_sha256, ha1_sha512_256] =
-        if to_verify { ha1s(request, &account.secret) } else { Default::default() };
-    let decision = if to_verify && decision == Decision::Allow { Decision::Verify } else { decision };
+        if request.proof() == Proof::Digest { ha1s(request, &account.secret) } else { Default::default() };
     AuthoriseResponse {
         decision: decision.into(),
         ha1_md5,
         ha1_sha256,
         ha1_sha512_256,
-        max_expires: account.max_expires,
-        max_subscriptions: account.max_subscriptions,
         tenant: account.tenant.clone(),
-        publishes_for_domain: account.publishes_for_domain,
-        owns_watcher: PresentityKey::of(&request.message.watcher)
-            .is_some_and(|watcher| account.names().any(|name| *name == watcher)),
         identity: account.address.as_ref().map_or_else(String::new, PresentityKey::uri),
+        addresses: account.addresses.iter().map(PresentityKey::uri).collect(),
         ..AuthoriseResponse::default()
     }
 }
@@ -283,9 +310,9 @@ mod tests {
             watchers: Watchers::Only(users.iter().map(|uri| PresentityKey::of(uri).unwrap()).collect()),
             ..alice()
         };
-        let decision = |presentity: &str, held: &Account| {
+        let decision = |presentity: &str, watched: &Account| {
             let request = request(ALICE, "SUBSCRIBE", presentity);
-            authorise(&request, Some(&alice()), Some(held), Duration::ZERO)
+            authorise(&request, Some(&alice()), Some(watched), Duration::ZERO)
         };
 
         let waits = decision(BOB, &approved(&[]));
@@ -344,7 +371,7 @@ mod tests {
                 ("PUBLISH", "stranger", None),
             ] {
                 let [sender, requested] = [account, presentity].map(|user| format!("sip:{user}@lab.test"));
-                let held = match presentity {
+                let watched = match presentity {
                     "boss" | "102" => Some(&boss),
                     "stranger" => None,
                     _ => Some(&ann),
@@ -353,7 +380,7 @@ mod tests {
                     let mut request = request(&sender, method, &requested);
                     request.message.set_proof(proof);
 
-                    let answer = authorise(&request, Some(&ann), held, Duration::ZERO);
+                    let answer = authorise(&request, Some(&ann), watched, Duration::ZERO);
 
                     let granted = if proof == Proof::Digest { Decision::Verify } else { Decision::Allow };
                     let found = (answer.decision() == granted).then_some(&answer);

@@ -13,7 +13,7 @@ use placement::{BadAddress, PresentityKey};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Accounts {
     /// By main address.
-    held: BTreeMap<PresentityKey, Account>,
+    by_address: BTreeMap<PresentityKey, Account>,
     /// The main address to which each other name belongs.
     owners: BTreeMap<PresentityKey, PresentityKey>,
 }
@@ -61,11 +61,13 @@ pub enum Watchers {
     Only(BTreeSet<PresentityKey>),
 }
 
-/// The accounts whose cached authorisations are invalid after a change, by all their names.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Changed {
-    Accounts(BTreeSet<PresentityKey>),
-    All,
+/// The cached authorisations that are invalid after a change.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Changed {
+    /// The accounts whose own rights changed, by all their names.
+    pub accounts: BTreeSet<PresentityKey>,
+    /// What an answer says about a presentity changed, and any account may have asked about that presentity.
+    pub concerns_all: bool,
 }
 
 /// Why an account is refused.
@@ -118,38 +120,39 @@ impl Accounts {
 
     /// Returns the account with this address or login name.
     pub fn find(&self, name: &PresentityKey) -> Option<&Account> {
-        self.held.get(self.owner(name)?)
+        self.by_address.get(self.owner(name)?)
     }
 
     /// Returns the main address of the account with this name.
     fn owner<'a>(&'a self, name: &'a PresentityKey) -> Option<&'a PresentityKey> {
-        self.owners.get(name).or_else(|| self.held.contains_key(name).then_some(name))
+        self.owners.get(name).or_else(|| self.by_address.contains_key(name).then_some(name))
     }
 
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.by_address.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.by_address.is_empty()
     }
 
     /// Returns every domain in which an account has an address, once.
     pub fn domains(&self) -> Vec<String> {
-        let addresses = self.held.iter().flat_map(|(address, account)| account.addresses_with(address));
+        let addresses =
+            self.by_address.iter().flat_map(|(main, account)| iter::once(main).chain(&account.addresses));
         let domains: BTreeSet<_> = addresses.map(PresentityKey::domain).collect();
         domains.into_iter().map(str::to_owned).collect()
     }
 
     /// Returns how many of these accounts are not among `others`.
     pub(crate) fn missing_in(&self, others: &Accounts) -> usize {
-        self.held.keys().filter(|address| others.owner(address).is_none()).count()
+        self.by_address.keys().filter(|address| others.owner(address).is_none()).count()
     }
 
     /// Adds an account with this main address. A name that belongs to another account is refused.
     pub(crate) fn add(&mut self, uri: &str, mut account: Account) -> Result<(), BadAccount> {
         let address = PresentityKey::read(uri)?;
-        if self.held.contains_key(&address) {
+        if self.by_address.contains_key(&address) {
             return Err(BadAccount::Twice(address));
         }
         account.address = Some(address.clone());
@@ -160,50 +163,42 @@ impl Accounts {
         }
         let others = account.names().filter(|name| **name != address);
         self.owners.extend(others.map(|name| (name.clone(), address.clone())));
-        self.held.insert(address, account);
+        self.by_address.insert(address, account);
         Ok(())
     }
 
     /// Returns the accounts whose authorisation changed: changed accounts, and those that may watch more or fewer
     /// presentities.
-    ///
-    /// An address that becomes that of an account is not reported to its watchers: their next request finds the account.
     pub fn changed_since(&self, before: &Accounts) -> Changed {
-        let mut changed = BTreeSet::new();
-        for address in self.held.keys().chain(before.held.keys()) {
-            let (now, then) = (self.held.get(address), before.held.get(address));
+        let mut changed = Changed::default();
+        for address in self.by_address.keys().chain(before.by_address.keys()) {
+            let (now, then) = (self.by_address.get(address), before.by_address.get(address));
             if now == then {
                 continue;
             }
-            match (watchers(now), watchers(then)) {
+            changed.accounts.extend([now, then].into_iter().flatten().flat_map(Account::names).cloned());
+            let (Some(now), Some(then)) = (now, then) else {
+                changed.concerns_all = true;
+                continue;
+            };
+            changed.concerns_all |= now.tenant != then.tenant || !now.names().eq(then.names());
+            match (&now.watchers, &then.watchers) {
                 (Watchers::Only(now), Watchers::Only(then)) => {
                     for watcher in now.symmetric_difference(then) {
-                        changed.insert(watcher.clone());
+                        changed.accounts.insert(watcher.clone());
                         let accounts = [self.find(watcher), before.find(watcher)].into_iter().flatten();
-                        changed.extend(accounts.flat_map(Account::names).cloned());
+                        changed.accounts.extend(accounts.flat_map(Account::names).cloned());
                     }
                 }
-                (Watchers::All, Watchers::All) => {}
-                // It requires approval now, or no longer does: any account may be watching it.
-                _ => return Changed::All,
+                (now, then) => changed.concerns_all |= now != then,
             }
-            // Any account may be watching an address that the account has lost.
-            if then.is_some_and(|then| then.addresses_with(address).any(|lost| self.has_moved(lost, address)))
-            {
-                return Changed::All;
-            }
-            changed.extend([now, then].into_iter().flatten().flat_map(Account::names).cloned());
         }
-        Changed::Accounts(changed)
+        changed
     }
 
-    /// Returns whether an address of the account `owner` belongs to another account, or to none although `owner` still
-    /// exists.
-    fn has_moved(&self, address: &PresentityKey, owner: &PresentityKey) -> bool {
-        match self.owner(address) {
-            Some(present) => present != owner,
-            None => self.held.contains_key(owner),
-        }
+    /// Returns the main addresses of the accounts with more further addresses than `max`.
+    pub(crate) fn with_more_addresses(&self, max: usize) -> impl Iterator<Item = &PresentityKey> {
+        self.by_address.iter().filter(move |(_, account)| account.addresses.len() > max).map(|(main, _)| main)
     }
 }
 
@@ -219,10 +214,6 @@ pub(crate) fn logins(
     let realms = iter::once(main).chain(addresses).map(PresentityKey::domain).chain(own_domain);
     let accounts = realms.filter_map(|realm| PresentityKey::of_username(username, realm, None));
     accounts.filter(|account| account != main && !addresses.contains(account)).collect()
-}
-
-fn watchers(account: Option<&Account>) -> &Watchers {
-    account.map_or(&Watchers::All, |account| &account.watchers)
 }
 
 impl Account {
@@ -247,11 +238,6 @@ impl Account {
     /// Returns the known addresses and login names.
     pub fn names(&self) -> impl Iterator<Item = &PresentityKey> {
         self.address.iter().chain(&self.addresses).chain(&self.logins)
-    }
-
-    /// Returns `main`, its main address, and the further ones.
-    fn addresses_with<'a>(&'a self, main: &'a PresentityKey) -> impl Iterator<Item = &'a PresentityKey> {
-        iter::once(main).chain(&self.addresses)
     }
 }
 
@@ -325,13 +311,17 @@ mod tests {
 
     fn asking(allowed: &[&str]) -> Accounts {
         let mut accounts = pairs(&[("alice", "a"), ("bob", "b")]);
-        let alice = accounts.held.get_mut(&key("alice")).unwrap();
+        let alice = accounts.by_address.get_mut(&key("alice")).unwrap();
         alice.watchers = Watchers::Only(allowed.iter().map(|user| key(user)).collect());
         accounts
     }
 
     fn changed(users: &[&str]) -> Changed {
-        Changed::Accounts(users.iter().map(|user| key(user)).collect())
+        Changed { accounts: users.iter().map(|user| key(user)).collect(), concerns_all: false }
+    }
+
+    fn changed_for_all(users: &[&str]) -> Changed {
+        Changed { concerns_all: true, ..changed(users) }
     }
 
     #[test]
@@ -375,7 +365,7 @@ mod tests {
         let before = pairs(&[("alice", "a"), ("bob", "b"), ("carol", "c")]);
         let after = pairs(&[("alice", "a"), ("bob", "new"), ("dave", "d")]);
 
-        assert_eq!(after.changed_since(&before), changed(&["bob", "carol", "dave"]));
+        assert_eq!(after.changed_since(&before), changed_for_all(&["bob", "carol", "dave"]));
         assert_eq!(after.changed_since(&after.clone()), changed(&[]));
     }
 
@@ -388,8 +378,8 @@ mod tests {
     fn a_change_of_the_approval_may_concern_all_accounts() {
         let open = pairs(&[("alice", "a"), ("bob", "b")]);
 
-        assert_eq!(asking(&["bob"]).changed_since(&open), Changed::All);
-        assert_eq!(open.changed_since(&asking(&["bob"])), Changed::All);
+        assert_eq!(asking(&["bob"]).changed_since(&open), changed_for_all(&["alice"]));
+        assert_eq!(open.changed_since(&asking(&["bob"])), changed_for_all(&["alice"]));
     }
 
     #[test]
@@ -434,22 +424,22 @@ mod tests {
         let ann = ("ann", &["101"][..], "9901");
         let before = with(&[ann, ("bob", &[], "bob")]).unwrap();
         let mut after = before.clone();
-        after.held.get_mut(&key("ann")).unwrap().blocked = true;
+        after.by_address.get_mut(&key("ann")).unwrap().blocked = true;
 
         assert_eq!(after.changed_since(&before), changed(&["ann", "101", "9901"]));
         let without = with(&[("bob", &[], "bob")]).unwrap();
-        assert_eq!(without.changed_since(&before), changed(&["ann", "101", "9901"]));
+        assert_eq!(without.changed_since(&before), changed_for_all(&["ann", "101", "9901"]));
         let login = with(&[("ann", &["101"], "9902"), ("bob", &[], "bob")]).unwrap();
-        assert_eq!(login.changed_since(&before), changed(&["ann", "101", "9901", "9902"]));
+        assert_eq!(login.changed_since(&before), changed_for_all(&["ann", "101", "9901", "9902"]));
         let more = with(&[("ann", &["101", "102"], "9901"), ("bob", &[], "bob")]).unwrap();
-        assert_eq!(more.changed_since(&before), changed(&["ann", "101", "102", "9901"]));
+        assert_eq!(more.changed_since(&before), changed_for_all(&["ann", "101", "102", "9901"]));
     }
 
     #[test]
     fn a_watcher_that_is_allowed_by_another_address_is_returned_with_all_its_names() {
         let allowing = |allowed: &[&str]| {
             let mut accounts = with(&[("ann", &["101"], "9901"), ("boss", &[], "boss")]).unwrap();
-            let boss = accounts.held.get_mut(&key("boss")).unwrap();
+            let boss = accounts.by_address.get_mut(&key("boss")).unwrap();
             boss.watchers = Watchers::Only(allowed.iter().map(|user| key(user)).collect());
             accounts
         };
@@ -468,8 +458,58 @@ mod tests {
             [("ann", &[], "ann"), ("101", &[], "101")],
             [("101", &["ann"], "101"), ("bob", &[], "bob")],
         ] {
-            assert_eq!(with(&after).unwrap().changed_since(&before), Changed::All, "{after:?}");
+            assert!(with(&after).unwrap().changed_since(&before).concerns_all, "{after:?}");
         }
+    }
+
+    #[test]
+    fn a_change_of_the_file_invalidates_every_answer_that_it_changes() {
+        let (ann, bob) = (("ann", &["101"][..], "9901"), ("bob", &[][..], "bob"));
+        let edited = |edit: fn(&mut Account)| {
+            let mut accounts = with(&[ann, bob]).unwrap();
+            edit(accounts.by_address.get_mut(&key("ann")).unwrap());
+            accounts
+        };
+        let files = [
+            edited(|_| {}),
+            edited(|ann| ann.tenant = "acme".into()),
+            edited(|ann| ann.secret = Secret::Password("new".into())),
+            edited(|ann| ann.blocked = true),
+            edited(|ann| ann.publishes_for = [key("bob")].into()),
+            edited(|ann| ann.watchers = Watchers::Only([].into())),
+            edited(|ann| ann.watchers = Watchers::Only([key("bob")].into())),
+            with(&[bob]).unwrap(),
+            with(&[ann, bob, ("102", &[], "102")]).unwrap(),
+            with(&[ann, ("bob", &["102"], "bob")]).unwrap(),
+            with(&[("ann", &[], "9901"), ("bob", &["101"], "bob")]).unwrap(),
+            with(&[("ann", &[], "9901"), bob, ("101", &[], "101")]).unwrap(),
+        ];
+        let names = ["ann", "101", "9901", "bob", "102"];
+        let answers = |accounts: &Accounts, account: &str| {
+            let questions = ["SUBSCRIBE", "PUBLISH"].into_iter().flat_map(|method| {
+                names.map(|presentity| proto::v1::AuthoriseRequest {
+                    account: key(account).uri(),
+                    method: method.into(),
+                    presentity: key(presentity).uri(),
+                    ..Default::default()
+                })
+            });
+            let requests =
+                questions.map(|question| crate::request::AuthorisationRequest::of(question).unwrap());
+            let answer = |request| crate::account_rules::authorise_by(accounts, &request, Default::default());
+            requests.map(answer).collect::<Vec<_>>()
+        };
+
+        for (before, after) in files.iter().flat_map(|before| files.iter().map(move |after| (before, after)))
+        {
+            let changed = after.changed_since(before);
+
+            for name in names.into_iter().filter(|name| !changed.accounts.contains(&key(name))) {
+                let is_same = answers(before, name) == answers(after, name);
+                assert!(is_same || changed.concerns_all, "{name}: {before:?} to {after:?}");
+            }
+        }
+        assert_eq!(files[2].changed_since(&files[0]), changed(&["ann", "101", "9901"]), "a password");
     }
 
     #[test]

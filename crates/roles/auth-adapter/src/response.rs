@@ -3,6 +3,7 @@
 //! A billing system may be faulty. A response that could admit an unauthorised client is refused; other errors are
 //! repaired. A denial is never refused, whatever its other fields contain.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use placement::PresentityKey;
@@ -16,6 +17,8 @@ pub const MAX_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 const MAX_REASON: usize = 128;
 /// The longest tenant. A longer one is refused, because a shortened tenant would be another one.
 const MAX_TENANT: usize = 64;
+/// The further addresses of an account that reach managers; the rest is removed.
+pub const MAX_ADDRESSES: usize = 32;
 const FORBIDDEN: u32 = 403;
 
 /// A response that may be sent to managers.
@@ -37,9 +40,11 @@ pub enum InvalidResponse {
     DigestUnseen,
     #[error("an HA1 does not have 32 (MD5) or 64 (SHA-256, SHA-512-256) hex digits")]
     Ha1,
-    #[error("its tenant is longer than 64 bytes or contains control characters")]
+    #[error("a tenant is longer than 64 bytes or contains control characters")]
     Tenant,
-    #[error("its presentity or identity is not an address-of-record such as sip:alice@example.com")]
+    #[error(
+        "its presentity, its identity or one of its addresses is not an address-of-record such as sip:alice@example.com"
+    )]
     Address,
 }
 
@@ -67,8 +72,8 @@ impl CheckedResponse {
         }
         match response.decision() {
             Decision::Unspecified => return Err(InvalidResponse::NoDecision),
-            Decision::Deny => response = denial(response),
-            Decision::Pending if request.method != Method::Subscribe => response = denial(response),
+            Decision::Deny => response = denial(response, request),
+            Decision::Pending if request.method != Method::Subscribe => response = denial(response, request),
             Decision::Allow | Decision::Verify | Decision::Pending => response = grant(response, request)?,
         }
         let bare = is_bare(&response);
@@ -121,16 +126,23 @@ fn grant(
         Decision::Allow if !bare => response.set_decision(Decision::Verify),
         _ => {}
     }
-    if !is_tenant(&response.tenant) {
+    if !is_tenant(&response.tenant) || !is_tenant(&response.presentity_tenant) {
         return Err(InvalidResponse::Tenant);
     }
     let requested = PresentityKey::of(&request.message.presentity);
     response.presentity = other_address(&response.presentity, requested.as_ref())?;
     response.identity = other_address(&response.identity, Some(&request.account))?;
+    // A rule that blocks an unreadable address would not apply to the account.
+    if response.addresses.iter().any(|address| PresentityKey::of(address).is_none()) {
+        return Err(InvalidResponse::Address);
+    }
+    response.addresses = further_addresses(&response.addresses, &response.identity, request);
     Ok(AuthoriseResponse { sip_status: 0, sip_reason: String::new(), unknown_account: false, ..response })
 }
 
-fn denial(response: AuthoriseResponse) -> AuthoriseResponse {
+fn denial(response: AuthoriseResponse, request: &AuthorisationRequest) -> AuthoriseResponse {
+    let requested = PresentityKey::of(&request.message.presentity);
+    let identity = other_address(&response.identity, Some(&request.account)).unwrap_or_default();
     let sip_status = match response.sip_status {
         status @ (400..=499 | 600..=699) => status,
         _ => FORBIDDEN,
@@ -144,6 +156,11 @@ fn denial(response: AuthoriseResponse) -> AuthoriseResponse {
         ha1_sha512_256: ha1(&response.ha1_sha512_256, 64).unwrap_or_default(),
         cache_seconds: response.cache_seconds,
         unknown_account: response.unknown_account,
+        unknown_presentity: response.unknown_presentity,
+        presentity: other_address(&response.presentity, requested.as_ref()).unwrap_or_default(),
+        addresses: further_addresses(&response.addresses, &identity, request),
+        identity,
+        tenant: Some(response.tenant).filter(|tenant| is_tenant(tenant)).unwrap_or_default(),
         ..AuthoriseResponse::default()
     }
 }
@@ -155,6 +172,17 @@ fn other_address(main: &str, requested: Option<&PresentityKey>) -> Result<String
     }
     let main = PresentityKey::of(main).ok_or(InvalidResponse::Address)?;
     Ok(if requested == Some(&main) { String::new() } else { main.uri() })
+}
+
+/// Returns the first [`MAX_ADDRESSES`] valid addresses, each once, without the main address.
+fn further_addresses(addresses: &[String], identity: &str, request: &AuthorisationRequest) -> Vec<String> {
+    let mut seen = BTreeSet::from([PresentityKey::of(identity).unwrap_or_else(|| request.account.clone())]);
+    let valid = addresses.iter().filter_map(|address| PresentityKey::of(address));
+    valid
+        .filter(|address| seen.insert(address.clone()))
+        .take(MAX_ADDRESSES)
+        .map(|address| address.uri())
+        .collect()
 }
 
 pub fn is_tenant(name: &str) -> bool {
@@ -196,12 +224,12 @@ mod tests {
         AuthorisationRequest::of(message).unwrap()
     }
 
-    fn said(decision: Decision) -> AuthoriseResponse {
+    fn decided(decision: Decision) -> AuthoriseResponse {
         AuthoriseResponse { decision: decision.into(), cache_seconds: 60, ..AuthoriseResponse::default() }
     }
 
     fn with_ha1(decision: Decision) -> AuthoriseResponse {
-        AuthoriseResponse { ha1_md5: "aB".repeat(16), ..said(decision) }
+        AuthoriseResponse { ha1_md5: "aB".repeat(16), ..decided(decision) }
     }
 
     fn checked(response: AuthoriseResponse) -> Result<CheckedResponse, InvalidResponse> {
@@ -210,15 +238,15 @@ mod tests {
 
     #[test]
     fn an_answer_that_could_admit_an_unauthorised_client_is_refused() {
-        assert_eq!(checked(said(Decision::Unspecified)), Err(InvalidResponse::NoDecision));
-        assert_eq!(checked(said(Decision::Verify)), Err(InvalidResponse::NothingToVerify));
+        assert_eq!(checked(decided(Decision::Unspecified)), Err(InvalidResponse::NoDecision));
+        assert_eq!(checked(decided(Decision::Verify)), Err(InvalidResponse::NothingToVerify));
         for ha1_md5 in ["ab".repeat(15), "xy".repeat(16), "ab".repeat(32)] {
-            let response = AuthoriseResponse { ha1_md5, ..said(Decision::Verify) };
+            let response = AuthoriseResponse { ha1_md5, ..decided(Decision::Verify) };
             assert_eq!(checked(response), Err(InvalidResponse::Ha1));
         }
         for decision in [Decision::Allow, Decision::Pending] {
             let unseen = request("SUBSCRIBE", Proof::Digest, false);
-            let answer = CheckedResponse::check(said(decision), &unseen, Digests::Read);
+            let answer = CheckedResponse::check(decided(decision), &unseen, Digests::Read);
             assert_eq!(answer, Err(InvalidResponse::DigestUnseen));
         }
         for tenant in ["t".repeat(65), "a\nb".into()] {
@@ -242,7 +270,7 @@ mod tests {
             ha1_md5: "nonsense".into(),
             tenant: "t".repeat(1000),
             cache_seconds: u32::MAX,
-            ..said(Decision::Deny)
+            ..decided(Decision::Deny)
         };
 
         let answer = checked(response).unwrap();
@@ -254,7 +282,7 @@ mod tests {
         );
         assert!(response.sip_reason.starts_with("NoVia: x") && response.sip_reason.len() == 128);
         assert!(response.ha1_md5.is_empty() && response.tenant.is_empty());
-        let kept = AuthoriseResponse { sip_status: 604, ..said(Decision::Deny) };
+        let kept = AuthoriseResponse { sip_status: 604, ..decided(Decision::Deny) };
         assert_eq!(checked(kept).unwrap().with_lifetime(MAX_LIFETIME).sip_status, 604);
     }
 
@@ -285,7 +313,7 @@ mod tests {
     fn only_a_subscription_can_be_pending() {
         let publish = request("PUBLISH", Proof::Dialog, false);
 
-        let answer = CheckedResponse::check(said(Decision::Pending), &publish, Digests::Read).unwrap();
+        let answer = CheckedResponse::check(decided(Decision::Pending), &publish, Digests::Read).unwrap();
 
         assert_eq!(
             (answer.with_lifetime(MAX_LIFETIME).decision(), answer.with_lifetime(MAX_LIFETIME).sip_status),
@@ -300,12 +328,15 @@ mod tests {
             CheckedResponse::check(response, &request, digests).unwrap().depends_on_digest
         };
 
-        assert!(rests(said(Decision::Allow), Digests::Read));
-        assert!(rests(said(Decision::Deny), Digests::Read), "a wrong password must not lock the account out");
+        assert!(rests(decided(Decision::Allow), Digests::Read));
+        assert!(
+            rests(decided(Decision::Deny), Digests::Read),
+            "a wrong password must not lock the account out"
+        );
         assert!(!rests(with_ha1(Decision::Verify), Digests::Read));
         assert!(!rests(with_ha1(Decision::Deny), Digests::Read));
-        assert!(!rests(said(Decision::Deny), Digests::Ignored));
-        let unknown = AuthoriseResponse { unknown_account: true, ..said(Decision::Deny) };
+        assert!(!rests(decided(Decision::Deny), Digests::Ignored));
+        let unknown = AuthoriseResponse { unknown_account: true, ..decided(Decision::Deny) };
         assert!(!rests(unknown, Digests::Read), "no digest makes an account");
     }
 
@@ -316,7 +347,7 @@ mod tests {
         let main = |presentity: &str, identity: &str| {
             let (presentity, identity) = (presentity.into(), identity.into());
             let response =
-                AuthoriseResponse { presentity, identity, is_delegate: true, ..said(Decision::Allow) };
+                AuthoriseResponse { presentity, identity, is_delegate: true, ..decided(Decision::Allow) };
             let answer = CheckedResponse::check(response, &request, Digests::Read)?;
             let response = answer.with_lifetime(MAX_LIFETIME);
             assert!(response.is_delegate);
@@ -335,5 +366,28 @@ mod tests {
             assert_eq!(main(bad, ""), Err(InvalidResponse::Address), "{bad}");
             assert_eq!(main("", bad), Err(InvalidResponse::Address), "{bad}");
         }
+    }
+
+    #[test]
+    fn further_addresses_are_checked_and_limited() {
+        let addresses = |decision, addresses: Vec<String>| {
+            let answer = checked(AuthoriseResponse { addresses, ..with_ha1(decision) })?;
+            Ok(answer.with_lifetime(MAX_LIFETIME).addresses)
+        };
+        let spelt = ["sips:101@LAB.test", "sip:alice@lab.test", "sip:101@lab.test"].map(String::from);
+        let invalid = vec!["101".to_owned(), "sip:102@lab.test".to_owned()];
+        let many: Vec<_> = (0..40).map(|number| format!("sip:{number}@lab.test")).collect();
+
+        assert_eq!(addresses(Decision::Verify, spelt.into()), Ok(vec!["sip:101@lab.test".to_owned()]));
+        assert_eq!(addresses(Decision::Verify, invalid.clone()), Err(InvalidResponse::Address));
+        assert_eq!(addresses(Decision::Deny, invalid), Ok(vec!["sip:102@lab.test".to_owned()]));
+        assert_eq!(addresses(Decision::Verify, many.clone()), Ok(many[..MAX_ADDRESSES].to_vec()));
+    }
+
+    #[test]
+    fn an_invalid_tenant_of_the_presentity_is_refused() {
+        let response = AuthoriseResponse { presentity_tenant: "t".repeat(65), ..with_ha1(Decision::Verify) };
+
+        assert_eq!(checked(response), Err(InvalidResponse::Tenant));
     }
 }

@@ -10,7 +10,7 @@ use super::address;
 #[derive(Clone, Debug, Default)]
 pub struct Customers {
     /// By main address.
-    held: BTreeMap<String, Customer>,
+    by_address: BTreeMap<String, Customer>,
     /// The main address to which each further address and login name belongs.
     owners: BTreeMap<String, String>,
 }
@@ -82,19 +82,19 @@ impl Customers {
             }
             let names = customer.names().into_iter().filter(|name| *name != customer.uri);
             customers.owners.extend(names.map(|name| (name, customer.uri.clone())));
-            customers.held.insert(customer.uri.clone(), customer);
+            customers.by_address.insert(customer.uri.clone(), customer);
         }
         Ok(customers)
     }
 
     /// Returns the customer with this address or login name.
     pub fn find(&self, name: &str) -> Option<&Customer> {
-        self.held.get(self.main_address(name))
+        self.by_address.get(self.main_address(name))
     }
 
     pub fn find_mut(&mut self, name: &str) -> Option<&mut Customer> {
         let uri = self.main_address(name).to_owned();
-        self.held.get_mut(&uri)
+        self.by_address.get_mut(&uri)
     }
 
     /// Returns the main address of the customer with this name, or the name if it is no customer's.

@@ -23,18 +23,30 @@ pub const BLOCKED: &str = "Account Blocked";
 pub fn answer(customers: &Customers, secrets: Secrets, question: &AuthoriseRequest) -> AuthoriseResponse {
     // The manager answers requests of unknown accounts like wrong passwords, so that clients cannot find out which
     // accounts exist. If digests are verified here, each request is a call, and so must be those of unknown accounts.
-    let unknown =
-        || AuthoriseResponse { unknown_account: secrets == Secrets::Given, ..deny(404, "No Such Account") };
+    let is_digest = matches!(question.proof(), Proof::Digest | Proof::Unspecified);
+    let unknown_account = secrets == Secrets::Given || !is_digest;
+    let unknown = || AuthoriseResponse { unknown_account, ..deny(404, "No Such Account") };
     let Some(asker) = Asker::parse(&question.account) else {
         return unknown();
     };
     let Some(customer) = customers.find(&asker.account) else {
         return unknown();
     };
-    if customer.blocked {
-        return deny(403, BLOCKED);
-    }
     let presentity = customers.main_address(&question.presentity);
+    // The manager stores and shows the state under the main addresses, whichever were used. It needs those of a blocked
+    // customer too.
+    let described = |response| AuthoriseResponse {
+        identity: customer.uri.clone(),
+        addresses: customer.addresses.clone(),
+        tenant: customer.tenant.clone(),
+        presentity: presentity.to_owned(),
+        presentity_tenant: customers.find(presentity).map_or_else(String::new, |owner| owner.tenant.clone()),
+        unknown_presentity: customers.find(presentity).is_none(),
+        ..response
+    };
+    if customer.blocked {
+        return described(deny(403, BLOCKED));
+    }
     let is_delegate =
         question.method == "PUBLISH" && contains(customers, &customer.publishes_for, presentity);
     let decision = match may(customers, &customer.uri, &question.method, presentity) {
@@ -42,22 +54,15 @@ pub fn answer(customers: &Customers, secrets: Secrets, question: &AuthoriseReque
         Ok(decision) => decision,
         Err(reason) => return deny(403, reason),
     };
-    let granted = AuthoriseResponse {
+    let granted = described(AuthoriseResponse {
         decision: decision.into(),
-        tenant: customer.tenant.clone(),
         max_expires: customer.max_expires,
         max_subscriptions: customer.max_subscriptions,
-        // The manager stores and shows the state under the main addresses, whichever were used.
-        presentity: presentity.to_owned(),
-        identity: customer.uri.clone(),
         is_delegate,
         ..AuthoriseResponse::default()
-    };
-    match question.proof() {
-        // The account is authenticated: by its dialog, or by a trusted peer.
-        Proof::Dialog | Proof::Asserted => granted,
-        Proof::Digest | Proof::Unspecified => proven(granted, customer, secrets, &asker, question),
-    }
+    });
+    // Without a digest the account is authenticated already: by its dialog, or by a trusted peer.
+    if is_digest { proven(granted, customer, secrets, &asker, question) } else { granted }
 }
 
 /// Returns whether a list of addresses contains the customer with this main address.
@@ -186,6 +191,15 @@ mod tests {
             }
         }
         assert_eq!(ask("sip:boss@example.com", "PUBLISH", "sip:9901@example.com").decision(), Decision::Deny);
+    }
+
+    #[test]
+    fn the_answer_has_the_further_addresses_and_says_whether_the_presentity_exists() {
+        let answer = |presentity| ask("sip:9901@example.com", "SUBSCRIBE", presentity);
+
+        assert_eq!(answer("sip:boss@example.com").addresses, ["sip:+4930@example.com"]);
+        assert!(!answer("sip:+4940@example.com").unknown_presentity);
+        assert!(answer("sip:+4950@example.com").unknown_presentity);
     }
 
     #[test]

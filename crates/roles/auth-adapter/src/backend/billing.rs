@@ -7,7 +7,7 @@ use std::time::Duration;
 use placement::PresentityKey;
 use proto::v1::auth_client::AuthClient;
 use proto::v1::{
-    AuthoriseRequest, AuthoriseResponse, Decision, InvalidateAccountsRequest, InvalidatedAccounts,
+    AuthoriseRequest, AuthoriseResponse, Decision, InvalidateAccountsRequest, InvalidatedAccounts, Proof,
 };
 use tls::{ExternalTlsFiles, GrpcChannel, Protocol};
 use tokio::sync::mpsc;
@@ -111,7 +111,7 @@ impl Backend for Billing {
             call.answered();
         }
         match answer {
-            Ok(response) => Ok(self.with_unknown_account(response.into_inner())),
+            Ok(response) => Ok(self.with_unknown_account(request, response.into_inner())),
             // Concerns only this request, not the state of billing.
             Err(status) if status.code() == Code::InvalidArgument => {
                 Ok(CheckedResponse::denial("Malformed Request"))
@@ -131,12 +131,18 @@ impl Backend for Billing {
 
 impl Billing {
     /// Servers older than `unknown_account` report it by 404. If billing does not verify digests, that is valid for
-    /// every digest.
-    fn with_unknown_account(&self, mut response: AuthoriseResponse) -> AuthoriseResponse {
+    /// every digest. Without a digest, a 404 about the account's own address has no other meaning.
+    fn with_unknown_account(
+        &self,
+        request: &AuthorisationRequest,
+        mut response: AuthoriseResponse,
+    ) -> AuthoriseResponse {
         let AuthoriseResponse { ha1_md5, ha1_sha256, ha1_sha512_256, .. } = &response;
         if [ha1_md5, ha1_sha256, ha1_sha512_256].into_iter().any(|ha1| !ha1.is_empty()) {
             self.gives_ha1s.store(true, Ordering::Relaxed);
         } else if response.decision() == Decision::Deny && response.sip_status == 404 {
+            let is_about_itself = request.message.account == request.message.presentity;
+            response.unknown_account |= is_about_itself && request.proof() != Proof::Digest;
             response.unknown_account |= self.gives_ha1s.load(Ordering::Relaxed);
         }
         response

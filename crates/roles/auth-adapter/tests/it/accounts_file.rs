@@ -5,7 +5,7 @@ use std::time::Duration;
 use auth_adapter::AccountSource;
 use proto::v1::Decision;
 
-use super::{Manager, next_change, subscribe};
+use super::{Manager, next_change, subscribe, whose};
 
 const ALICE: &str = "[[account]]\nuri = \"sip:alice@vedette.test\"\npassword = \"alicepw\"\n";
 const CAROL: &str = "[[account]]\nuri = \"sip:carol@vedette.test\"\npassword = \"carolpw\"\n";
@@ -27,4 +27,45 @@ async fn blocked_and_added_customers_are_reported_at_once() {
     let blocked = manager.ask(subscribe("alice")).await.unwrap();
     assert_eq!((blocked.decision(), blocked.sip_reason.as_str()), (Decision::Deny, "Account Blocked"));
     assert_eq!(manager.ask(subscribe("carol")).await.unwrap().decision(), Decision::Verify);
+}
+
+#[tokio::test]
+async fn a_manager_learns_whose_an_address_is_without_a_phone() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let alice = format!("{ALICE}addresses = [\"101\"]\ntenant = \"acme\"\n");
+    std::fs::write(&file, format!("{alice}{CAROL}addresses = [\"103\"]\nblocked = true\n")).unwrap();
+    let life = Duration::from_secs(3600);
+    let manager = Manager::before(AccountSource::File { path: file.path().to_owned(), life }).await;
+
+    for (user, main, further, tenant) in [
+        ("alice", "", Some("101"), "acme"),
+        ("101", "sip:alice@vedette.test", Some("101"), "acme"),
+        ("carol", "", Some("103"), ""),
+        ("103", "sip:carol@vedette.test", Some("103"), ""),
+        ("104", "", None, ""),
+    ] {
+        let answer = manager.ask(whose(user)).await.unwrap();
+
+        assert_eq!((&*answer.identity, &*answer.presentity, &*answer.tenant), (main, main, tenant), "{user}");
+        assert_eq!(answer.addresses, Vec::from_iter(further.map(|user| format!("sip:{user}@vedette.test"))));
+        assert_eq!([answer.unknown_account, answer.unknown_presentity], [further.is_none(); 2], "{user}");
+        assert_eq!(answer.cache_seconds, 3600, "{user}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_account_invalidates_the_answers_of_its_watchers() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, ALICE).unwrap();
+    let life = Duration::from_secs(3600);
+    let manager = Manager::before(AccountSource::File { path: file.path().to_owned(), life }).await;
+    let mut changes = manager.follow().await;
+    assert!(manager.ask(subscribe("alice")).await.unwrap().unknown_presentity);
+
+    std::fs::write(&file, format!("{ALICE}{CAROL}addresses = [\"bob\"]\ntenant = \"acme\"\n")).unwrap();
+
+    while !next_change(&mut changes).await.unwrap().all {}
+    let answer = manager.ask(subscribe("alice")).await.unwrap();
+    let presentity = (answer.unknown_presentity, &*answer.presentity, &*answer.presentity_tenant);
+    assert_eq!(presentity, (false, "sip:carol@vedette.test", "acme"));
 }

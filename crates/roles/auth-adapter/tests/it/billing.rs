@@ -147,3 +147,23 @@ async fn the_denial_of_an_unknown_account_is_cached_for_every_digest() {
 
     assert_eq!(billing.calls(), 2, "one for alice, one for mallory");
 }
+
+#[tokio::test]
+async fn an_address_is_unknown_if_an_older_billing_answers_404_about_it() {
+    let (billing, manager) = start().await;
+    let denial = AuthoriseResponse { decision: Decision::Deny.into(), sip_status: 404, ..Default::default() };
+    billing.answers(Ok(denial));
+
+    assert!(manager.ask(super::whose("nobody")).await.unwrap().unknown_account);
+    assert!(!manager.ask(subscribe("alice")).await.unwrap().unknown_account, "billing may check digests");
+}
+
+#[tokio::test]
+async fn what_billing_knows_of_addresses_reaches_the_manager() {
+    let (billing, manager) = start().await;
+    let (addresses, presentity_tenant) = (vec!["sip:101@vedette.test".to_owned()], "acme".to_owned());
+    let response = AuthoriseResponse { addresses, presentity_tenant, unknown_presentity: true, ..verify(1) };
+    billing.answers(Ok(response.clone()));
+
+    assert_eq!(manager.ask(subscribe("alice")).await.unwrap(), response);
+}

@@ -12,7 +12,7 @@ use std::time::Duration;
 use auth_adapter::{AccountSource, Accounts, AuthAdapter, BreakerRules, Config, Rules};
 use proto::v1::auth_client::AuthClient;
 use proto::v1::{
-    AuthoriseRequest, AuthoriseResponse, Digest, InvalidateAccountsRequest, InvalidatedAccounts,
+    AuthoriseRequest, AuthoriseResponse, Digest, InvalidateAccountsRequest, InvalidatedAccounts, Proof,
 };
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
@@ -101,4 +101,10 @@ fn subscribe(account: &str) -> AuthoriseRequest {
         digest: Some(Digest { username: account.into(), nonce: "n".into(), ..Digest::default() }),
         ..AuthoriseRequest::default()
     }
+}
+
+/// The request by which a manager finds the owner of an address.
+fn whose(user: &str) -> AuthoriseRequest {
+    let request = AuthoriseRequest { proof: Proof::Dialog.into(), digest: None, ..subscribe(user) };
+    AuthoriseRequest { presentity: request.account.clone(), watcher: request.account.clone(), ..request }
 }

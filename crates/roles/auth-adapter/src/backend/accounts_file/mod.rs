@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use placement::PresentityKey;
 use proto::v1::AuthoriseResponse;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -28,12 +27,15 @@ use crate::account_rules;
 use crate::accounts::{Accounts, Changed};
 use crate::metrics;
 use crate::request::AuthorisationRequest;
+use crate::response::MAX_ADDRESSES;
 
 /// The interval of the checks. A change is applied after two of them at most.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The time for which a file that has lost many accounts must contain the same ones. A copy in progress adds some
 /// sooner.
 const SETTLED: Duration = Duration::from_secs(10);
+/// Names in one invalidation. A change of more names invalidates all accounts.
+const MAX_NAMED: usize = 10_000;
 /// Domains that one warning names.
 const MAX_DOMAINS: usize = 10;
 
@@ -100,28 +102,27 @@ impl AccountsFile {
         }
     }
 
-    /// Uses the new accounts. Returns the change, if any.
-    fn replace(&self, loaded: Loaded) -> Option<AccountChange> {
+    /// Uses the new accounts. Returns the changes; named accounts come first, because managers check them sooner.
+    fn replace(&self, loaded: Loaded) -> impl Iterator<Item = AccountChange> + use<> {
         self.log_warnings(&loaded);
-        let accounts = loaded.accounts;
-        let changed = accounts.changed_since(&self.accounts.load());
-        let named = match &changed {
-            Changed::Accounts(named) => named.len(),
-            Changed::All => accounts.len(),
-        };
-        info!(accounts = accounts.len(), changed = named, "The accounts file was read again");
+        let Changed { accounts: named, concerns_all } = loaded.accounts.changed_since(&self.accounts.load());
+        info!(accounts = loaded.accounts.len(), changed = named.len(), "The accounts file was read again");
         metrics::reloaded(true);
-        self.accounts.store(Arc::new(accounts));
-        match changed {
-            Changed::Accounts(named) if named.is_empty() => None,
-            Changed::Accounts(named) => Some(AccountChange::Accounts(named.into_iter().collect())),
-            Changed::All => Some(AccountChange::All),
-        }
+        self.accounts.store(Arc::new(loaded.accounts));
+        let is_named = (1..=MAX_NAMED).contains(&named.len());
+        let all = (concerns_all || named.len() > MAX_NAMED).then_some(AccountChange::All);
+        is_named.then(|| AccountChange::Accounts(named.into_iter().collect())).into_iter().chain(all)
     }
 
     fn log_warnings(&self, loaded: &Loaded) {
         for warning in &loaded.warnings {
             warn!("The accounts file: {warning}");
+        }
+        if let Some(account) = loaded.accounts.with_more_addresses(MAX_ADDRESSES).next() {
+            warn!(
+                %account,
+                "An account has more than {MAX_ADDRESSES} further addresses, so rules that name one of the others do not apply to it: name its main address in rules"
+            );
         }
         let mut unserved = loaded.accounts.domains();
         unserved.retain(|domain| !self.served.contains(domain));
@@ -167,10 +168,7 @@ impl Backend for AccountsFile {
         request: &AuthorisationRequest,
         _: Duration,
     ) -> Result<AuthoriseResponse, Failure> {
-        let accounts = self.accounts.load();
-        let presentity = PresentityKey::of(&request.message.presentity);
-        let presentity = presentity.as_ref().and_then(|presentity| accounts.find(presentity));
-        Ok(account_rules::authorise(request, accounts.find(&request.account), presentity, self.life))
+        Ok(account_rules::authorise_by(&self.accounts.load(), request, self.life))
     }
 
     async fn follow(&self, changes: mpsc::Sender<AccountChange>) {
@@ -208,10 +206,10 @@ impl Backend for AccountsFile {
                 }
             }
             (file.loaded_version, file.shrunk) = (found, None);
-            if let Some(change) = self.replace(loaded)
-                && changes.send(change).await.is_err()
-            {
-                return;
+            for change in self.replace(loaded) {
+                if changes.send(change).await.is_err() {
+                    return;
+                }
             }
         }
     }
@@ -226,6 +224,8 @@ fn version(path: &Path) -> Version {
 mod tests {
     use std::io::Write;
     use std::time::SystemTime;
+
+    use placement::PresentityKey;
 
     use super::*;
 
@@ -255,10 +255,12 @@ mod tests {
             std::fs::write(&self.path, text).unwrap();
         }
 
+        /// Returns the next accounts that are named.
         async fn change(&mut self) -> Vec<String> {
-            match self.changes.recv().await.unwrap() {
-                AccountChange::Accounts(named) => named.iter().map(PresentityKey::uri).collect(),
-                other => panic!("{other:?}"),
+            loop {
+                if let AccountChange::Accounts(named) = self.changes.recv().await.unwrap() {
+                    return named.iter().map(PresentityKey::uri).collect();
+                }
             }
         }
     }
@@ -308,6 +310,7 @@ mod tests {
 
         file.write(&format!("{ALICE}approve = \"ask\"\n"));
 
+        assert_eq!(file.change().await, ["sip:alice@lab.test"]);
         assert_eq!(file.changes.recv().await, Some(AccountChange::All));
     }
 

@@ -1,5 +1,7 @@
 //! Reads an account from a JSON response by pointers.
 
+use std::collections::BTreeSet;
+
 use placement::PresentityKey;
 use proto::v1::AuthoriseResponse;
 use serde::Deserialize;
@@ -35,6 +37,12 @@ pub struct Mapping {
     pub presentity: Option<String>,
     /// The main address of the account, as `presentity`.
     pub identity: Option<String>,
+    /// The further addresses of the account: a list or one value, each as `presentity`.
+    pub addresses: Option<String>,
+    /// As `found`, for the user to whom `{presentity}` belongs.
+    pub presentity_found: Option<String>,
+    /// The tenant of that user.
+    pub presentity_tenant: Option<String>,
     /// True if the account may publish for `{presentity}`.
     pub is_delegate: Option<String>,
     /// HTTP statuses that mean that the account is unknown.
@@ -58,9 +66,9 @@ pub struct Deny {
 #[derive(Debug, PartialEq)]
 pub enum Read {
     Unknown,
-    /// With the secret of the account, if the response contains it.
-    Denied(AuthoriseResponse, Secret),
-    /// The requesting account, and the presentity if the response contains its main address.
+    /// With the secret and the addresses of the account, as far as the response contains them.
+    Denied(AuthoriseResponse, Account),
+    /// The requesting account, and the presentity if the response contains its main address or tenant.
     Account(Account, Option<Account>),
 }
 
@@ -89,6 +97,9 @@ impl Mapping {
             &self.publishes_for_domain,
             &self.presentity,
             &self.identity,
+            &self.addresses,
+            &self.presentity_found,
+            &self.presentity_tenant,
             &self.is_delegate,
         ];
         self.secrets().into_iter().chain(others).flatten().chain(self.deny.iter().map(|deny| &deny.at))
@@ -117,34 +128,68 @@ impl Mapping {
                 Secret::Ha1s { md5: ha1(&self.ha1_md5), sha256: ha1(&self.ha1_sha256), sha512_256 }
             }
         };
+        let described = self.describe(json, request, secret.clone());
         if let Some(deny) = self.denied(json)? {
-            let said = || text(json, self.reason.as_ref()).unwrap_or_default();
-            let reason = if deny.reason.is_empty() { said() } else { deny.reason.clone() };
+            let given = || text(json, self.reason.as_ref()).unwrap_or_default();
+            let reason = if deny.reason.is_empty() { given() } else { deny.reason.clone() };
             let denial = AuthoriseResponse { sip_status: deny.status, ..CheckedResponse::denial(&reason) };
-            return Ok(Read::Denied(denial, secret));
+            return Ok(Read::Denied(denial, described.unwrap_or_else(|_| Account::with(secret))));
         }
         // Without a digest to verify an account may be without a secret.
         if secret.is_none() && request.proof() == Proof::Digest {
             return Err(Failure::Bad("there is neither a password nor an HA1 in the answer".into()));
         }
-        let tenant = text(json, self.tenant.as_ref()).unwrap_or_default();
         let requested = PresentityKey::of(&request.message.presentity);
         let domain = requested.as_ref().map_or("", PresentityKey::domain);
         let presentity = address(json, self.presentity.as_ref(), domain)?;
         let is_delegate = is_true(json, self.is_delegate.as_ref());
         let account = Account {
-            address: address(json, self.identity.as_ref(), request.account.domain())?,
             max_expires: count(json, self.max_expires.as_ref())?,
             max_subscriptions: count(json, self.max_subscriptions.as_ref())?,
-            tenant: tenant.trim().to_owned(),
             publishes_for_domain: is_true(json, self.publishes_for_domain.as_ref()),
-            publishes_for: requested.filter(|_| is_delegate).into_iter().collect(),
-            ..Account::with(secret)
+            publishes_for: requested.clone().filter(|_| is_delegate).into_iter().collect(),
+            ..described?
         };
-        let no_secret = || Secret::Password(String::new());
+        let tenant = tenant(json, self.presentity_tenant.as_ref());
+        let is_own =
+            requested.is_some_and(|name| name == request.account || account.addresses.contains(&name));
+        let is_described = presentity.is_some() || !tenant.is_empty() && !is_own;
         let presentity =
-            presentity.map(|address| Account { address: Some(address), ..Account::with(no_secret()) });
-        Ok(Read::Account(account, presentity))
+            Account { address: presentity, tenant, ..Account::with(Secret::Password(String::new())) };
+        Ok(Read::Account(account, is_described.then_some(presentity)))
+    }
+
+    /// Returns whether the response says that no user has the requested presentity as an address.
+    pub fn lacks_presentity(&self, json: &Value) -> bool {
+        self.presentity_found.as_ref().is_some_and(|at| json.pointer(at).is_none_or(values::is_nothing))
+    }
+
+    /// Returns the requesting account with its addresses and its tenant.
+    fn describe(
+        &self,
+        json: &Value,
+        request: &AuthorisationRequest,
+        secret: Secret,
+    ) -> Result<Account, Failure> {
+        let domain = request.account.domain();
+        let mut addresses = BTreeSet::new();
+        if let Some(at) = &self.addresses {
+            let pointers = match json.pointer(at) {
+                Some(Value::Array(list)) => (0..list.len()).map(|index| format!("{at}/{index}")).collect(),
+                _ => vec![at.clone()],
+            };
+            for at in &pointers {
+                addresses.extend(address(json, Some(at), domain)?);
+            }
+        }
+        let main = address(json, self.identity.as_ref(), domain)?;
+        let address = main.or_else(|| (!addresses.is_empty()).then(|| request.account.clone()));
+        Ok(Account {
+            address,
+            addresses,
+            tenant: tenant(json, self.tenant.as_ref()),
+            ..Account::with(secret)
+        })
     }
 
     /// Returns the first rule that matches. A value that cannot be compared is an error, unless another rule matches.
@@ -167,6 +212,10 @@ impl Mapping {
 
 fn text(json: &Value, pointer: Option<&String>) -> Option<String> {
     values::text(json.pointer(pointer?)?)
+}
+
+fn tenant(json: &Value, pointer: Option<&String>) -> String {
+    text(json, pointer).unwrap_or_default().trim().to_owned()
 }
 
 fn is_true(json: &Value, pointer: Option<&String>) -> bool {
@@ -221,6 +270,9 @@ mod tests {
             tenant = "/account_info/customer"
             presentity = "/presentity/main"
             identity = "/account_info/main"
+            addresses = "/account_info/aliases"
+            presentity_found = "/presentity"
+            presentity_tenant = "/presentity/customer"
             is_delegate = "/presentity/secretary"
             "#,
         )
@@ -360,6 +412,38 @@ mod tests {
 
             assert!(matches!(read(json, Proof::Digest), Err(Failure::Unclear(_))), "{bad}");
         }
+    }
+
+    #[test]
+    fn further_addresses_are_read_for_granted_and_denied_accounts() {
+        let addresses = |aliases: Value, blocked: &str| {
+            let json = json!({ "account_info": { "aliases": aliases, "blocked": blocked } });
+            match read(json, Proof::Dialog)? {
+                Read::Account(account, _) | Read::Denied(_, account) => {
+                    Ok(account.addresses.iter().map(PresentityKey::to_string).collect::<Vec<_>>().join(" "))
+                }
+                Read::Unknown => panic!("the account exists"),
+            }
+        };
+
+        for blocked in ["N", "Y"] {
+            let list = addresses(json!([101, "ann@isp.test"]), blocked);
+            assert_eq!(list, Ok("101@lab.test ann@isp.test".to_owned()));
+            assert_eq!(addresses(json!("101"), blocked), Ok("101@lab.test".to_owned()));
+        }
+        assert!(matches!(addresses(json!([{ "id": 101 }]), "N"), Err(Failure::Unclear(_))));
+        assert_eq!(addresses(json!([{ "id": 101 }]), "Y"), Ok(String::new()));
+    }
+
+    #[test]
+    fn the_presentity_is_unknown_only_if_the_mapping_can_find_one() {
+        let known = json!({ "account_info": { "password": "pw" }, "presentity": { "customer": "acme" } });
+        let unknown = json!({ "account_info": { "password": "pw" } });
+
+        assert_eq!([&known, &unknown].map(|json| mapping().lacks_presentity(json)), [false, true]);
+        assert!(!Mapping { presentity_found: None, ..mapping() }.lacks_presentity(&unknown));
+        let read = read(known, Proof::Digest);
+        assert!(matches!(read, Ok(Read::Account(_, Some(presentity))) if presentity.tenant == "acme"));
     }
 
     #[test]

@@ -312,12 +312,14 @@ impl Backend for HttpJson {
         if self.is_unknown(&reply) {
             return Ok(account_rules::authorise(request, None, None, self.life));
         }
-        let mut response = match self.answer.read(&reply.answer()?, request)? {
+        let json = reply.answer()?;
+        let mut response = match self.answer.read(&json, request)? {
             mapping::Read::Unknown => account_rules::authorise(request, None, None, self.life),
-            mapping::Read::Denied(denial, secret) => account_rules::with_ha1s(request, &secret, denial),
-            mapping::Read::Account(account, presentity) => {
-                account_rules::authorise(request, Some(&account), presentity.as_ref(), self.life)
-            }
+            mapping::Read::Denied(denial, account) => account_rules::denied(request, &account, denial),
+            mapping::Read::Account(account, presentity) => AuthoriseResponse {
+                unknown_presentity: self.answer.lacks_presentity(&json),
+                ..account_rules::authorise(request, Some(&account), presentity.as_ref(), self.life)
+            },
         };
         response.cache_seconds = self.life.as_secs() as u32;
         Ok(response)
