@@ -2,8 +2,9 @@
 //!
 //! A client over its limit gets 429 with Retry-After and not 503, which a proxy would interpret as a failure of the
 //! service. Wrong tokens and passwords have much lower limits: for each source, and for passwords also for each
-//! account, so that they cannot be guessed from many sources. A password check is counted in
-//! advance and taken back unless the password was wrong, so concurrent guesses are limited too.
+//! account at that source. No count is for an account alone, because a stranger could then lock its owner out. A
+//! password check is counted in advance and taken back unless the password was wrong, so concurrent guesses are
+//! limited too.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -28,7 +29,7 @@ pub struct Rates {
     /// For each source address and for each token.
     pub reads: Rate,
     pub writes: Rate,
-    /// Wrong tokens of a source, wrong passwords of an account. A source may send [`ACCOUNTS`] times as many wrong
+    /// Wrong tokens of a source, wrong passwords of a source for one account. A source may send [`ACCOUNTS`] times as many wrong
     /// passwords.
     pub failures: Rate,
 }
@@ -63,7 +64,7 @@ struct Tables {
     writes: RateLimiter<Subject>,
     wrong_tokens: RateLimiter<SourceNetwork>,
     passwords: RateLimiter<SourceNetwork>,
-    accounts: RateLimiter<u64>,
+    accounts: RateLimiter<(u64, SourceNetwork)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,14 +109,14 @@ impl Throttle {
         tables.wrong_tokens.admit(SourceNetwork::of(source), now).inspect_err(|_| refused("guessing"))
     }
 
-    /// Counts a password check in advance, for its source and its account.
+    /// Counts a password check in advance, for its source, and for its account at that source.
     pub fn attempt(&self, source: IpAddr, account: &PresentityKey) -> Result<(), TooOften> {
         let (source, account) = (SourceNetwork::of(source), self.hasher.hash_one(account));
         let (mut tables, now) = self.open();
         let Tables { passwords, accounts, .. } = &mut *tables;
-        let taken = passwords
-            .admit(source, now)
-            .and_then(|()| accounts.admit(account, now).inspect_err(|_| passwords.refund(source, now)));
+        let taken = passwords.admit(source, now).and_then(|()| {
+            accounts.admit((account, source), now).inspect_err(|_| passwords.refund(source, now))
+        });
         taken.inspect_err(|_| refused("guessing"))
     }
 
@@ -124,7 +125,7 @@ impl Throttle {
         let (source, account) = (SourceNetwork::of(source), self.hasher.hash_one(account));
         let (mut tables, now) = self.open();
         tables.passwords.refund(source, now);
-        tables.accounts.refund(account, now);
+        tables.accounts.refund((account, source), now);
     }
 
     fn open(&self) -> (MutexGuard<'_, Tables>, Instant) {
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_passwords_are_limited_for_each_account_and_each_source() {
+    fn wrong_passwords_are_limited_at_their_source_and_lock_out_no_other_source() {
         let tried = |source: fn(u8) -> [u8; 4], user: fn(u8) -> u8| {
             let throttle = throttle();
             let may_try = |guess: &u8| {
@@ -178,7 +179,8 @@ mod tests {
             (1..=100).filter(may_try).count()
         };
 
-        assert_eq!(tried(|guess| [192, 0, 2, guess], |_| 1), 3, "many sources for one account");
+        assert_eq!(tried(|_| [192, 0, 2, 1], |_| 1), 3, "one source for one account");
+        assert_eq!(tried(|guess| [192, 0, 2, guess / 100], |_| 1), 3 + 1, "the owner after a stranger");
         assert_eq!(tried(|_| [192, 0, 2, 1], |guess| guess), 3 * ACCOUNTS as usize, "one source for many");
     }
 
