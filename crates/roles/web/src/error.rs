@@ -12,6 +12,12 @@ use crate::refusals::Why;
 
 /// Seconds after which a client may retry if there was no leader: longer than an election.
 const ELECTION: u64 = 2;
+/// Seconds after which a client may send a password again.
+const NEXT_ATTEMPT: u64 = 10;
+/// The [`cause`] of a refusal that needs a higher level of the cluster.
+pub const LEVEL: &str = "level";
+/// The [`cause`] of a refusal after too many wrong passwords.
+const ATTEMPTS: &str = "attempts";
 const CHALLENGE: HeaderValue = HeaderValue::from_static("Bearer realm=\"vedette\"");
 
 /// An error response.
@@ -75,6 +81,11 @@ impl ApiError {
         self.status
     }
 
+    /// Returns the reason without the remedy.
+    pub fn reason(&self) -> &str {
+        &self.error
+    }
+
     fn inviting(self, invitation: Invitation) -> ApiError {
         ApiError { invitation, ..self }
     }
@@ -102,6 +113,11 @@ impl From<TooOften> for ApiError {
     }
 }
 
+/// Returns the cause that a manager names in the metadata of a refusal; empty if it names no cause.
+pub fn cause(status: &Status) -> &str {
+    status.metadata().get("vedette-cause").and_then(|cause| cause.to_str().ok()).unwrap_or_default()
+}
+
 impl From<Status> for ApiError {
     fn from(status: Status) -> ApiError {
         let error = match status.message() {
@@ -115,12 +131,21 @@ impl From<Status> for ApiError {
             Code::PermissionDenied | Code::Unauthenticated => {
                 ApiError::forbidden(&error, "the managers do not allow this")
             }
+            Code::FailedPrecondition if cause(&status) == LEVEL => {
+                let hint = "finish the upgrade with `vedette ctl upgrade finish`";
+                ApiError::new(StatusCode::CONFLICT, error, hint)
+            }
             Code::FailedPrecondition => {
                 let hint = "remove what is no longer needed, then send it again";
                 ApiError::new(StatusCode::CONFLICT, error, hint)
             }
             Code::Unavailable => {
                 ApiError::busy(&error, "ask again shortly; `GET /v1/status` shows which managers answer")
+            }
+            Code::ResourceExhausted if cause(&status) == ATTEMPTS => {
+                let hint = format!("check the password; retry in {NEXT_ATTEMPT} s");
+                ApiError::new(StatusCode::TOO_MANY_REQUESTS, error, hint)
+                    .inviting(Invitation::ComeBack(NEXT_ATTEMPT))
             }
             Code::ResourceExhausted => {
                 let hint = "slow down, or close what is no longer needed";

@@ -17,6 +17,7 @@
 //! | `refusals` | logs refused requests |
 //! | `proxies` | the client's address behind a reverse proxy |
 //! | `managers`, `address_selection` | the gRPC client, with failover between managers |
+//! | `writes` | the repeat key and the deadline of every write |
 //! | `json` | the JSON types, which `vedette ctl` uses too |
 //! | `openapi` | the OpenAPI document |
 //! | `health` | `/healthz`, `/readyz`, `/metrics`, which every role offers |
@@ -45,6 +46,7 @@ pub mod server;
 mod service;
 mod throttle;
 mod tokens;
+mod writes;
 mod xcap;
 
 use std::net::SocketAddr;
@@ -147,6 +149,7 @@ impl Web {
             .merge(calls)
             .merge(documents)
             .merge(pages)
+            .layer(from_fn(writes::record_begin))
             .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
             .merge(health::router(ready, config.metrics));
         tokio::select! {

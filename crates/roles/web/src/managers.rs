@@ -1,16 +1,15 @@
 //! The gRPC client for managers, with failover.
 //!
 //! Any manager can answer for any presentity, so requests are distributed in turn, to serving managers first. A read
-//! is repeated at the next manager after a timeout. A write is repeated only if the first manager refused it or the
-//! connection broke: after a timeout it may still be committed, and a second copy through another manager could
-//! overwrite a later write.
+//! is repeated at the next manager after a timeout. A write is repeated until its deadline (`writes`), and fails with
+//! UNAVAILABLE only if it was certainly not stored.
 //!
 //! Managers return the addresses of all members with their status, so one configured address of any manager is
 //! enough, and members may change.
 
 use std::error::Error;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -21,22 +20,25 @@ use proto::v1::admin_client::AdminClient;
 use proto::v1::call_policy_client::CallPolicyClient;
 use proto::v1::connectors_client::ConnectorsClient;
 use proto::v1::presence_client::PresenceClient;
+use proto::v1::readers_client::ReadersClient;
 use proto::v1::record_client::RecordClient;
 use proto::v1::{ExportPiece, ExportRequest, NodeStatus, PresentityState, StatusRequest, WatchRequest};
 use tls::InternalTls;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout, timeout_at};
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Response, Status, Streaming};
+use tonic::{Code, ConnectError, Response, Status, Streaming};
 use tracing::{debug, info, warn};
 
 use crate::address_selection::{ObservedAddress, select};
 use crate::outages::{HealthChange, Outages, ProbeResult};
+use crate::writes::{LogClock, Stamp, Stamping};
 use crate::{BindError, metrics};
 
 /// The timeout after which a read is repeated at the next manager.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// A manager without a leader keeps a write for up to 3 s. This is longer, and shorter than the timeout of a request.
-const WRITE_TIMEOUT: Duration = Duration::from_millis(4500);
+/// The timeout of a call about the cluster; shorter than the timeout of a request.
+const OPERATE_TIMEOUT: Duration = Duration::from_millis(4500);
 /// The interval of status requests to every manager.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
@@ -45,6 +47,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest response, in bytes: a list of some 100,000 watchers.
 const MAX_ANSWER: usize = 16 * 1024 * 1024;
+/// The first level with repeat keys and deadlines of writes, and at which every manager serves `Readers`.
+const LEVEL_3: u32 = 3;
+/// The beginning of the error when no manager gave a reason of its own.
+pub const NO_ANSWER: &str = "no manager answers";
 
 /// The managers of one cluster. Run [`Self::probe`] while the others are called: it finds the serving managers and the members.
 pub struct Managers {
@@ -57,27 +63,42 @@ pub struct Managers {
     turn: AtomicUsize,
     /// The id of the cluster; 0 before the first answer.
     cluster: AtomicU64,
+    /// The cluster's level and log time, from the latest status of a manager with leaders.
+    level: AtomicU32,
+    clock: Mutex<Option<LogClock>>,
     outages: Mutex<Outages>,
 }
 
 struct Manager {
     address: String,
-    clients: ManagerClients,
+    channel: Channel,
     /// Whether it served at the last probe and no call has failed since.
     serving: AtomicBool,
 }
 
 /// The gRPC clients for one manager, which share a connection.
 #[derive(Clone)]
-pub struct ManagerClients(Channel);
+pub struct ManagerClients(Link);
 
-/// Whether a call may be repeated after a timeout.
+type Link = InterceptedService<Channel, Stamping>;
+
 #[derive(Clone, Copy, PartialEq)]
 enum CallKind {
     Read,
-    Write,
-    /// A call about the cluster. A manager that does not take it may still serve presence.
+    /// A read that depends on billing. A manager that refuses it may still serve presence.
+    Authorize,
+    /// A call about the cluster, which is not repeated after a timeout. A manager that refuses it may still serve presence.
     Operate,
+}
+
+/// Why the managers that were called did not perform a call.
+#[derive(Default)]
+struct Failures {
+    /// The last refusal that a manager sent.
+    refusal: Option<Status>,
+    unsupported: Option<Status>,
+    /// Why the last manager did not answer.
+    silence: String,
 }
 
 impl Managers {
@@ -97,6 +118,8 @@ impl Managers {
             internal_tls,
             turn: AtomicUsize::new(0),
             cluster: AtomicU64::new(0),
+            level: AtomicU32::new(0),
+            clock: Mutex::default(),
             outages: Mutex::default(),
         })
     }
@@ -113,15 +136,47 @@ impl Managers {
         self.call(CallKind::Read, call).await
     }
 
-    /// Writes through one manager, or through the next if the first did not take the call.
+    /// Reads as [`Self::read`] does, for calls that a manager refuses while billing does not answer.
+    pub async fn authorize<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.call(CallKind::Authorize, call).await
+    }
+
+    /// Writes through one manager after another, with one [`Stamp`] for all attempts. After an attempt with an unknown
+    /// result the only error is DEADLINE_EXCEEDED, and it is returned when the write is settled.
     pub async fn write<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.call(CallKind::Write, call).await
+        let stamp = Stamp::new(*self.clock.lock());
+        let (mut failures, mut is_unknown) = (Failures::default(), false);
+        for manager in self.in_turn().iter().take_while(|_| Instant::now() < stamp.deadline) {
+            let status = match timeout_at(stamp.settled(), call(manager.clients(Some(stamp)))).await {
+                Ok(Ok(answer)) => return Ok(answer.into_inner()),
+                Ok(Err(status)) => status,
+                Err(_) => timed_out(),
+            };
+            let may_be_stored = may_be_stored(&status);
+            is_unknown |= may_be_stored;
+            // Below level 3 a second copy could replace a later write, while the manager still has the first copy.
+            if is_retryable(&status) || may_be_stored && self.has_level_3() {
+                failures.record(manager, status, true);
+            } else if is_unknown {
+                break;
+            } else {
+                return Err(status);
+            }
+        }
+        if is_unknown {
+            sleep_until(stamp.settled()).await;
+            return Err(timed_out());
+        }
+        Err(failures.into_status(self))
     }
 
-    /// Performs a call about the cluster as a write.
+    /// Performs a call about the cluster.
     pub async fn operate<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -136,28 +191,28 @@ impl Managers {
     {
         let used = self.used();
         let serving = used.iter().filter(|manager| manager.is_serving());
-        let answers = serving.map(|manager| timeout(PROBE_TIMEOUT, call(manager.clients.clone())));
+        let answers = serving.map(|manager| timeout(PROBE_TIMEOUT, call(manager.clients(None))));
         join_all(answers).await.into_iter().flatten().flatten().map(Response::into_inner).collect()
     }
 
     /// Begins an export at a manager with a complete record, or at any if there is none.
     pub async fn export(&self, request: &ExportRequest) -> Result<Streaming<ExportPiece>, Status> {
         let mut incomplete = None;
-        let mut last = Status::unavailable(format!("no manager answers ({})", self.addresses()));
+        let mut failures = Failures::default();
         for manager in self.in_turn() {
             let begun = timeout(READ_TIMEOUT, async {
-                let mut pieces = manager.clients.record().export(request.clone()).await?.into_inner();
+                let mut pieces = manager.clients(None).record().export(request.clone()).await?.into_inner();
                 let first = pieces.message().await?.unwrap_or_default();
                 Ok((first, pieces))
             });
             match begun.await {
                 Ok(Ok((first, pieces))) if !first.incomplete => return Ok(pieces),
                 Ok(Ok((_, pieces))) => incomplete = Some(pieces),
-                Ok(Err(status)) => last = status,
-                Err(_) => last = Status::deadline_exceeded("no answer in time"),
+                Ok(Err(status)) => failures.record(&manager, status, false),
+                Err(_) => failures.record(&manager, timed_out(), false),
             }
         }
-        incomplete.ok_or(last)
+        incomplete.ok_or_else(|| failures.into_status(self))
     }
 
     /// Begins to follow a presentity for `program` at any manager, after the position `seen`.
@@ -209,10 +264,21 @@ impl Managers {
         self.cluster.load(Ordering::Relaxed)
     }
 
+    pub fn has_level_3(&self) -> bool {
+        self.level.load(Ordering::Relaxed) >= LEVEL_3
+    }
+
     async fn probe_all(&self) {
         let known = self.known.lock().clone();
-        let (answers, results): (Vec<_>, Vec<_>) =
-            join_all(known.iter().map(|manager| manager.probe())).await.into_iter().unzip();
+        let probes = known.iter().map(async |manager| {
+            let (answer, result) = manager.probe().await;
+            if let Some(status) = answer.as_ref().filter(|status| has_leaders(status)) {
+                self.level.store(status.level, Ordering::Relaxed);
+                *self.clock.lock() = LogClock::of(status);
+            }
+            (answer, result)
+        });
+        let (answers, results): (Vec<_>, Vec<_>) = join_all(probes).await.into_iter().unzip();
         if let Some(status) = answers.iter().flatten().next() {
             self.cluster.store(status.cluster, Ordering::Relaxed);
         }
@@ -269,39 +335,19 @@ impl Managers {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let limit = if kind == CallKind::Read { READ_TIMEOUT } else { WRITE_TIMEOUT };
-        let (mut last, mut has_answer, mut unknown) = (String::new(), false, None);
+        let limit = if kind == CallKind::Operate { OPERATE_TIMEOUT } else { READ_TIMEOUT };
+        let mut failures = Failures::default();
         for manager in self.in_turn() {
-            let status = match timeout(limit, call(manager.clients.clone())).await {
+            let status = match timeout(limit, call(manager.clients(None))).await {
                 Ok(Ok(answer)) => return Ok(answer.into_inner()),
-                // During an upgrade another manager may support the call.
-                Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                    unknown = Some(status);
-                    continue;
-                }
-                Ok(Err(status)) if !is_not_taken(&status) => return Err(status),
+                Ok(Err(status)) if !is_retryable(&status) => return Err(status),
                 Ok(Err(status)) => status,
-                Err(_) if kind == CallKind::Read => Status::deadline_exceeded("no answer in time"),
-                Err(_) => return Err(Status::deadline_exceeded("no answer in time")),
+                Err(_) if kind == CallKind::Operate => return Err(timed_out()),
+                Err(_) => timed_out(),
             };
-            let reason = proto::reason(&status);
-            debug!(manager = manager.address, reason, "Asking the next manager");
-            // What a manager says explains more than a failed connection to another one.
-            let is_answer = status.source().is_none() && status.code() != Code::DeadlineExceeded;
-            if is_answer || !has_answer {
-                (last, has_answer) = (reason, is_answer);
-            }
-            if kind != CallKind::Operate {
-                manager.set_serving(false);
-            }
-            ::metrics::counter!(metrics::FAILOVERS).increment(1);
+            failures.record(&manager, status, kind == CallKind::Read);
         }
-        Err(match unknown {
-            // The reason of a manager that supports the call.
-            Some(status) if !status.message().is_empty() => status,
-            Some(_) => Status::unimplemented("every manager that answers runs an older release"),
-            None => Status::unavailable(format!("no manager answers ({}): {last}", self.addresses())),
-        })
+        Err(failures.into_status(self))
     }
 
     fn in_turn(&self) -> Vec<Arc<Manager>> {
@@ -311,6 +357,42 @@ impl Managers {
         let mut order: Vec<_> = from.iter().chain(before).cloned().collect();
         order.sort_by_key(|manager| !manager.is_serving());
         order
+    }
+}
+
+impl Failures {
+    /// `is_outage`: the manager gets calls last until its next probe.
+    fn record(&mut self, manager: &Manager, status: Status, is_outage: bool) {
+        // During an upgrade another manager may support the call.
+        if status.code() == Code::Unimplemented {
+            self.unsupported = Some(status);
+            return;
+        }
+        let reason = proto::reason(&status);
+        debug!(manager = manager.address, reason, "Asking the next manager");
+        ::metrics::counter!(metrics::FAILOVERS).increment(1);
+        if is_outage {
+            manager.set_serving(false);
+        }
+        match status.source().is_none() && status.code() != Code::DeadlineExceeded {
+            true => self.refusal = Some(status),
+            false => self.silence = reason,
+        }
+    }
+
+    /// The reason that a manager sent explains more than a failed connection to another manager.
+    fn into_status(self, managers: &Managers) -> Status {
+        match (self.unsupported, self.refusal) {
+            (Some(status), _) if !status.message().is_empty() => status,
+            (_, Some(status)) => status,
+            (Some(_), None) => Status::unimplemented("every manager that answers runs an older release"),
+            (None, None) if self.silence.is_empty() => {
+                Status::unavailable("the request left no time for its write; nothing was changed")
+            }
+            (None, None) => {
+                Status::unavailable(format!("{NO_ANSWER} ({}): {}", managers.addresses(), self.silence))
+            }
+        }
     }
 }
 
@@ -326,18 +408,16 @@ impl Manager {
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_INTERVAL)
             .connect_with_connector_lazy(internal_tls.connector());
-        Ok(Manager {
-            address: address.to_owned(),
-            clients: ManagerClients(channel),
-            serving: AtomicBool::new(false),
-        })
+        Ok(Manager { address: address.to_owned(), channel, serving: AtomicBool::new(false) })
+    }
+
+    fn clients(&self, stamp: Option<Stamp>) -> ManagerClients {
+        ManagerClients(InterceptedService::new(self.channel.clone(), Stamping(stamp)))
     }
 
     async fn status(&self, limit: Duration) -> Result<NodeStatus, Status> {
-        let answer = timeout(limit, self.clients.admin().status(StatusRequest {})).await;
-        answer
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
-            .map(Response::into_inner)
+        let answer = timeout(limit, self.clients(None).admin().status(StatusRequest {})).await;
+        answer.unwrap_or_else(|_| Err(timed_out())).map(Response::into_inner)
     }
 
     /// Requests the status, and returns it with the result. A manager that has leaders but failed a call counts as
@@ -368,23 +448,27 @@ impl Manager {
 }
 
 impl ManagerClients {
-    pub fn presence(&self) -> PresenceClient<Channel> {
+    pub fn presence(&self) -> PresenceClient<Link> {
         PresenceClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
-    pub fn call_policy(&self) -> CallPolicyClient<Channel> {
+    pub fn call_policy(&self) -> CallPolicyClient<Link> {
         CallPolicyClient::new(self.0.clone())
     }
 
-    pub fn connectors(&self) -> ConnectorsClient<Channel> {
+    pub fn connectors(&self) -> ConnectorsClient<Link> {
         ConnectorsClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
-    pub fn record(&self) -> RecordClient<Channel> {
+    pub fn record(&self) -> RecordClient<Link> {
         RecordClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
-    pub fn admin(&self) -> AdminClient<Channel> {
+    pub fn readers(&self) -> ReadersClient<Link> {
+        ReadersClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
+    }
+
+    pub fn admin(&self) -> AdminClient<Link> {
         AdminClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 }
@@ -416,157 +500,27 @@ fn latest<'a>(answers: impl Iterator<Item = &'a NodeStatus>) -> Option<&'a NodeS
     answers.filter(|status| has_leaders(status)).max_by_key(|status| status.directory)
 }
 
-/// Returns whether the manager did not take the call, or the connection broke. Only a status that was created locally
+/// Returns whether the manager did not take the call, or the connection failed. Only a status that was created locally
 /// has a source.
-fn is_not_taken(status: &Status) -> bool {
-    status.code() == Code::Unavailable || status.source().is_some()
+fn is_retryable(status: &Status) -> bool {
+    matches!(status.code(), Code::Unavailable | Code::Unimplemented) || status.source().is_some()
+}
+
+/// Returns whether a write with this error may be stored: it was sent, and no manager refused it.
+fn may_be_stored(status: &Status) -> bool {
+    match status.source() {
+        Some(source) => {
+            !std::iter::successors(Some(source), |&error| error.source()).any(<dyn Error>::is::<ConnectError>)
+        }
+        None => {
+            matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled | Code::Unknown | Code::Internal)
+        }
+    }
+}
+
+fn timed_out() -> Status {
+    Status::deadline_exceeded("no answer in time")
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn managers(addresses: &[&str]) -> Result<Managers, BindError> {
-        Managers::new(
-            &addresses.iter().map(|&address| address.to_owned()).collect::<Vec<_>>(),
-            &InternalTls::plain(),
-        )
-    }
-
-    fn order(managers: &Managers) -> Vec<String> {
-        managers.in_turn().iter().map(|manager| manager.address.clone()).collect()
-    }
-
-    #[tokio::test]
-    async fn managers_take_turns_and_one_that_failed_comes_last() {
-        let managers = managers(&["a:1", "b:2", "c:3"]).unwrap();
-        for manager in &managers.configured {
-            manager.set_serving(true);
-        }
-
-        assert_eq!(order(&managers), ["a:1", "b:2", "c:3"]);
-        assert_eq!(order(&managers), ["b:2", "c:3", "a:1"]);
-        managers.configured[2].set_serving(false);
-        assert_eq!(order(&managers), ["a:1", "b:2", "c:3"]);
-    }
-
-    #[tokio::test]
-    async fn reported_members_are_used_and_each_manager_once() {
-        let managers = managers(&["any:1"]).unwrap();
-        let look = |answering: &[(&str, u64)], members: &[(&str, u64)]| {
-            let known = managers.known.lock().clone();
-            let members = members.iter().map(|(grpc, node)| proto::v1::Member {
-                node: *node,
-                grpc: (*grpc).into(),
-                ..Default::default()
-            });
-            let members: Vec<_> = members.collect();
-            let answers = known.iter().map(|manager| {
-                let (_, node) = answering.iter().find(|(address, _)| *address == manager.address)?;
-                let groups = vec![proto::v1::GroupStatus { leader: 1, ..Default::default() }];
-                Some(NodeStatus { node: *node, groups, members: members.clone(), ..Default::default() })
-            });
-            managers.update_members(&known, &answers.collect::<Vec<_>>());
-            let mut used = order(&managers);
-            used.sort();
-            used
-        };
-        let three = [("a:1", 1), ("b:1", 2), ("c:1", 3)];
-
-        assert_eq!(look(&[("any:1", 2)], &three), ["any:1"]);
-        assert_eq!(look(&[("any:1", 2), ("a:1", 1), ("b:1", 2)], &three), ["a:1", "b:1", "c:1"]);
-        assert_eq!(look(&[("any:1", 2)], &three), ["a:1", "any:1", "c:1"], "b is reached by that name alone");
-        assert_eq!(look(&[], &[]), ["a:1", "any:1", "b:1", "c:1"], "while the members are unknown");
-        look(&[("b:1", 2)], &three[1..2]);
-        assert_eq!(look(&[("b:1", 2)], &three[1..2]), ["any:1", "b:1"], "a and c have left");
-    }
-
-    #[tokio::test]
-    async fn the_advertised_address_of_a_manager_is_used() {
-        let internal_tls = InternalTls::plain();
-        let managers = Managers::new(&["a:1".to_owned()], &internal_tls).unwrap();
-        let member =
-            proto::v1::Member { grpc: "a:1".into(), advertise: "10.0.0.7:1".into(), ..Default::default() };
-        let groups = vec![proto::v1::GroupStatus { leader: 1, ..Default::default() }];
-
-        managers.update_members(
-            &managers.configured,
-            &[Some(NodeStatus { members: vec![member], groups, ..Default::default() })],
-        );
-
-        assert_eq!(managers.internal_tls.advertised().of("a:1").as_deref(), Some("10.0.0.7:1"));
-        assert_eq!(internal_tls.advertised().of("a:1"), None, "others learn that by themselves");
-    }
-
-    #[tokio::test]
-    async fn an_invalid_address_of_a_manager_is_refused_at_the_start() {
-        for address in ["", "host", "host:", ":7101", "http://host:7101", "host:port", "ho st:1"] {
-            assert!(matches!(managers(&[address]), Err(BindError::BadManager(_))), "{address}");
-        }
-        assert!(managers(&["127.0.0.1:7101"]).is_ok());
-        assert!(managers(&["[::1]:7101"]).is_ok());
-        assert!(matches!(managers(&[]), Err(BindError::NoManagers)));
-    }
-
-    #[tokio::test]
-    async fn only_an_unavailable_manager_leads_to_the_next() {
-        let managers = managers(&["127.0.0.1:1", "127.0.0.1:2"]).unwrap();
-        let asked = AtomicUsize::new(0);
-
-        let refused: Result<(), _> = managers
-            .write(async |_| {
-                asked.fetch_add(1, Ordering::Relaxed);
-                Err(Status::invalid_argument("no such status"))
-            })
-            .await;
-        assert_eq!(
-            (refused.unwrap_err().code(), asked.swap(0, Ordering::Relaxed)),
-            (Code::InvalidArgument, 1)
-        );
-
-        let unavailable: Result<(), _> = managers
-            .write(async |_| {
-                asked.fetch_add(1, Ordering::Relaxed);
-                Err(Status::unavailable("no leader"))
-            })
-            .await;
-        assert_eq!((unavailable.unwrap_err().code(), asked.into_inner()), (Code::Unavailable, 2));
-    }
-
-    #[tokio::test]
-    async fn a_manager_that_does_not_support_a_call_is_skipped_and_still_serves() {
-        let managers = managers(&["127.0.0.1:1", "127.0.0.1:2"]).unwrap();
-        for manager in &managers.configured {
-            manager.set_serving(true);
-        }
-        let asked = AtomicUsize::new(0);
-        let known_by = async |last: usize| {
-            asked.store(0, Ordering::Relaxed);
-            let call = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
-                place if place == last => Ok(Response::new(())),
-                _ => Err(Status::unimplemented("an older build")),
-            };
-            managers.read(call).await.map_err(|status| status.code())
-        };
-
-        assert_eq!(known_by(1).await, Ok(()));
-        assert_eq!(known_by(2).await, Err(Code::Unimplemented));
-        assert!(managers.configured.iter().all(|manager| manager.is_serving()));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn only_a_read_is_repeated_after_a_timeout() {
-        let managers = managers(&["127.0.0.1:1", "127.0.0.1:2"]).unwrap();
-        let asked = AtomicUsize::new(0);
-        let slow_once = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
-            0 => std::future::pending().await,
-            _ => Ok(Response::new(())),
-        };
-
-        assert!(managers.read(slow_once).await.is_ok());
-        asked.store(0, Ordering::Relaxed);
-        let unknown = managers.write(slow_once).await.unwrap_err();
-
-        assert_eq!((unknown.code(), asked.into_inner()), (Code::DeadlineExceeded, 1));
-    }
-}
+mod tests;

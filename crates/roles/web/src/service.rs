@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode};
@@ -12,21 +11,20 @@ use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, Streaming};
 
 use crate::caller::{Access, Caller};
 use crate::checks::{check_note, check_publication, check_source, presentity};
-use crate::error::ApiError;
+use crate::error::{ApiError, LEVEL, cause};
 use crate::events::follower::Follower;
 use crate::managers::{ManagerClients, Managers};
 use crate::throttle::{RequestKind, Throttle};
+use crate::writes;
 
 /// How often a change of a document is tried.
 const CHANGE_ATTEMPTS: usize = 5;
-/// For a change with a password. Shorter than [`crate::api::REQUEST_TIME`], so that an unanswered one does not count as a wrong password.
-const PASSWORD_TIME: Duration = Duration::from_secs(4);
 
 /// The presence service.
 pub struct Service {
@@ -336,19 +334,21 @@ impl Service {
         mut change: impl FnMut(&v1::Document) -> Result<(Bytes, T), E>,
     ) -> Result<(v1::Document, T), E> {
         self.may_write(caller, owner)?;
+        let mut present = self.stored_document(owner, name).await?;
         for _ in 0..CHANGE_ATTEMPTS {
-            let request = v1::GetDocumentRequest { presentity: address(owner), name: name.to_owned() };
-            let held =
-                self.managers.read(async |manager| manager.presence().get_document(request.clone()).await);
-            let held = held.await.map_err(ApiError::from)?;
-            let (document, result) = change(&held)?;
-            let v1::GetDocumentRequest { presentity, name } = request;
-            let request = v1::SetDocumentRequest { presentity, name, document, replaces: held.position };
+            let (document, result) = change(&present)?;
+            let (presentity, replaces) = (address(owner), present.position);
+            let request = v1::SetDocumentRequest { presentity, name: name.to_owned(), document, replaces };
             let set = async |manager: ManagerClients| manager.presence().set_document(request.clone()).await;
-            match self.managers.write(set).await {
+            let refusal = match self.managers.write(set).await {
                 Ok(document) => return Ok((document, result)),
-                Err(status) if status.code() == Code::FailedPrecondition => {}
+                Err(status) if status.code() == Code::FailedPrecondition && cause(&status) != LEVEL => status,
                 Err(status) => return Err(ApiError::from(status).into()),
+            };
+            present = self.stored_document(owner, name).await?;
+            // A limit is refused with the same code as a changed document.
+            if present.position == request.replaces {
+                return Err(ApiError::from(refusal).into());
             }
         }
         Err(ApiError::busy("the document is being changed by others", "send the change again").into())
@@ -383,11 +383,11 @@ impl Service {
         let others = self.managers.each(async |manager| manager.presence().explain(request.clone()).await);
         let (found, others) = tokio::join!(found, others);
         let mut found = found?;
-        for held in &mut found.subscriptions {
+        for subscription in &mut found.subscriptions {
             let of_owner = others.iter().flat_map(|other| &other.subscriptions);
-            let mut known = of_owner.filter(|other| other.call_id == held.call_id);
+            let mut known = of_owner.filter(|other| other.call_id == subscription.call_id);
             if let Some(known) = known.find(|other| !other.last_notify.is_empty()) {
-                held.last_notify.clone_from(&known.last_notify);
+                subscription.last_notify.clone_from(&known.last_notify);
             }
         }
         Ok(found)
@@ -431,7 +431,8 @@ impl Service {
         self.throttle.request(RequestKind::Write, peer.ip(), None)?;
         self.throttle.attempt(peer.ip(), account)?;
         let silent = |_| Err(Status::deadline_exceeded("the managers did not answer in time"));
-        let done = timeout(PASSWORD_TIME, change).await.unwrap_or_else(silent);
+        // A request that timed out would count as a wrong password.
+        let done = timeout_at(writes::answer_by(), change).await.unwrap_or_else(silent);
         match &done {
             Err(refused) if matches!(refused.code(), Code::Unauthenticated | Code::PermissionDenied) => {
                 crate::throttle::refused("password");

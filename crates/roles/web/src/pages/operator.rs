@@ -6,7 +6,7 @@
 use askama::Template;
 use axum::body::Bytes;
 use axum::response::IntoResponse;
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use placement::PresentityKey;
 use presence::status::Status;
 use proto::v1;
@@ -161,7 +161,9 @@ async fn set_statuses(
         return Err(ApiError::bad_request(error, format!("mark 1 to {MAX_CHANGES} people in the table")));
     }
     let change = StatusChange::parse(fields)?;
-    try_join_all(chosen.iter().map(|who| change.apply(pages, &visitor.caller, who))).await?;
+    // Every write is settled before the answer, also if another write fails.
+    let results = join_all(chosen.iter().map(|who| change.apply(pages, &visitor.caller, who))).await;
+    results.into_iter().collect::<Result<(), _>>()?;
     info!(client = %visitor.caller.ip(), people = chosen.len(), "The holder of a token set the status of others");
     Ok(())
 }

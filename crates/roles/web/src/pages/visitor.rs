@@ -16,6 +16,7 @@ use super::Pages;
 use super::session::{Session, User, has_cookie, unix_now};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::managers::NO_ANSWER;
 use crate::proxies::Https;
 use crate::rights::Rights;
 
@@ -227,6 +228,9 @@ pub fn explained(error: &ApiError) -> (&'static str, String) {
         StatusCode::TOO_MANY_REQUESTS => {
             ("Too many requests", "Wait for half a minute, then try again.".to_owned())
         }
+        StatusCode::SERVICE_UNAVAILABLE if !error.reason().starts_with(NO_ANSWER) => {
+            ("The service is not available", sentence(error.reason()))
+        }
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::BAD_GATEWAY => {
             let text = "The presence servers do not answer. They usually return within seconds: try again.";
             ("The service is not available", text.to_owned())
@@ -236,11 +240,7 @@ pub fn explained(error: &ApiError) -> (&'static str, String) {
             ("No answer in time", text.to_owned())
         }
         StatusCode::UNAUTHORIZED => ("Log in first", "This needs a log-in with more rights.".to_owned()),
-        StatusCode::FORBIDDEN => {
-            let text = error.to_string();
-            // The remedy is for programs.
-            ("Not allowed", sentence(text.split(": ").next().unwrap_or_default()))
-        }
+        StatusCode::FORBIDDEN => ("Not allowed", sentence(error.reason())),
         StatusCode::NOT_FOUND => ("Not found", sentence(&error.to_string())),
         _ => ("This did not work", sentence(&error.to_string())),
     }

@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::{TcpListenerStream, WatchStream};
 use tokio_util::sync::CancellationToken;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
 use web::{CallState, Config, Rates, Rights, Token, TokenSecret, Web};
 
@@ -38,6 +39,10 @@ pub const PREVENTED: u64 = 99;
 pub const INCOMPLETE: u64 = 96;
 /// This one is already taking a backup.
 pub const BUSY: u64 = 97;
+/// From this number on, the managers report level 3 and [`LOG_TIME`].
+pub const LEVEL_3: u64 = 100;
+pub const LOG_TIME: u64 = 1_000_000;
+const PROOF: &str = "the password of alice was right";
 /// Alice's password at billing.
 pub const PASSWORD: &str = "alices-passw0rd";
 
@@ -87,10 +92,24 @@ impl FakeManager {
         self.fake.writes.lock().unwrap().clone()
     }
 
+    /// Returns the values of a key of metadata in all calls of Publish, SetDocument and Explain.
+    pub fn metadata(&self, key: &str) -> Vec<String> {
+        let calls = self.fake.metadata.lock().unwrap();
+        calls
+            .iter()
+            .map(|call| call.get(key).map_or("", |value| value.to_str().unwrap()).to_owned())
+            .collect()
+    }
+
+    /// Refuses Publish and SetDocument from now on.
+    pub fn refuse_writes(&self, refusal: Status) {
+        *self.fake.refusal.lock().unwrap() = Some(refusal);
+    }
+
     pub fn document(&self, presentity: &str, name: &str) -> String {
         let documents = self.fake.documents.lock().unwrap();
-        let held = documents.get(&(presentity.to_owned(), name.to_owned()));
-        held.map_or(String::new(), |(document, _)| String::from_utf8(document.to_vec()).unwrap())
+        let stored = documents.get(&(presentity.to_owned(), name.to_owned()));
+        stored.map_or(String::new(), |(document, _)| String::from_utf8(document.to_vec()).unwrap())
     }
 
     /// The positions after which alice was followed.
@@ -129,6 +148,8 @@ struct Fake {
     /// The last client that followed.
     program: Arc<Mutex<String>>,
     documents: Documents,
+    metadata: Arc<Mutex<Vec<MetadataMap>>>,
+    refusal: Arc<Mutex<Option<Status>>>,
     stop: CancellationToken,
 }
 
@@ -137,6 +158,7 @@ impl Presence for Fake {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<PresentityState, Status>> + Send>>;
 
     async fn publish(&self, request: Request<PublishRequest>) -> Result<Response<PublishResponse>, Status> {
+        self.begin_write(request.metadata())?;
         let PublishRequest { presentity, source, status, note, expires, contacts, credentials, .. } =
             request.into_inner();
         if status == "confused" {
@@ -243,24 +265,26 @@ impl Presence for Fake {
     }
 
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Result<Response<Document>, Status> {
+        self.begin_write(request.metadata())?;
         let SetDocumentRequest { presentity, name, document, replaces } = request.into_inner();
         let mut documents = self.documents.lock().unwrap();
-        let held = documents.entry((presentity, name)).or_default();
-        if replaces != format!("{}.0", held.1) {
+        let stored = documents.entry((presentity, name)).or_default();
+        if replaces != format!("{}.0", stored.1) {
             return Err(Status::failed_precondition("the document has been changed meanwhile"));
         }
-        *held = (document.clone(), held.1 + 1);
-        Ok(Response::new(Document { document, position: format!("{}.0", held.1) }))
+        *stored = (document.clone(), stored.1 + 1);
+        Ok(Response::new(Document { document, position: format!("{}.0", stored.1) }))
     }
 
     async fn explain(&self, request: Request<ExplainRequest>) -> Result<Response<Explanation>, Status> {
+        self.metadata.lock().unwrap().push(request.metadata().clone());
         let ExplainRequest { watcher, presentity, .. } = request.into_inner();
         if presentity == "sip:carol@vedette.test" {
             return Ok(Response::new(Explanation::default()));
         }
         assert!(["sip:bob@vedette.test", "sip:alice@vedette.test"].contains(&&*watcher), "{watcher}");
         let last_notify = if self.node == 2 { "accepted" } else { "" }.to_owned();
-        let held = ExplainedSubscription {
+        let subscription = ExplainedSubscription {
             state: "active".into(),
             owner_name: "m2".into(),
             call_id: "c1".into(),
@@ -272,7 +296,7 @@ impl Presence for Fake {
             decided_by,
             handling,
             rules: vec!["colleagues".into()],
-            subscriptions: vec![held],
+            subscriptions: vec![subscription],
             ..Explanation::default()
         }))
     }
@@ -282,7 +306,7 @@ impl Presence for Fake {
         let LogInRequest { authorization, method, realm, .. } = request.into_inner();
         if authorization.is_empty() {
             let challenges = vec![format!("Digest realm=\"{realm}\", nonce=\"n\", qop=\"auth\"")];
-            return Ok(Response::new(LogInResponse { account: String::new(), challenges }));
+            return Ok(Response::new(LogInResponse { challenges, ..LogInResponse::default() }));
         }
         let credentials = digest::Credentials::parse(authorization.as_bytes());
         let is_computed = credentials.is_some_and(|sent| {
@@ -293,6 +317,7 @@ impl Presence for Fake {
             true => Ok(Response::new(LogInResponse {
                 account: "sip:alice@vedette.test".into(),
                 challenges: vec![],
+                proof: if self.node >= LEVEL_3 { PROOF.into() } else { Bytes::new() },
             })),
             false => Err(Status::unauthenticated("the user name or the password is wrong")),
         }
@@ -320,6 +345,11 @@ impl Presence for Fake {
 }
 
 impl Fake {
+    fn begin_write(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        self.metadata.lock().unwrap().push(metadata.clone());
+        self.refusal.lock().unwrap().clone().map_or(Ok(()), Err)
+    }
+
     fn wrote(&self, what: String) {
         self.writes.lock().unwrap().push(what);
     }
@@ -418,15 +448,17 @@ impl Admin for Fake {
 
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
         let group = GroupStatus { group: 1, role: "leader".into(), leader: self.node, ..Default::default() };
+        let system =
+            (self.node >= LEVEL_3).then(|| GroupStatus { group: 0, log_time: LOG_TIME, ..group.clone() });
         let name = format!("m{}", self.node);
         Ok(Response::new(NodeStatus {
             node: self.node,
             name,
             uptime: 60,
-            groups: vec![group],
+            groups: system.into_iter().chain([group]).collect(),
             members: vec![],
             cluster: 0xabc,
-            level: 1,
+            level: if self.node >= LEVEL_3 { 3 } else { 1 },
             ..NodeStatus::default()
         }))
     }

@@ -18,3 +18,4 @@ mod probes;
 mod rates;
 mod rights;
 mod upgrade;
+mod writes;
