@@ -1,6 +1,7 @@
 //! The calendar of a user, as it is stored and as the API shows it.
 
 use jiff::Timestamp as Date;
+use presence::format::pidf::STORED_DOCUMENT_BYTES;
 use presence::status::Status;
 use presence::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::{BadCalendar, Busy, Calendar, Kind};
 
 /// The periods of a calendar that are kept, and of these the days.
-const MOST: usize = 250;
+const MAX_MEETINGS: usize = 250;
 const DAYS: u64 = 366;
 /// The length of a title in characters.
 const TITLE: usize = 60;
@@ -54,8 +55,19 @@ impl UserCalendar {
             calendar.set_owner(self.owner.iter().map(String::as_str));
         }
         let until = Timestamp(now.0.saturating_add(DAYS * 86_400_000));
-        let busy = calendar.busy(now, until, MOST).into_iter();
+        let busy = calendar.busy(now, until, MAX_MEETINGS).into_iter();
         Ok((busy.map(|busy| self.meeting(busy)).collect(), passed_over))
+    }
+
+    /// Returns the document to store, without the latest meetings if it would exceed the limit of stored documents.
+    pub fn document(mut self) -> Vec<u8> {
+        loop {
+            let document = serde_json::to_vec(&self).expect("texts and dates are valid JSON");
+            if document.len() <= STORED_DOCUMENT_BYTES || self.busy.is_empty() {
+                return document;
+            }
+            self.busy.truncate(self.busy.len() * 9 / 10);
+        }
     }
 
     /// Returns the status during a meeting, and its note.
@@ -91,6 +103,25 @@ mod tests {
             let (meetings, passed_over) = calendar.meetings(file, Timestamp(1_772_200_000_000)).unwrap();
 
             assert_eq!((meetings[0].from.to_string(), passed_over.len()), (from.to_owned(), 0));
+        }
+    }
+
+    #[test]
+    fn a_calendar_with_titles_of_any_length_fits_into_a_stored_document() {
+        for length in 1..=TITLE {
+            let file = format!(
+                "BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART:20260302T090000Z\r\nDTEND:20260302T100000Z\r\n\
+                 RRULE:FREQ=DAILY\r\nSUMMARY:{}\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n",
+                "会".repeat(length)
+            );
+            let calendar = UserCalendar { shows_titles: true, ..UserCalendar::default() };
+            let (busy, _) = calendar.meetings(file.as_bytes(), Timestamp(1_772_400_000_000)).unwrap();
+
+            let document = UserCalendar { busy: busy.clone(), ..calendar }.document();
+
+            let kept = serde_json::from_slice::<UserCalendar>(&document).unwrap().busy;
+            assert!(document.len() <= STORED_DOCUMENT_BYTES, "{length}");
+            assert!(kept.len() > 200 && busy.starts_with(&kept), "{length}");
         }
     }
 
