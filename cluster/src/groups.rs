@@ -87,6 +87,22 @@ impl Group {
         self.proposals.propose(ticket, command)
     }
 
+    /// Removes the entries up to `upto`, which the consumer has received, and all older snapshots from the files of this node: within
+    /// seconds, or some minutes after the last erasure. Call it again after each start and each `Restore`.
+    pub fn erase(&self, upto: u64) {
+        self.raft.erase(upto);
+    }
+
+    /// Begins erasures without a pause from now on, because the node stops. They need the consumer's `Capture`.
+    pub fn hurry_erasure(&self) {
+        self.raft.hurry_erasure();
+    }
+
+    /// Returns whether all erasures are complete.
+    pub fn is_erased(&self) -> bool {
+        self.raft.is_erased()
+    }
+
     pub fn status(&self) -> GroupStatus {
         self.raft.status()
     }
@@ -111,6 +127,11 @@ impl Group {
     /// lease.
     pub fn lease_until(&self, applied: u64) -> Option<Instant> {
         self.raft.leader_state().lease_until(applied)
+    }
+
+    /// Returns whether this node leads in `term` and has the lease, so that no other node leads.
+    pub fn leads_with_lease(&self, term: u64) -> bool {
+        self.raft.leader_state().leads_with_lease(term)
     }
 
     /// Returns `None` unless this node leads. Take from a member what it owns only after it was silent for longer

@@ -163,8 +163,8 @@ impl Node {
 /// Until an upgrade from the first release is finished, the cluster can go back to it.
 fn next_start(local: &LocalNode) -> NextStart {
     match local.directory().level {
-        ..FINISHED => NextStart::MayBeFirstRelease,
-        _ => NextStart::IsThisRelease,
+        ..FINISHED => NextStart::MayBeLevel1,
+        _ => NextStart::AtLeastLevel2,
     }
 }
 

@@ -142,6 +142,14 @@ impl LeaderState {
         known.lease.until(&known.role, applied, Instant::now())
     }
 
+    /// A follower has a lease too, so role and lease are read together.
+    pub fn leads_with_lease(&self, term: u64) -> bool {
+        let Known { role, lease, .. } = &*self.known.lock();
+        role.is_leading()
+            && role.leader_id.is_some_and(|leader_id| leader_id.term == term)
+            && lease.until(role, u64::MAX, Instant::now()).is_some()
+    }
+
     /// Returns until when this node, as leader, grants no vote because of its own election.
     pub fn no_vote_until(&self) -> Option<Instant> {
         let known = self.known.lock();

@@ -16,6 +16,9 @@ pub trait Disk: Send + Sync + 'static {
     /// Removes the entries of a group up to this index, at some later time: the purge mark already says where the log begins.
     fn purge(&self, group: GroupId, upto: u64) -> io::Result<()>;
 
+    /// Does a part of the work that removes the bytes of a group's purged entries up to this index. Returns whether they are gone.
+    fn erase_step(&self, group: GroupId, upto: u64) -> io::Result<bool>;
+
     /// Returns the first of these keys that has a value, with the value.
     fn first(&self, keys: RangeInclusive<Key>) -> io::Result<Option<(Key, Vec<u8>)>>;
 }
@@ -59,6 +62,10 @@ impl Key {
 
     pub fn is_entry(&self) -> bool {
         self.0.starts_with(Key::ENTRY)
+    }
+
+    pub fn group(&self) -> GroupId {
+        GroupId(u32::from_be_bytes(self.0[1..5].try_into().expect("a group has four bytes")))
     }
 
     pub fn index(&self) -> u64 {

@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 
 use super::applier::{Applier, Progress};
 use super::elections::Elections;
+use super::erasure::Erasure;
 use super::group_log::GroupLog;
 use super::network::Network;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
@@ -63,6 +64,7 @@ pub(super) struct Inner {
     pub(super) transferring: AtomicBool,
     /// Held during a leadership transfer.
     pub(super) transfer: tokio::sync::Mutex<()>,
+    pub(super) erasure: watch::Sender<Erasure>,
 }
 
 /// The leader and its term.
@@ -115,9 +117,11 @@ impl RaftGroup {
             stopping: AtomicBool::new(false),
             transferring: AtomicBool::new(false),
             transfer: Default::default(),
+            erasure: watch::Sender::default(),
         };
         let group = RaftGroup(Arc::new(inner));
         tasks.spawn(Elections::new(group.clone(), network, elections, timings).run());
+        tasks.spawn(group.clone().run_erasures());
         Ok(group)
     }
 

@@ -111,6 +111,11 @@ impl GroupLog {
         }
     }
 
+    /// See [`Disk::erase_step`].
+    pub async fn erase_step(&self, upto: u64) -> io::Result<bool> {
+        self.0.writer.erase_step(self.0.group, upto).await
+    }
+
     async fn purge_upto(&self, upto: LogId) -> io::Result<()> {
         if let Some(snapshots) = self.0.snapshots.get().cloned() {
             let covered = tokio::task::spawn_blocking(move || snapshots.cover(wire::log_id(&upto))).await;

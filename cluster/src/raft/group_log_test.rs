@@ -143,7 +143,7 @@ async fn the_first_release_finds_the_largest_values_in_the_synced_file() {
     let folder = tempfile::tempdir().unwrap();
     fill(folder.path(), 0..=300, MAX_ENTRY_BYTES + 128).await;
 
-    LogFiles::open(&folder.path().join("log")).unwrap().close(NextStart::MayBeFirstRelease);
+    LogFiles::open(&folder.path().join("log")).unwrap().close(NextStart::MayBeLevel1);
 
     assert_eq!(std::fs::read_dir(folder.path().join("log/blobs")).unwrap().count(), 0);
 }
@@ -153,7 +153,7 @@ fn open(folder: &Path, mark: Mark) -> Result<(GroupLog, Arc<LogFiles>), BadLog> 
     let (writer, _thread) = LogWriter::start(disk.clone(), Watermark::open(folder).unwrap()).unwrap();
     let opened = GroupLog::open(GROUP, disk.clone(), writer, SharedClock::default(), mark);
     if opened.is_err() {
-        disk.close(NextStart::IsThisRelease);
+        disk.close(NextStart::AtLeastLevel2);
     }
     opened.map(|log| (log, disk))
 }
@@ -172,13 +172,13 @@ async fn fill(folder: &Path, indices: std::ops::RangeInclusive<u64>, size: usize
     }
     writer.send(Job::Stop).await.unwrap();
     thread.join().unwrap();
-    disk.close(NextStart::IsThisRelease);
+    disk.close(NextStart::AtLeastLevel2);
 }
 
 fn change(folder: &Path, write: impl FnOnce(&LogFiles) -> Write) {
     let disk = LogFiles::open(&folder.join("log")).unwrap();
     disk.write(vec![write(&disk)]).unwrap();
-    disk.close(NextStart::IsThisRelease);
+    disk.close(NextStart::AtLeastLevel2);
 }
 
 /// Replaces the last records by those of another leader.
@@ -189,7 +189,7 @@ async fn overwrite(folder: &Path, indices: std::ops::RangeInclusive<u64>) {
         let log_id = LogId::new(CommittedLeaderId::new(4, 2), index);
         log.blocking_append([RaftEntry { log_id, payload: EntryPayload::Blank }]).await.unwrap();
     }
-    disk.close(NextStart::IsThisRelease);
+    disk.close(NextStart::AtLeastLevel2);
 }
 
 fn value(disk: &LogFiles, key: Key) -> Vec<u8> {

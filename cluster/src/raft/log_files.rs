@@ -48,8 +48,8 @@ struct Files {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextStart {
     /// The cluster can still go back to the first release.
-    MayBeFirstRelease,
-    IsThisRelease,
+    MayBeLevel1,
+    AtLeastLevel2,
 }
 
 /// Votes and purge marks, in sled.
@@ -64,7 +64,8 @@ impl LogFiles {
     pub fn open(folder: &Path) -> io::Result<LogFiles> {
         let files = catch_panics(|| {
             fs::create_dir_all(folder)?;
-            let marks = Marks::open(folder)?;
+            let is_new = !folder.join("db").exists();
+            let mut marks = Marks::open(folder)?;
             marks.apply_journal(&folder.join("journal"))?;
             let entries = folder.join(ENTRIES);
             if !entries.exists() {
@@ -72,6 +73,12 @@ impl LogFiles {
             }
             // A start or stop of this release may have ended before it removed them.
             marks.remove_entries()?;
+            if !entries.join(MARKS_ONLY).exists() {
+                if !is_new {
+                    marks = marks.rewrite(folder)?;
+                }
+                File::create(entries.join(MARKS_ONLY))?;
+            }
             Ok(Files { marks, entries: Segments::open(&entries)? })
         })?;
         // The directory entries must survive a power cut as well.
@@ -85,7 +92,7 @@ impl LogFiles {
         let files = self.open.write().take();
         // All acknowledged writes are on the disk by now. What fails here is done by the next start.
         let _ = catch_panics(|| match files {
-            Some(files) if next == NextStart::MayBeFirstRelease => files.move_back(&self.folder),
+            Some(files) if next == NextStart::MayBeLevel1 => files.move_back(&self.folder),
             _ => Ok(()),
         });
     }
@@ -93,6 +100,9 @@ impl LogFiles {
 
 const ENTRIES: &str = "entries";
 const UNFINISHED: &str = "entries.unfinished";
+/// An empty file that says that sled's files have no bytes of entries. It is in the folder of the entries, which every release
+/// removes when it moves them to sled.
+const MARKS_ONLY: &str = "marks-only";
 
 impl Disk for LogFiles {
     fn write(&self, batch: Vec<Write>) -> io::Result<()> {
@@ -113,6 +123,11 @@ impl Disk for LogFiles {
     fn purge(&self, group: GroupId, upto: u64) -> io::Result<()> {
         let open = self.open.read();
         open.as_ref().ok_or_else(closed)?.entries.purge(group, upto)
+    }
+
+    fn erase_step(&self, group: GroupId, upto: u64) -> io::Result<bool> {
+        let open = self.open.read();
+        open.as_ref().ok_or_else(closed)?.entries.erase_step(group, upto)
     }
 
     fn first(&self, keys: RangeInclusive<Key>) -> io::Result<Option<(Key, Vec<u8>)>> {
@@ -198,6 +213,32 @@ impl Marks {
             removed = true;
         }
         if removed { self.flush() } else { Ok(()) }
+    }
+
+    /// Replaces sled's file by a new one with the same marks, because removed entries stay in its bytes. After a crash at any step
+    /// one of the two files opens: sled builds its index (`snap.*`) again.
+    fn rewrite(self, folder: &Path) -> io::Result<Marks> {
+        let unfinished = folder.join("marks.unfinished");
+        existing(fs::remove_dir_all(&unfinished))?;
+        let new = Marks::open(&unfinished)?;
+        for pair in &self.tree {
+            let (key, value) = pair.map_err(failed)?;
+            new.tree.insert(key, value).map_err(failed)?;
+        }
+        new.flush()?;
+        drop((new, self));
+        for file in fs::read_dir(folder)? {
+            let file = file?;
+            if file.file_name().to_string_lossy().starts_with("snap.") {
+                fs::remove_file(file.path())?;
+            }
+        }
+        File::open(folder)?.sync_all()?;
+        fs::rename(unfinished.join("db"), folder.join("db"))?;
+        File::open(folder)?.sync_all()?;
+        fs::remove_dir_all(folder.join("blobs"))?;
+        fs::remove_dir_all(unfinished)?;
+        Marks::open(folder)
     }
 
     fn apply(&self, batch: Vec<Write>) -> io::Result<()> {
@@ -300,7 +341,7 @@ mod tests {
 
         let log = LogFiles::open(folder).unwrap();
         assert_eq!(indices(&log), expected);
-        log.close(NextStart::MayBeFirstRelease);
+        log.close(NextStart::MayBeLevel1);
         let marks = Marks::open(folder).unwrap();
         let kept = marks.tree.scan_prefix(Key::ENTRY).count();
         drop(marks);
@@ -309,9 +350,37 @@ mod tests {
         let log = LogFiles::open(folder).unwrap();
         assert_eq!(indices(&log), expected);
         log.write(vec![put(5, b"five")]).unwrap();
-        log.close(NextStart::IsThisRelease);
+        log.close(NextStart::AtLeastLevel2);
         assert!(folder.join(ENTRIES).exists());
         assert_eq!(indices(&LogFiles::open(folder).unwrap()).len(), 4);
+    }
+
+    #[test]
+    fn entries_that_were_moved_out_of_sled_are_not_in_its_file_also_if_its_index_is_missing() {
+        for has_index in [true, false] {
+            let folder = tempfile::tempdir().unwrap();
+            let folder = folder.path();
+            let has_secret =
+                || String::from_utf8_lossy(&fs::read(folder.join("db")).unwrap()).contains("clinic");
+            let marks = Marks::open(folder).unwrap();
+            // So much that sled uses parts of its file again.
+            for round in 0..300_u32 {
+                let vote = Write::Put(Key::vote(GROUP), round.to_be_bytes().into());
+                marks.write(vec![put(1, &b"clinic".repeat(10_000)), vote]).unwrap();
+            }
+            drop(marks);
+            if has_index {
+                drop(Marks::open(folder).unwrap());
+            }
+            assert!(has_secret());
+
+            LogFiles::open(folder).unwrap().close(NextStart::AtLeastLevel2);
+
+            assert!(!has_secret());
+            let log = LogFiles::open(folder).unwrap();
+            let (_, vote) = log.first(Key::vote(GROUP)..=Key::vote(GROUP)).unwrap().unwrap();
+            assert_eq!((vote, indices(&log).len()), (299_u32.to_be_bytes().into(), 1));
+        }
     }
 
     /// sled panics in most cases; sometimes it detects the damage first.

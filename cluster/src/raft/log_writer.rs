@@ -46,6 +46,12 @@ pub enum Job {
         group: GroupId,
         upto: u64,
     },
+    /// See [`Disk::erase_step`]. There is no reply after a failure.
+    Erase {
+        group: GroupId,
+        upto: u64,
+        reply: oneshot::Sender<bool>,
+    },
     Stop,
 }
 
@@ -88,6 +94,12 @@ impl LogWriter {
         saved.await.unwrap_or_else(|_| Err(stopped()))
     }
 
+    pub async fn erase_step(&self, group: GroupId, upto: u64) -> io::Result<bool> {
+        let (reply, is_erased) = oneshot::channel();
+        self.send(Job::Erase { group, upto, reply }).await?;
+        is_erased.await.map_err(|_| stopped())
+    }
+
     /// Returns how long it takes at present until a write is on the disk, if none is in progress.
     pub fn sync_time(&self) -> Duration {
         self.sync_time.now()
@@ -117,6 +129,7 @@ struct Round {
     marks: Vec<(GroupId, Mark)>,
     done: Vec<Done>,
     purges: Vec<(GroupId, u64)>,
+    erasures: Vec<(GroupId, u64, oneshot::Sender<bool>)>,
     bytes: usize,
     stop: bool,
 }
@@ -161,7 +174,10 @@ impl WriterLoop {
             done(result.as_ref().copied().map_err(copy));
         }
         let purged = round.purges.into_iter().try_for_each(|(group, upto)| self.disk.purge(group, upto));
-        if let Err(error) = result.and(purged)
+        let erase = |(group, upto, reply): (_, _, oneshot::Sender<bool>)| {
+            self.disk.erase_step(group, upto).map(|is_erased| _ = reply.send(is_erased))
+        };
+        if let Err(error) = result.and(purged).and_then(|()| round.erasures.into_iter().try_for_each(erase))
             && !self.broken
         {
             error!(%error, "Cannot write or shorten the log; this node takes no further part");
@@ -191,6 +207,7 @@ impl Round {
                 self.done.push(done);
             }
             Job::Purge { group, upto } => self.purges.push((group, upto)),
+            Job::Erase { group, upto, reply } => self.erasures.push((group, upto, reply)),
             Job::Stop => self.stop = true,
         }
     }

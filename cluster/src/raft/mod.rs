@@ -7,6 +7,7 @@
 //! | `log_writer`, `batch` | the thread that writes the logs of all groups |
 //! | `disk`, `log_files`, `segments`, `record` | what the logs require of their storage, and the storage on files |
 //! | `recovery`, `watermark` | how a damaged log is found at the start |
+//! | `erasure` | how deleted data leaves the snapshot and the log |
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
 //! | `network`, `service`, `wire` | openraft's calls to other nodes, and their answers |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
@@ -18,6 +19,7 @@ mod batch;
 pub mod commit_notification;
 pub mod disk;
 pub mod elections;
+mod erasure;
 pub mod group;
 pub mod group_log;
 pub mod leader_transfer;

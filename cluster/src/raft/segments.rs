@@ -2,7 +2,8 @@
 //!
 //! A batch is one write and one sync at the end of the last segment. An index in memory has the place of each entry. Segments are
 //! deleted from the oldest on, when their entries are purged or overwritten; so the removal of an entry is never forgotten before
-//! the entry itself. A few entries of a quiet group may keep old segments: they are then appended again.
+//! the entry itself. A few entries of a quiet group may keep old segments: they are then appended again. So are those of
+//! segments that are erased. No file is used twice.
 //!
 //! Each segment grows by zeros in large steps, because a write that makes its file grow is expensive to sync.
 
@@ -55,6 +56,8 @@ struct Segment {
     file: Arc<File>,
     /// Bytes of its present entries.
     live: u64,
+    /// The lowest index of each group that was written to it, present or not.
+    lowest: BTreeMap<GroupId, u64>,
 }
 
 /// Where the next batch is written.
@@ -74,7 +77,7 @@ impl Segments {
             let file = Arc::new(File::open(&path)?);
             // A process may have ended between a write and its sync. From now on that batch counts as stored.
             file.sync_data()?;
-            index.segments.insert(number, Segment { file, live: 0 });
+            index.segments.insert(number, Segment::new(file));
             let mut at = 0;
             for batch in batch::decode_all(&fs::read(&path)?, Some(number)) {
                 index.apply(&batch, number, at);
@@ -83,7 +86,7 @@ impl Segments {
         }
         let next = index.segments.last_key_value().map_or(1, |(last, _)| last + 1);
         let end = End::begin(folder, next)?;
-        index.segments.insert(next, Segment { file: end.file.clone(), live: 0 });
+        index.segments.insert(next, Segment::new(end.file.clone()));
         let segments =
             Segments { folder: folder.to_owned(), index: RwLock::new(index), end: Mutex::new(end) };
         segments.shrink()?;
@@ -94,9 +97,7 @@ impl Segments {
     pub fn append(&self, batch: &[Write]) -> io::Result<()> {
         let mut end = self.end.lock();
         if end.at >= FULL {
-            *end = End::begin(&self.folder, end.segment + 1)?;
-            let segment = Segment { file: end.file.clone(), live: 0 };
-            self.index.write().segments.insert(end.segment, segment);
+            self.begin_next(&mut end)?;
         }
         let at = end.append(batch)?;
         self.index.write().apply(batch, end.segment, at);
@@ -114,6 +115,27 @@ impl Segments {
         self.shrink()
     }
 
+    /// Deletes the oldest segment if any segment has bytes of a group's entries up to this index. Returns whether no segment had
+    /// them. Does nothing before these entries are purged.
+    pub fn erase_step(&self, group: GroupId, upto: u64) -> io::Result<bool> {
+        let index = self.index.read();
+        let has_bytes = |segment: &Segment| segment.lowest.get(&group).is_some_and(|lowest| *lowest <= upto);
+        if !index.segments.values().any(has_bytes) {
+            return Ok(true);
+        }
+        let is_purged = index.places.range(Key::entry(group, 0)..=Key::entry(group, upto)).next().is_none();
+        let is_last = index.segments.len() == 1;
+        drop(index);
+        if is_purged {
+            if is_last {
+                self.begin_next(&mut self.end.lock())?;
+            }
+            let (oldest, entries) = self.oldest()?;
+            self.delete(oldest, &entries)?;
+        }
+        Ok(false)
+    }
+
     /// Returns the first entry with one of these keys.
     pub fn first(&self, keys: impl RangeBounds<Key>) -> io::Result<Option<(Key, Vec<u8>)>> {
         let index = self.index.read();
@@ -125,34 +147,53 @@ impl Segments {
         Ok(Some((key, place.read(&file)?)))
     }
 
-    /// Deletes the oldest segments while they have no entries, or too few.
+    fn begin_next(&self, end: &mut End) -> io::Result<()> {
+        *end = End::begin(&self.folder, end.segment + 1)?;
+        self.index.write().segments.insert(end.segment, Segment::new(end.file.clone()));
+        Ok(())
+    }
+
+    /// Deletes the oldest segments while they have no entries, or too few. An unreadable segment stays.
     fn shrink(&self) -> io::Result<()> {
-        while let Some((oldest, entries)) = self.superfluous() {
-            if !entries.is_empty() {
-                self.append(&entries)?;
-            }
-            self.index.write().segments.remove(&oldest);
-            fs::remove_file(path(&self.folder, oldest))?;
-            // An older segment must not be back without the newer ones.
-            File::open(&self.folder)?.sync_all()?;
+        while self.is_oldest_superfluous()
+            && let Ok((oldest, entries)) = self.oldest()
+        {
+            self.delete(oldest, &entries)?;
         }
         Ok(())
     }
 
-    /// Returns the oldest segment if it should be deleted, and its present entries.
-    fn superfluous(&self) -> Option<(u64, Vec<Write>)> {
+    fn is_oldest_superfluous(&self) -> bool {
+        let segments = &self.index.read().segments;
+        let live: u64 = segments.values().map(|segment| segment.live).sum();
+        let is_unused = segments.values().next().is_some_and(|oldest| oldest.live == 0);
+        segments.len() > if is_unused { 1 } else { SPARE + (2 * live / FULL) as usize }
+    }
+
+    /// Returns the number of the oldest segment, and its present entries.
+    fn oldest(&self) -> io::Result<(u64, Vec<Write>)> {
         let index = self.index.read();
-        let (oldest, segment) = index.segments.first_key_value()?;
-        let live: u64 = index.segments.values().map(|segment| segment.live).sum();
-        let is_last = index.segments.len() == 1;
-        let needed = SPARE + (2 * live / FULL) as usize;
-        if is_last || segment.live > 0 && index.segments.len() <= needed {
-            return None;
-        }
+        let (oldest, segment) = index.segments.first_key_value().expect("the last segment is never deleted");
         let entries = index.places.iter().filter(|(_, place)| place.segment == *oldest);
-        let entry = |(key, place): (&Key, &Place)| Some(Write::Put(*key, place.read(&segment.file).ok()?));
-        // An unreadable segment stays.
-        Some((*oldest, entries.map(entry).collect::<Option<_>>()?))
+        let entry = |(key, place): (&Key, &Place)| Ok(Write::Put(*key, place.read(&segment.file)?));
+        Ok((*oldest, entries.map(entry).collect::<io::Result<_>>()?))
+    }
+
+    /// Appends the present entries of the oldest segment again, and deletes that segment.
+    fn delete(&self, oldest: u64, entries: &[Write]) -> io::Result<()> {
+        if !entries.is_empty() {
+            self.append(entries)?;
+        }
+        self.index.write().segments.remove(&oldest);
+        fs::remove_file(path(&self.folder, oldest))?;
+        // An older segment must not be back without the newer ones.
+        File::open(&self.folder)?.sync_all()
+    }
+}
+
+impl Segment {
+    fn new(file: Arc<File>) -> Segment {
+        Segment { file, live: 0, lowest: BTreeMap::new() }
     }
 }
 
@@ -173,6 +214,8 @@ impl Index {
             self.places.insert(key, Place { segment, offset, length });
             if let Some(segment) = self.segments.get_mut(&segment) {
                 segment.live += u64::from(length);
+                let lowest = segment.lowest.entry(key.group()).or_insert(u64::MAX);
+                *lowest = key.index().min(*lowest);
             }
         }
     }
@@ -230,7 +273,7 @@ mod tests {
         Write::Put(Key::entry(group, index), vec![value; 100])
     }
 
-    fn held(segments: &Segments, group: GroupId) -> Vec<(u64, u8)> {
+    fn present(segments: &Segments, group: GroupId) -> Vec<(u64, u8)> {
         let entry = |index| segments.first(Key::entry(group, index)..=Key::entry(group, index)).unwrap();
         (0..3_000).filter_map(entry).map(|(key, value)| (key.index(), value[0])).collect()
     }
@@ -246,8 +289,8 @@ mod tests {
         again.append(&[put(GROUP, 3, 3)]).unwrap();
 
         let expected = [(1, 1), (2, 2), (3, 3)];
-        assert_eq!(held(&again, GROUP), expected);
-        assert_eq!(held(&Segments::open(folder.path()).unwrap(), GROUP), expected);
+        assert_eq!(present(&again, GROUP), expected);
+        assert_eq!(present(&Segments::open(folder.path()).unwrap(), GROUP), expected);
     }
 
     #[test]
@@ -262,7 +305,39 @@ mod tests {
         segments.purge(GROUP, 395).unwrap();
 
         assert!(numbers(folder.path()).unwrap().len() <= 2);
-        assert_eq!(held(&segments, GROUP).len(), 5);
+        assert_eq!(present(&segments, GROUP).len(), 5);
+    }
+
+    #[test]
+    fn erased_entries_are_in_no_file_and_all_others_stay_also_after_a_crash_at_any_step() {
+        const SECRET: u8 = 0xee;
+        let other = GroupId(2);
+        for steps in 0..20 {
+            let folder = tempfile::tempdir().unwrap();
+            let has_secret = |number| {
+                fs::read(path(folder.path(), number))
+                    .unwrap()
+                    .windows(100)
+                    .any(|bytes| bytes == [SECRET; 100])
+            };
+            let segments = Segments::open(folder.path()).unwrap();
+            for index in 1..=50 {
+                let value = if index <= 48 { SECRET } else { 1 };
+                segments.append(&[put(GROUP, index, value), put(other, index, 2)]).unwrap();
+            }
+            assert!(!segments.erase_step(GROUP, 48).unwrap());
+            assert_eq!(present(&segments, GROUP).len(), 50, "only purged entries are erased");
+            segments.purge(GROUP, 48).unwrap();
+            (0..steps).for_each(|_| _ = segments.erase_step(GROUP, 48).unwrap());
+
+            let again = Segments::open(folder.path()).unwrap();
+            again.purge(GROUP, 48).unwrap();
+            while !again.erase_step(GROUP, 48).unwrap() {}
+
+            assert!(!numbers(folder.path()).unwrap().into_iter().any(has_secret), "{steps}");
+            let again = Segments::open(folder.path()).unwrap();
+            assert_eq!((present(&again, GROUP), present(&again, other).len()), (vec![(49, 1), (50, 1)], 50));
+        }
     }
 
     #[test]
@@ -280,7 +355,7 @@ mod tests {
 
         assert!(numbers(folder.path()).unwrap().len() <= SPARE + 2);
         let expected: Vec<_> = (1..=20).map(|index| (index * 100, 2)).collect();
-        assert_eq!(held(&segments, quiet), expected);
-        assert_eq!(held(&Segments::open(folder.path()).unwrap(), quiet), expected);
+        assert_eq!(present(&segments, quiet), expected);
+        assert_eq!(present(&Segments::open(folder.path()).unwrap(), quiet), expected);
     }
 }

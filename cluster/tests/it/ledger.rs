@@ -10,6 +10,7 @@ use parking_lot::{Condvar, Mutex};
 use placement::NodeId;
 use tokio::sync::watch;
 
+use crate::erasure::DELETED;
 use crate::harness::PATIENCE;
 
 /// The events that one group reported to one node.
@@ -116,7 +117,7 @@ pub async fn record_events(group: Group, mut events: GroupEvents, ledger: Arc<Le
             }
             Event::Capture(reply) => {
                 let state = page.state.clone();
-                reply.send(Box::new(state.into_iter().map(Bytes::from)));
+                reply.send(Box::new(state.into_iter().filter(|text| text != DELETED).map(Bytes::from)));
             }
             Event::Leadership { leader, .. } => page.leader = leader,
         }

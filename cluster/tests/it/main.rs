@@ -11,6 +11,7 @@ mod bootstrap;
 mod damage;
 mod directory;
 mod elections;
+mod erasure;
 mod failover;
 mod lease;
 mod limits;

@@ -196,6 +196,10 @@ impl Disk for CrashDisk {
         Ok(self.0.lock().seen.range(keys).next().map(|(key, value)| (*key, value.clone())))
     }
 
+    fn erase_step(&self, _: GroupId, _: u64) -> io::Result<bool> {
+        Ok(true)
+    }
+
     fn purge(&self, group: GroupId, upto: u64) -> io::Result<()> {
         let mut state = self.0.lock();
         if state.dead {

@@ -210,6 +210,10 @@ impl Disk for Witness {
         self.disk.first(keys)
     }
 
+    fn erase_step(&self, group: GroupId, upto: u64) -> io::Result<bool> {
+        self.disk.erase_step(group, upto)
+    }
+
     fn purge(&self, group: GroupId, upto: u64) -> io::Result<()> {
         self.disk.purge(group, upto)
     }

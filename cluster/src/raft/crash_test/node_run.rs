@@ -166,7 +166,12 @@ impl Held {
             Operation::Vote(vote) => Box::pin(async move { log.save_vote(&vote).await }),
             Operation::Append(entries) => Box::pin(async move { log.blocking_append(entries).await }),
             Operation::Truncate(since) => Box::pin(async move { log.truncate(since).await }),
-            Operation::Purge(upto) => Box::pin(async move { log.purge(upto).await }),
+            Operation::Purge(upto) => Box::pin(async move {
+                log.purge(upto).await?;
+                // A later round performs it.
+                _ = log.erase_step(upto.index).now_or_never();
+                Ok(())
+            }),
         };
         self.waiting.push_back(Waiting { step, promise, may_be_followed, done });
     }

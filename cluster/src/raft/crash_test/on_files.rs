@@ -155,7 +155,7 @@ fn begin(folder: &Path, ledgers: Vec<Ledger>) -> Result<NodeRun, NotBegun> {
     let disk = Arc::new(LogFiles::open(&folder.join("log")).map_err(NotBegun::Store)?);
     let run = NodeRun::start(disk.clone(), folder, ledgers, Marks::Used);
     if run.is_err() {
-        disk.close(NextStart::IsThisRelease);
+        disk.close(NextStart::AtLeastLevel2);
     }
     Ok(run?)
 }

@@ -97,7 +97,7 @@ pub struct Replies {
 
 /// The longest time that a snapshot waits for the record.
 const RECORD_SYNC: Duration = Duration::from_secs(60);
-/// How long a shutdown waits for pending requests.
+/// How long a shutdown waits for pending requests, and for deleted histories to leave the files.
 const DRAIN: Duration = Duration::from_secs(3);
 /// The most inputs handled before the outputs are performed, so that log events are not delayed.
 const BATCH: usize = 64;
@@ -121,14 +121,15 @@ impl Driver {
                 self.demux.set_serving(group, false);
                 bail!("group {group} stopped at this manager; the log has the reason");
             }
-            let drained = stop_at.is_some_and(|at| self.agent.is_idle() || tokio::time::Instant::now() >= at);
-            if drained {
+            let is_done = || self.agent.is_idle() && self.group.is_erased();
+            if stop_at.is_some_and(|at| is_done() || tokio::time::Instant::now() >= at) {
                 return Ok(self.events);
             }
             let deadline = self.clock.until(self.agent.poll_timeout());
             tokio::select! {
                 () = shutdown.cancelled(), if stop_at.is_none() => {
                     self.agent.drain();
+                    self.group.hurry_erasure();
                     stop_at = Some(tokio::time::Instant::now() + DRAIN);
                 }
                 event = self.events.next() => match event {
@@ -240,6 +241,8 @@ impl Driver {
         let before = self.agent.replace(shard, index, self.now());
         tokio::task::spawn_blocking(move || drop(before));
         if !self.agent.is_stopped() {
+            // A presentity that came from another group has a position of that group's log.
+            self.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
             self.record.restore(index, deleted);
         }
         self.reports.forget_stored();
@@ -407,7 +410,10 @@ impl Driver {
                     self.follow_calendars();
                 }
                 Output::Recorded(key, entry) => self.record.add(&key, &entry),
-                Output::HistoryDeleted(key, position) => self.record.delete(&key, position),
+                Output::HistoryDeleted(key, position) => {
+                    self.record.delete(&key, position);
+                    self.group.erase(position.entry());
+                }
                 Output::ConnectorChanged(key) => self.connector_changed(&key),
                 Output::Traced(step) => self.tracer.note(step),
                 Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
