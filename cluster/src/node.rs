@@ -160,7 +160,7 @@ impl Node {
     }
 }
 
-/// Until an upgrade from the first release is finished, the cluster can go back to it.
+/// Until an upgrade from level 1 is finished, the cluster can go back to it.
 fn next_start(local: &LocalNode) -> NextStart {
     match local.directory().level {
         ..FINISHED => NextStart::MayBeLevel1,
@@ -168,7 +168,7 @@ fn next_start(local: &LocalNode) -> NextStart {
     }
 }
 
-/// The first level that the first release does not know.
+/// The level from which the entries stay in segments.
 const FINISHED: u32 = 2;
 
 /// Interval and time-out of pings that find connections to vanished clients.

@@ -38,7 +38,9 @@ impl Peers {
         };
         let advertised = self.local.advertised(&address);
         match open.get(&node) {
-            Some(held) if held.address == address && held.advertised == advertised => Some(held.peer.clone()),
+            Some(known) if known.address == address && known.advertised == advertised => {
+                Some(known.peer.clone())
+            }
             _ => {
                 let credential = Credential { local: self.local.clone(), target: node };
                 let peer =

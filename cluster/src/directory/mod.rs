@@ -203,7 +203,7 @@ impl DirectoryKeeper {
             let node = self.group.node();
             let member = self.local.directory_entry();
             match self.state.members.get(&node) {
-                Some(held) if *held != member && held.incarnation <= member.incarnation => {
+                Some(known) if *known != member && known.incarnation <= member.incarnation => {
                     DirectoryChange::NodeUp { node, member }
                 }
                 _ => return,

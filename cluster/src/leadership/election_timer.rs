@@ -174,8 +174,8 @@ impl ElectionTimer {
     /// Chooses new random waits.
     fn restart(&mut self, now: Instant) {
         let Timings { election_min, election_max, .. } = self.timings;
-        let most = election_max.saturating_sub(election_min).as_micros() as u64;
-        let drawn = Duration::from_micros(self.random.below(most.max(1)));
+        let spread = election_max.saturating_sub(election_min).as_micros() as u64;
+        let drawn = Duration::from_micros(self.random.below(spread.max(1)));
         self.timeout = election_min + drawn;
         self.not_before = now + self.timings.answer_wait() + drawn;
         self.round = None;

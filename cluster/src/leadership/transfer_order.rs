@@ -74,8 +74,8 @@ impl TransferOrder {
         let term = self.votes.get(&successor).map_or(0, |vote| vote.term) + 1;
         let vote = FreeVote { term, candidate: successor };
         self.votes.insert(successor, vote);
-        for held in self.votes.values_mut() {
-            *held = vote.max(*held);
+        for known in self.votes.values_mut() {
+            *known = vote.max(*known);
         }
         self.voters.have_majority(|voter| self.votes.get(&voter) == Some(&vote))
     }

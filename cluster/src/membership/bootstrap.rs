@@ -170,7 +170,7 @@ fn join_existing(me: &NodeInfo, directory: &Directory, answers: &[Answer]) -> Bo
     if !directory.is_bootstrapped() {
         return BootstrapAction::Wait(WaitReason::Bootstrap(cluster));
     }
-    // The first release would only answer that it knows no such member.
+    // A build of level 1 would only answer that it knows no such member.
     if directory.level < MEMBER_CHANGE_LEVEL
         && directory.members.values().all(|member| member.name != me.name)
     {
@@ -194,7 +194,7 @@ fn found_cluster(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Boot
             }
             Some(info) => {
                 set_aside.extend(info.set_aside.then(|| info.name.clone()));
-                // Each member adds its advertised address and its secrets later: founders of the first release cannot
+                // Each member adds its advertised address and its secrets later: founders of level 1 cannot
                 // store them.
                 let (advertise, secrets) = (String::new(), Vec::new());
                 let record = Member { advertise, secrets, ..info.member(&member.grpc) };

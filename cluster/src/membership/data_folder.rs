@@ -148,12 +148,12 @@ pub fn empty_folder(data: &Path) -> io::Result<()> {
 /// Returns whether a quarantine folder may hold data of a cluster. A cluster whose bootstrap was not completed has no
 /// data; an unreadable folder counts as data.
 pub fn holds_a_member(data: &Path) -> io::Result<bool> {
-    let held = |folder: PathBuf| match copy::read(&folder) {
+    let has_data = |folder: PathBuf| match copy::read(&folder) {
         Ok(Some(directory)) => directory.is_bootstrapped(),
         Ok(None) => folder.join("log").exists(),
         Err(_) => true,
     };
-    Ok(numbers(data)?.into_iter().any(|number| held(data.join(format!("{PREFIX}{number}")))))
+    Ok(numbers(data)?.into_iter().any(|number| has_data(data.join(format!("{PREFIX}{number}")))))
 }
 
 fn numbers(data: &Path) -> io::Result<Vec<u64>> {

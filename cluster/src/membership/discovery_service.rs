@@ -116,7 +116,7 @@ impl Members {
     /// Admits the node. Returns the committed directory that lists the node.
     async fn admit(&self, node: NodeId, member: Member) -> Result<Directory, Status> {
         let directory = self.local.directory();
-        if directory.members.get(&node).is_some_and(|held| held.name == member.name) {
+        if directory.members.get(&node).is_some_and(|known| known.name == member.name) {
             return Ok(Directory::clone(&directory));
         }
         let old = self.replaced_id(&directory, node, &member).await?;

@@ -157,10 +157,10 @@ impl LocalNode {
 
     /// Stores a newer directory of the same cluster; an older one changes nothing.
     pub fn set_directory(&self, directory: Directory) {
-        self.0.directory.send_if_modified(|held| {
-            let newer = held.cluster == directory.cluster && held.version < directory.version;
+        self.0.directory.send_if_modified(|known| {
+            let newer = known.cluster == directory.cluster && known.version < directory.version;
             if newer {
-                *held = Arc::new(directory);
+                *known = Arc::new(directory);
             }
             newer
         });
@@ -257,10 +257,10 @@ impl LocalNode {
     /// Returns the gRPC address of a member.
     pub fn address_of(&self, node: NodeId) -> Option<String> {
         let directory = self.directory();
-        let held = directory.members.get(&node)?;
+        let known = directory.members.get(&node)?;
         let moved = self.0.moved.read();
         let report = moved.get(&node).filter(|report| self.is_newer(&directory, node, report));
-        Some(report.unwrap_or(held).grpc.clone())
+        Some(report.unwrap_or(known).grpc.clone())
     }
 
     /// Returns the address to dial, which differs from the declared one only in tests.
@@ -302,10 +302,10 @@ impl LocalNode {
     fn is_newer(&self, directory: &Directory, node: NodeId, report: &Member) -> bool {
         let is_advertised = !report.advertise.is_empty();
         match directory.members.get(&node) {
-            Some(held) if report.incarnation == held.incarnation => {
-                held.advertise.is_empty() && is_advertised
+            Some(known) if report.incarnation == known.incarnation => {
+                known.advertise.is_empty() && is_advertised
             }
-            Some(held) => report.incarnation > held.incarnation,
+            Some(known) => report.incarnation > known.incarnation,
             None => {
                 let declared = self.0.members.get(&report.name);
                 directory.members.is_empty() && is_advertised && declared == Some(&report.grpc)

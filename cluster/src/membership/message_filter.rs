@@ -2,7 +2,7 @@
 //! neither removed nor an old copy.
 //!
 //! A cluster's id is no secret, so from level 2 on a sender must also prove that it knows the cluster's secret;
-//! managers of the first release cannot. An unknown sender with a valid proof is accepted, since the directory may be
+//! managers of level 1 cannot. An unknown sender with a valid proof is accepted, since the directory may be
 //! behind.
 //!
 //! A value: the directory is an argument.

@@ -128,7 +128,7 @@ pub fn read(info: v1::Introduction) -> Result<NodeInfo, wire::BadRecord> {
         declared: info.declared,
         sip: info.sip,
         level: info.level,
-        // The first release sends `level` only.
+        // A build of level 1 sends `level` only.
         supports: info.supports.max(info.level),
         secrets: info.secrets,
         set_aside: info.set_aside,

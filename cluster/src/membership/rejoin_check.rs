@@ -92,8 +92,8 @@ fn other_cluster(
         info.filter_map(NodeInfo::cluster).filter(|theirs| *theirs != own.cluster).collect();
     let theirs = *strangers.first()?;
     let counted = strangers.iter().filter(|cluster| **cluster == theirs || phase == Phase::Start);
-    let most = counted.count() > declared.members.len() / 2;
-    most.then_some(StartRefusal::AnotherCluster { ours: own.cluster, theirs })
+    let is_majority = counted.count() > declared.members.len() / 2;
+    is_majority.then_some(StartRefusal::AnotherCluster { ours: own.cluster, theirs })
 }
 
 fn founder_action(me: &NodeInfo, initial: &Directory, answers: &[Answer], phase: Phase) -> RejoinAction {

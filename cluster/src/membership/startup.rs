@@ -225,15 +225,15 @@ impl Startup {
     /// Logs and publishes the reason for waiting, once per reason.
     fn report_waiting(&self, waiting: &WaitReason) {
         let text = waiting.to_string();
-        self.waiting.send_if_modified(|held| {
-            let new = *held != text;
+        self.waiting.send_if_modified(|shown| {
+            let new = *shown != text;
             if new {
                 match waiting {
                     WaitReason::DataSetAside(_) => error!(reason = text, "No cluster is founded"),
                     WaitReason::OtherSecret(_) => error!(reason = text, "Not taking part yet"),
                     _ => info!(reason = text, "Not taking part yet"),
                 }
-                *held = text;
+                *shown = text;
             }
             new
         });

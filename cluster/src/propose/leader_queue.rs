@@ -96,23 +96,23 @@ struct Flight {
 impl Proposer {
     /// Ends when the group does.
     pub async fn run(mut self) {
-        let mut held = VecDeque::new();
+        let mut gathered = VecDeque::new();
         let mut in_flight: VecDeque<Flight> = VecDeque::new();
         let mut gather = Batcher::new(self.limits.gather);
         let mut leadership = Leadership::default();
         loop {
             let room = in_flight.len() < self.limits.entries_in_flight.max(1);
-            let full = held.len() >= self.limits.entry_commands;
-            let until = gather.until(held.len(), Instant::now()).filter(|_| !full);
-            if room && !held.is_empty() && until.is_none() {
-                let (entry, commands) = self.next_entry(&mut held);
+            let full = gathered.len() >= self.limits.entry_commands;
+            let until = gather.until(gathered.len(), Instant::now()).filter(|_| !full);
+            if room && !gathered.is_empty() && until.is_none() {
+                let (entry, commands) = self.next_entry(&mut gathered);
                 let since = Instant::now();
                 match self.raft.submit(entry).await {
                     Some(submitted) => in_flight.push_back(Flight { submitted, commands, since }),
                     None => return,
                 }
                 // More commands may have arrived meanwhile; they belong into the next entry.
-                self.top_up(&mut held);
+                self.top_up(&mut gathered);
                 continue;
             }
             tokio::select! {
@@ -127,35 +127,35 @@ impl Proposer {
                 },
                 Some(applied) = OptionFuture::from(in_flight.front_mut().map(|flight| flight.submitted.applied())) => {
                     if let Some(Flight { commands, since, .. }) = in_flight.pop_front() {
-                        self.top_up(&mut held);
-                        gather.applied(commands, held.len(), since.elapsed(), Instant::now());
+                        self.top_up(&mut gathered);
+                        gather.applied(commands, gathered.len(), since.elapsed(), Instant::now());
                     }
                     if !applied {
                         debug!(group = %self.proposals.group, "An entry was refused or overruled");
                     }
                 }
-                more = receive(&mut self.items, &mut held), if held.is_empty() || room => if !more { return },
-                () = sleep_until(until), if room && !held.is_empty() => {}
+                more = receive(&mut self.items, &mut gathered), if gathered.is_empty() || room => if !more { return },
+                () = sleep_until(until), if room && !gathered.is_empty() => {}
             }
-            self.top_up(&mut held);
+            self.top_up(&mut gathered);
         }
     }
 
     /// Takes the commands that are there, up to the limit of one entry.
-    fn top_up(&mut self, held: &mut VecDeque<LogItem>) {
-        while held.len() < self.limits.entry_commands.max(1)
+    fn top_up(&mut self, gathered: &mut VecDeque<LogItem>) {
+        while gathered.len() < self.limits.entry_commands.max(1)
             && let Ok(item) = self.items.try_recv()
         {
-            held.push_back(item);
+            gathered.push_back(item);
         }
         self.proposals.metrics.proposals_queued.set(self.items.len() as f64);
     }
 
     /// Returns the entry and its number of commands.
-    fn next_entry(&self, held: &mut VecDeque<LogItem>) -> (Bytes, usize) {
-        let (entry, count) = fill(self.clock.stamp(), held, &self.limits);
-        self.proposals.release_room(held.range(..count));
-        held.drain(..count);
+    fn next_entry(&self, gathered: &mut VecDeque<LogItem>) -> (Bytes, usize) {
+        let (entry, count) = fill(self.clock.stamp(), gathered, &self.limits);
+        self.proposals.release_room(gathered.range(..count));
+        gathered.drain(..count);
         self.proposals.metrics.entries_proposed.increment(1);
         self.proposals.metrics.commands_per_entry.record(count as f64);
         (entry, count)
@@ -163,16 +163,16 @@ impl Proposer {
 }
 
 /// Makes an entry of the first commands: as many as fit after compression, but at least one.
-fn fill(stamp: u64, held: &VecDeque<LogItem>, limits: &Limits) -> (Bytes, usize) {
+fn fill(stamp: u64, gathered: &VecDeque<LogItem>, limits: &Limits) -> (Bytes, usize) {
     let mut bytes = 0;
     let fits = |item: &&LogItem| {
         bytes += item.command.len() + ITEM_OVERHEAD;
         bytes <= MAX_UNPACKED_BYTES
     };
-    let fitting = held.iter().take(limits.entry_commands.max(1)).take_while(fits).count();
-    let mut count = fitting.max(1).min(held.len());
+    let fitting = gathered.iter().take(limits.entry_commands.max(1)).take_while(fits).count();
+    let mut count = fitting.max(1).min(gathered.len());
     loop {
-        let entry = entry::encode(stamp, held.iter().take(count).cloned().collect());
+        let entry = entry::encode(stamp, gathered.iter().take(count).cloned().collect());
         if count <= 1 || entry.len() <= limits.entry_bytes {
             return (entry, count);
         }
@@ -181,10 +181,10 @@ fn fill(stamp: u64, held: &VecDeque<LogItem>, limits: &Limits) -> (Bytes, usize)
 }
 
 /// Waits for a command. Returns false when the queue is closed.
-async fn receive(items: &mut mpsc::Receiver<LogItem>, held: &mut VecDeque<LogItem>) -> bool {
+async fn receive(items: &mut mpsc::Receiver<LogItem>, gathered: &mut VecDeque<LogItem>) -> bool {
     match items.recv().await {
         Some(item) => {
-            held.push_back(item);
+            gathered.push_back(item);
             true
         }
         None => false,
@@ -224,16 +224,16 @@ impl Batcher {
     }
 
     /// Records that an entry with `commands` commands is applied, `took` after it was made, while `held` others wait.
-    pub fn applied(&mut self, commands: usize, held: usize, took: Duration, now: Instant) {
-        let enough = held + commands;
+    pub fn applied(&mut self, commands: usize, gathered: usize, took: Duration, now: Instant) {
+        let enough = gathered + commands;
         let wait = (took * TIMES_LAST).min(EACH * enough as u32).min(LONGEST).max(self.usual);
         self.waiting = (commands > 1).then_some(Gathering { enough, until: now + wait });
     }
 
     /// Returns until when an entry with `held` commands must wait; `None` if it need not.
-    pub fn until(&self, held: usize, now: Instant) -> Option<Instant> {
+    pub fn until(&self, gathered: usize, now: Instant) -> Option<Instant> {
         let waiting = self.waiting.as_ref()?;
-        (held < waiting.enough && now < waiting.until).then_some(waiting.until)
+        (gathered < waiting.enough && now < waiting.until).then_some(waiting.until)
     }
 }
 
@@ -244,7 +244,7 @@ mod tests {
     const COMMAND: usize = 1000;
 
     /// Commands that cannot be compressed.
-    fn held(count: u64) -> VecDeque<LogItem> {
+    fn gathered(count: u64) -> VecDeque<LogItem> {
         let mut draw = 1_u64;
         let mut byte = || {
             draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -254,8 +254,8 @@ mod tests {
         (0..count).map(|ticket| LogItem { ticket, command: command().into(), ..LogItem::default() }).collect()
     }
 
-    fn commands_in(held: &VecDeque<LogItem>, limits: &Limits) -> usize {
-        let (entry, count) = fill(1, held, limits);
+    fn commands_in(gathered: &VecDeque<LogItem>, limits: &Limits) -> usize {
+        let (entry, count) = fill(1, gathered, limits);
         assert!(count == 1 || entry.len() <= limits.entry_bytes);
         assert_eq!(entry::decode(1, 1, entry).unwrap().commands.len(), count);
         count
@@ -264,18 +264,18 @@ mod tests {
     #[test]
     fn similar_commands_share_an_entry_beyond_its_uncompressed_size() {
         let limits = Limits::default();
-        let alike = held(1).into_iter().cycle().take(200).collect();
+        let alike = gathered(1).into_iter().cycle().take(200).collect();
 
         assert_eq!(commands_in(&alike, &limits), 200);
-        assert!(commands_in(&held(200), &limits) < 200);
+        assert!(commands_in(&gathered(200), &limits) < 200);
     }
 
     #[test]
     fn an_entry_has_at_least_one_command_and_at_most_the_limit() {
         let limits = Limits { entry_bytes: COMMAND / 2, entry_commands: 3, ..Limits::default() };
 
-        assert_eq!(commands_in(&held(2), &limits), 1);
-        assert_eq!(commands_in(&held(9), &Limits { entry_bytes: 9 * COMMAND, ..limits }), 3);
+        assert_eq!(commands_in(&gathered(2), &limits), 1);
+        assert_eq!(commands_in(&gathered(9), &Limits { entry_bytes: 9 * COMMAND, ..limits }), 3);
     }
 
     const USUAL: Duration = Duration::from_millis(3);

@@ -21,7 +21,7 @@ use crate::groups::QueueFull;
 pub struct PendingProposals {
     timeouts: ProposalTimeouts,
     capacity: usize,
-    most_bytes: usize,
+    max_bytes: usize,
     /// Bytes of all these commands.
     bytes: usize,
     /// By place; places rise, so the oldest command comes first.
@@ -70,24 +70,14 @@ pub enum Uncommitted {
 }
 
 impl PendingProposals {
-    pub fn new(capacity: usize, most_bytes: usize, timeouts: ProposalTimeouts) -> PendingProposals {
+    pub fn new(capacity: usize, max_bytes: usize, timeouts: ProposalTimeouts) -> PendingProposals {
         let (open, places, waiting, rejected) = Default::default();
-        PendingProposals {
-            timeouts,
-            capacity,
-            most_bytes,
-            bytes: 0,
-            open,
-            places,
-            waiting,
-            next: 0,
-            rejected,
-        }
+        PendingProposals { timeouts, capacity, max_bytes, bytes: 0, open, places, waiting, next: 0, rejected }
     }
 
     pub fn propose(&mut self, ticket: u64, command: Bytes, now: Instant) -> Result<(), QueueFull> {
         let bytes = self.bytes + command.len();
-        if self.len() >= self.capacity || (self.bytes > 0 && bytes > self.most_bytes) {
+        if self.len() >= self.capacity || (self.bytes > 0 && bytes > self.max_bytes) {
             return Err(QueueFull);
         }
         self.bytes = bytes;

@@ -8,14 +8,14 @@ use super::group::APPEND_RECORDS;
 
 #[derive(Debug)]
 pub struct AppendSize {
-    most: usize,
+    max: usize,
     /// An append with records was sent and has no answer yet.
     is_open: bool,
 }
 
 impl Default for AppendSize {
     fn default() -> AppendSize {
-        AppendSize { most: APPEND_RECORDS, is_open: false }
+        AppendSize { max: APPEND_RECORDS, is_open: false }
     }
 }
 
@@ -23,15 +23,15 @@ impl AppendSize {
     /// Returns how many of `waiting` records are sent now.
     pub fn send(&mut self, waiting: usize) -> usize {
         if waiting > 0 && std::mem::replace(&mut self.is_open, true) {
-            self.most = 1;
+            self.max = 1;
         }
-        waiting.min(self.most)
+        waiting.min(self.max)
     }
 
     /// Records the answer to an append with records. `took_some`: the follower accepted at least one.
     pub fn answered(&mut self, took_some: bool) {
         self.is_open = false;
-        self.most = if took_some { APPEND_RECORDS.min(2 * self.most) } else { 1 };
+        self.max = if took_some { APPEND_RECORDS.min(2 * self.max) } else { 1 };
     }
 }
 

@@ -1,4 +1,4 @@
-//! Batches of writes as bytes: in the log's segments, and in the journal of the first release.
+//! Batches of writes as bytes: in the log's segments, and in the journal of level 1.
 //!
 //! Each has a checksum and the generation of its file, so that remains of an earlier file are not read as newer batches. The last
 //! batch before a crash may be incomplete; it was never acknowledged. One that was damaged later is detected by the watermark.

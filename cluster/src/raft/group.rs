@@ -41,7 +41,7 @@ pub(super) const CALLS_AT_ONCE: usize = 2;
 /// leader.
 const UNAPPLIED: u64 = 1024;
 /// How long an append with records waits for the consumer. The leader needs the answer well within its lease; leaders
-/// of the first release wait for 100 ms.
+/// of level 1 wait for 100 ms.
 const ROOM_WAIT: Duration = Duration::from_millis(50);
 
 /// Clones are handles of the same group.

@@ -1,6 +1,6 @@
 //! The log's storage: entries in segments, votes and purge marks in sled. The only file that uses sled.
 //!
-//! The first release had entries in sled too, behind a journal. They are moved at the first start; and moved back at a stop while
+//! A build of level 1 had entries in sled too, behind a journal. They are moved at the first start; and moved back at a stop while
 //! the upgrade is not finished, so that the older release can be started again.
 //!
 //! On Linux sled's `flush` ends with `sync_file_range`, which neither reaches the disk's own cache nor writes the file's length; so
@@ -25,7 +25,7 @@ use super::segments::Segments;
 use crate::atomic_file::existing;
 use crate::metrics::SYNC_SECONDS;
 
-/// Large enough for a leaf full of the largest entries, which the first release may find here again: sled moves a larger page to a
+/// Large enough for a leaf full of the largest entries, which a build of level 1 may find here again: sled moves a larger page to a
 /// file that it never syncs.
 const SLED_SEGMENT: usize = 4 * 1024 * 1024;
 const LOCK_PATIENCE: Duration = Duration::from_secs(3);
@@ -47,7 +47,7 @@ struct Files {
 /// Which release may open the files next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextStart {
-    /// The cluster can still go back to the first release.
+    /// The cluster can still go back to level 1.
     MayBeLevel1,
     AtLeastLevel2,
 }
@@ -71,7 +71,7 @@ impl LogFiles {
             if !entries.exists() {
                 marks.move_entries(folder)?;
             }
-            // A start or stop of this release may have ended before it removed them.
+            // An earlier start or stop may have ended before it removed them.
             marks.remove_entries()?;
             if !entries.join(MARKS_ONLY).exists() {
                 if !is_new {
@@ -141,7 +141,7 @@ impl Disk for LogFiles {
 }
 
 impl Files {
-    /// Moves the entries to where the first release expects them.
+    /// Moves the entries to where a build of level 1 expects them.
     fn move_back(&self, folder: &Path) -> io::Result<()> {
         let mut next = Bound::Unbounded;
         while let Some((key, value)) = self.entries.first((next, Bound::Unbounded))? {
@@ -174,7 +174,7 @@ impl Marks {
         Ok(pair.and_then(decoded))
     }
 
-    /// Applies the journal of the first release. It has every change since sled was flushed last.
+    /// Applies the journal of level 1. It has every change since sled was flushed last.
     fn apply_journal(&self, path: &Path) -> io::Result<()> {
         let Some(journal) = existing(fs::read(path))? else { return Ok(()) };
         batch::decode_all(&journal, None).into_iter().try_for_each(|batch| self.apply(batch))?;
@@ -182,7 +182,7 @@ impl Marks {
         fs::remove_file(path)
     }
 
-    /// Copies the entries of the first release into segments.
+    /// Copies the entries of level 1 into segments.
     fn move_entries(&self, folder: &Path) -> io::Result<()> {
         let unfinished = folder.join(UNFINISHED);
         if unfinished.exists() {
@@ -322,8 +322,8 @@ mod tests {
         (0..10).filter_map(entry).map(|(key, value)| (key.index(), value)).collect()
     }
 
-    /// Writes a log as the first release does, which ended without a flush of sled.
-    fn first_release(folder: &Path) {
+    /// Writes a log as a build of level 1 does, which ended without a flush of sled.
+    fn write_level_1(folder: &Path) {
         let marks = Marks::open(folder).unwrap();
         let vote = Write::Put(Key::vote(GROUP), b"vote".to_vec());
         marks.write(vec![vote, put(1, b"one"), put(2, b"old"), put(3, b"three")]).unwrap();
@@ -333,10 +333,10 @@ mod tests {
     }
 
     #[test]
-    fn the_log_of_the_first_release_is_taken_over_and_given_back_unless_the_upgrade_is_finished() {
+    fn a_log_of_level_1_is_taken_over_and_given_back_unless_the_upgrade_is_finished() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
-        first_release(folder);
+        write_level_1(folder);
         let expected = [(1, b"one".to_vec()), (2, b"two".to_vec()), (4, b"4".to_vec())];
 
         let log = LogFiles::open(folder).unwrap();

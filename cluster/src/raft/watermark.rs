@@ -71,9 +71,9 @@ impl Watermark {
     pub fn lower(&mut self, marks: &[(GroupId, Mark)]) -> io::Result<()> {
         let mut lowered = false;
         for (group, mark) in marks {
-            let held = self.marks.entry(*group).or_default();
-            if next(mark.last) < next(held.last) {
-                held.last = mark.last;
+            let noted = self.marks.entry(*group).or_default();
+            if next(mark.last) < next(noted.last) {
+                noted.last = mark.last;
                 lowered = true;
             }
         }

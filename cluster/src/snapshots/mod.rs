@@ -149,9 +149,9 @@ impl Snapshots {
             None => self.current(),
         };
         match current.map_or(0, |current| current.index()) {
-            held if held >= last.index => Ok(()),
-            held => {
-                Err(io::Error::other(format!("the snapshot ends at {held}, before record {}", last.index)))
+            index if index >= last.index => Ok(()),
+            index => {
+                Err(io::Error::other(format!("the snapshot ends at {index}, before record {}", last.index)))
             }
         }
     }
@@ -176,10 +176,10 @@ impl Snapshots {
 
     fn publish(&self, temporary: TempPath, snapshot: Snapshot) -> Result<Snapshot, SnapshotError> {
         let mut current = self.current.lock();
-        if let Some(held) = &*current
-            && held.index() > snapshot.index()
+        if let Some(newer) = &*current
+            && newer.index() > snapshot.index()
         {
-            return Ok(held.clone());
+            return Ok(newer.clone());
         }
         let path = self.path();
         temporary.persist(&path).map_err(|failed| io_error(&path)(failed.error))?;

@@ -126,12 +126,12 @@ fn rules(settings: &Settings, service: &Service) -> Result<DeliveryRules, Flaw> 
     if !(1..=64).contains(&settings.name.len()) || !settings.name.bytes().all(is_in_name) {
         return Err(Flaw::Name);
     }
-    for (name, value, most) in [
+    for (name, value, max) in [
         ("connections", settings.connections, MAX_CONNECTIONS),
         ("presentities", settings.presentities, MAX_PRESENTITIES),
     ] {
-        if !(1..=most).contains(&value) {
-            return Err(Flaw::Limit(name, value, 1, most));
+        if !(1..=max).contains(&value) {
+            return Err(Flaw::Limit(name, value, 1, max));
         }
     }
     Ok(DeliveryRules {

@@ -189,12 +189,12 @@ impl StoredConnector {
         if let Some(foreign) = typed.domains.iter().find(|domain| !own.contains(&normalized(domain))) {
             return Err(BadRequest::Domain(foreign.clone(), own.to_vec()));
         }
-        for (name, value, most) in [
+        for (name, value, max) in [
             ("connections", typed.connections, connections()),
             ("presentities", typed.presentities, presentities()),
         ] {
-            if value > most {
-                return Err(BadRequest::Limit(Flaw::Limit(name, value, 1, most)));
+            if value > max {
+                return Err(BadRequest::Limit(Flaw::Limit(name, value, 1, max)));
             }
         }
         if typed.domains.is_empty() {

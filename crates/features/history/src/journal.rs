@@ -15,7 +15,7 @@ use crate::{Change, Gap, day_of};
 /// The size and the checksum of a frame.
 const HEAD: usize = 8;
 /// A larger frame is damaged.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 
 pub struct Journal {
     pub path: PathBuf,
@@ -117,7 +117,7 @@ impl Journal {
             self.file.read_exact_at(&mut head, at)?;
             let (length, checksum) = head.split_at(4);
             let length = u32::from_le_bytes(length.try_into().unwrap_or_default()) as usize;
-            if length > MOST_BYTES || length as u64 > left {
+            if length > MAX_BYTES || length as u64 > left {
                 break;
             }
             let mut bytes = vec![0; length];

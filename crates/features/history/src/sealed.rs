@@ -27,7 +27,7 @@ const FOOTER: usize = 4 + 4 + MAGIC.len();
 const BLOCK_CHANGES: usize = 4_096;
 const BLOCK_TEXT: usize = 512 * 1024;
 /// The most bytes of a decompressed block or index. A larger one is damaged.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 /// The bits of a position that count the commands of an entry.
 const COMMAND_BITS: u32 = 10;
 
@@ -173,14 +173,14 @@ pub fn remove(
     people: &BTreeSet<Box<str>>,
     is_removed: impl Fn(&Change) -> bool,
 ) -> io::Result<Option<u64>> {
-    let held = Sealed::open(path).map_err(|error| if is_lost(&error) { damaged() } else { error })?;
-    let read = |number| match held.read(number, None) {
+    let sealed = Sealed::open(path).map_err(|error| if is_lost(&error) { damaged() } else { error })?;
+    let read = |number| match sealed.read(number, None) {
         // It may have changes of these presentities.
         Err(error) if is_lost(&error) => Ok(None),
         read => read.map(Some),
     };
     let mut affected = BTreeSet::new();
-    for (number, _) in held.blocks.iter().enumerate().filter(|(_, block)| block.has_any(people)) {
+    for (number, _) in sealed.blocks.iter().enumerate().filter(|(_, block)| block.has_any(people)) {
         if read(number)?.is_none_or(|changes| changes.iter().any(&is_removed)) {
             affected.insert(number);
         }
@@ -189,7 +189,7 @@ pub fn remove(
         return Ok(None);
     }
     let mut writer = Writer::create(path.to_owned(), Effort::Small)?;
-    for (number, block) in held.blocks.iter().enumerate() {
+    for (number, block) in sealed.blocks.iter().enumerate() {
         if affected.contains(&number) {
             let others = read(number)?.into_iter().flatten().filter(|change| !is_removed(change));
             others.into_iter().try_for_each(|change| writer.push(change))?;
@@ -197,7 +197,7 @@ pub fn remove(
         }
         writer.write_pending()?;
         let mut bytes = vec![0; block.size as usize];
-        match held.file.read_exact_at(&mut bytes, block.offset) {
+        match sealed.file.read_exact_at(&mut bytes, block.offset) {
             Err(error) if is_lost(&error) => continue,
             read => read?,
         }
@@ -230,7 +230,7 @@ fn read_checked(file: &File, offset: u64, size: u32, checksum: u32) -> io::Resul
     if crc32fast::hash(&bytes) != checksum {
         return Err(damaged());
     }
-    decompress_to_vec_with_limit(&bytes, MOST_BYTES).map_err(|_| damaged())
+    decompress_to_vec_with_limit(&bytes, MAX_BYTES).map_err(|_| damaged())
 }
 
 fn write_index(blocks: &[Block]) -> Vec<u8> {

@@ -27,9 +27,9 @@ use crate::{Change, Gap, Query, Span, date, day_of};
 /// A longer journal is sealed, so that its changes fit into memory while they are sorted.
 const JOURNAL_BYTES: u64 = 4 << 20;
 /// Files of the present day that are merged.
-const MOST_FILES: usize = 16;
+const MAX_FILES: usize = 16;
 /// Above this number two gaps of a group become one, which is filled twice.
-const MOST_GAPS: usize = 64;
+const MAX_GAPS: usize = 64;
 
 /// What the record may keep.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -273,9 +273,9 @@ impl Store {
             counter!(DAYS_DROPPED).increment(1);
             self.drop_day(day)?;
         }
-        let most = |day| if day < self.today { 1 } else { MOST_FILES };
+        let max_files = |day| if day < self.today { 1 } else { MAX_FILES };
         let is_due =
-            |day: &u32, files: &[SealedFile]| files.len() > most(*day) && !self.unmerged.contains(day);
+            |day: &u32, files: &[SealedFile]| files.len() > max_files(*day) && !self.unmerged.contains(day);
         if let Some((&day, _)) = self.files.iter().find(|(day, files)| is_due(day, files))
             && let Err(error) = self.merge(day)
         {
@@ -504,9 +504,9 @@ impl State {
         self.gaps.push(gap);
         let of_group = self.gaps.iter().enumerate().filter(|(_, known)| known.group == gap.group);
         let of_group: Vec<_> = of_group.map(|(at, _)| at).collect();
-        if of_group.len() > MOST_GAPS {
-            let last = self.gaps.remove(of_group[MOST_GAPS]);
-            let before = &mut self.gaps[of_group[MOST_GAPS - 1]];
+        if of_group.len() > MAX_GAPS {
+            let last = self.gaps.remove(of_group[MAX_GAPS]);
+            let before = &mut self.gaps[of_group[MAX_GAPS - 1]];
             *before = Gap { upto: last.upto, day: 0, ..*before };
         }
     }

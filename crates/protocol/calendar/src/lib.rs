@@ -122,12 +122,12 @@ impl Calendar {
         self.owner = addresses.into_iter().map(str::to_lowercase).collect();
     }
 
-    /// Returns the periods in which the owner is busy, in order and without overlaps, and of these the first `most`.
+    /// Returns the periods in which the owner is busy, in order and without overlaps, and of these the first `max`.
     ///
     /// A period is returned whole if it begins before `from` or ends after `until`. Periods that follow each other are one
     /// if they have the same kind and summary. The time is bounded: of events that are repeated very often, only the first
     /// periods are found.
-    pub fn busy(&self, from: Timestamp, until: Timestamp, most: usize) -> Vec<Busy> {
+    pub fn busy(&self, from: Timestamp, until: Timestamp, max: usize) -> Vec<Busy> {
         let [start, end] = [from.0 / 1000, until.0.div_ceil(1000)].map(to_instant);
         let repeated = self.events.iter().filter(|event| event.repeats_within(start, end)).count();
         let share = SEARCH / Work::try_from(repeated.max(1)).unwrap_or(Work::MAX);
@@ -144,7 +144,7 @@ impl Calendar {
             kind: period.event.kind,
             summary: period.event.summary.clone(),
         });
-        busy.filter(|busy| busy.from < until && busy.until > from).take(most).collect()
+        busy.filter(|busy| busy.from < until && busy.until > from).take(max).collect()
     }
 }
 
@@ -161,8 +161,8 @@ fn owner(components: &Components) -> Option<String> {
                 *meetings.entry(address).or_default() += 1;
             }
         }
-        let most = *meetings.values().max()?;
-        let mut frequent = meetings.into_iter().filter(|(_, meetings)| *meetings == most);
+        let max = *meetings.values().max()?;
+        let mut frequent = meetings.into_iter().filter(|(_, meetings)| *meetings == max);
         frequent.next().filter(|_| frequent.next().is_none()).map(|(address, _)| address)
     })
 }

@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write};
 
 /// Reasons beyond the first ones are counted.
-const MOST: usize = 10;
+const MAX_REASONS: usize = 10;
 /// The longest text of the file that a reason quotes, in characters.
 const QUOTED: usize = 40;
 
@@ -15,7 +15,7 @@ pub struct PassedOver {
 
 impl PassedOver {
     pub fn add(&mut self, line: usize, reason: impl Display) {
-        match self.reasons.len() < MOST {
+        match self.reasons.len() < MAX_REASONS {
             true => self.reasons.push(format!("line {line}: {reason}")),
             false => self.more += 1,
         }

@@ -113,13 +113,7 @@ impl Rule {
     }
 
     /// Returns the occurrences from one time until another, inclusive, in order. Those that cost too much are absent.
-    pub fn occurrences(
-        &self,
-        from: DateTime,
-        until: DateTime,
-        most: usize,
-        work: &mut Work,
-    ) -> Vec<DateTime> {
+    pub fn occurrences(&self, from: DateTime, until: DateTime, max: usize, work: &mut Work) -> Vec<DateTime> {
         let (from, until) = (from.max(self.start), until.min(self.end));
         let mut found = Vec::new();
         let mut day = from.date();
@@ -129,7 +123,7 @@ impl Rule {
             if is_due && self.matches(day) {
                 for time in self.times(day, work) {
                     let at = day.to_datetime(time);
-                    if at > until || found.len() >= most {
+                    if at > until || found.len() >= max {
                         return found;
                     }
                     if at >= from {
@@ -336,8 +330,8 @@ fn store<T>(place: &mut T, value: Option<T>) -> bool {
 }
 
 /// Reads a list, sorted and without repetitions. Zero is allowed only where numbers are not counted from the end.
-fn numbers(text: &str, least: i16, most: i16) -> Option<Vec<i16>> {
-    let is_valid = |number: &i16| (least..=most).contains(number) && (*number != 0 || least == 0);
+fn numbers(text: &str, least: i16, max: i16) -> Option<Vec<i16>> {
+    let is_valid = |number: &i16| (least..=max).contains(number) && (*number != 0 || least == 0);
     let mut numbers = Vec::new();
     for number in text.split(',') {
         numbers.push(number.trim().parse().ok().filter(is_valid)?);

@@ -78,7 +78,7 @@ fn small_files_of_the_present_day_are_merged_and_large_ones_stay() {
     for position in 501..=600 {
         store.fill(vec![change(BOB, TODAY, position)]).unwrap();
         store.maintain(TODAY * DAY).unwrap();
-        assert!(store.files[&(TODAY as u32)].len() <= MOST_FILES);
+        assert!(store.files[&(TODAY as u32)].len() <= MAX_FILES);
     }
 
     assert!(large.exists());
