@@ -45,7 +45,7 @@ pub struct Levels {
 }
 
 /// The highest level that this build supports: it can read the entries of this level in all logs.
-pub const LEVEL: u32 = 2;
+pub const LEVEL: u32 = 3;
 
 /// The founders of the cluster. All of them are needed for the bootstrap, with the same list in each configuration.
 /// Later the directory counts, and a new node looks for the cluster at these addresses.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use placement::{NodeId, PresentityKey};
 use presence::time::Timestamp;
 use presence_agent::auth::{Authorisation, Invalidated, Proof, Subject};
+use presence_agent::config::Settings;
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Silence, Ticket};
 use prost::Message as _;
 use proto::v1;
@@ -256,11 +257,9 @@ impl Harness {
                 let _ = writeln!(self.ladder, "{who:<6} -> log      {}\n", name(&command));
                 self.proposed.push(Proposed { by: at, ticket, command });
             }
-            Output::Move { .. }
-            | Output::Forward { .. }
-            | Output::Look(_)
-            | Output::Diverged { .. }
-            | Output::Stop(_) => panic!("unexpected output of {who}: {output:?}"),
+            Output::Move { .. } | Output::Forward { .. } | Output::Diverged { .. } | Output::Stop(_) => {
+                panic!("unexpected output of {who}: {output:?}")
+            }
             _ => {}
         }
     }
@@ -277,9 +276,12 @@ fn config(node: NodeId, open: bool) -> Config {
         node,
         rank: node,
         open,
-        feature_code: "*48".into(),
-        trust_asserted_identity: true,
-        algorithms: vec![Algorithm::Md5, Algorithm::Sha256],
+        settings: Settings {
+            feature_code: "*48".into(),
+            trust_asserted_identity: true,
+            algorithms: vec![Algorithm::Md5, Algorithm::Sha256],
+            ..Settings::for_tests()
+        },
         sent_by: format!("127.0.0.1:710{node}"),
         ..Config::for_tests("the secret of the ladders")
     }

@@ -1,11 +1,10 @@
 //! Known faults of other presence servers in transport, transactions, CSeq, retransmission, the order of NOTIFYs and lost
 //! connections, with a test for each.
 
-use presence_agent::Config;
 use sip::{Message, Method, Name};
 
 use crate::phone::{OPEN, PHONE, PRESENCE, body, cseq, header, notify, publish, statuses, subscribe, to_tag};
-use crate::server::{Server, config, stream, udp};
+use crate::server::{Server, stream, udp};
 
 const PUBLISHER: &str = "198.51.100.8:40000";
 
@@ -118,7 +117,7 @@ fn a_change_after_a_lost_notify_is_notified() {
 #[test]
 fn end_on_timeout_ends_the_subscription_of_a_watcher_that_does_not_answer() {
     for away in [None, Some(408), Some(480)] {
-        let mut server = Server::with(Config { end_on_timeout: true, ..config(true) });
+        let mut server = Server::with_settings(true, |settings| settings.end_on_timeout = true);
         let sent = server.receive(&udp(PHONE), &subscribe(1, "", PRESENCE));
 
         match away {

@@ -1,6 +1,5 @@
 //! RFC 3903 section 6: the answers of the event state compositor, step by step, and the NOTIFYs to its watchers.
 
-use presence_agent::Config;
 use presence_agent::config::Expires;
 use sip::{Message, Method, Name};
 
@@ -72,7 +71,7 @@ fn an_unknown_entity_tag_is_answered_412_and_stores_nothing() {
 #[test]
 fn an_unknown_entity_tag_is_answered_412_before_expires_and_body_are_checked() {
     let mut server =
-        Server::with(Config { publish: Expires { min: 60, ..Expires::default() }, ..config(true) });
+        Server::with_settings(true, |settings| settings.publish = Expires { min: 60, ..Expires::default() });
     let answer = published(&mut server, &publish(1, PRESENCE, OPEN));
     let flaws = [
         (publish(2, "Event: presence\nExpires: 59\n", OPEN), 423),
@@ -107,7 +106,7 @@ fn a_publisher_that_got_412_may_publish_without_an_entity_tag() {
 fn a_lifetime_is_defaulted_shortened_or_refused_with_min_expires_but_never_lengthened() {
     let server = || {
         let mut config = config(true);
-        config.publish = Expires { min: 60, default: 1_800, max: 7_200 };
+        config.settings.publish = Expires { min: 60, default: 1_800, max: 7_200 };
         Server::with(config)
     };
     for (asked, granted) in [("", "1800"), ("Expires: 60\n", "60"), ("Expires: 9999\n", "7200")] {

@@ -1,14 +1,12 @@
 //! RFC 5626: requests to a phone use the flow that the phone opened.
 
-use presence_agent::Config;
-
 use crate::phone::{OPEN, PHONE, PRESENCE, publish, statuses, subscribe, to_tag};
-use crate::server::{Server, config, stream, udp};
+use crate::server::{Server, stream, udp};
 
 #[test]
 fn a_lost_flow_ends_no_subscription() {
     for end_on_timeout in [false, true] {
-        let mut server = Server::with(Config { end_on_timeout, ..config(true) });
+        let mut server = Server::with_settings(true, |settings| settings.end_on_timeout = end_on_timeout);
         let sent = server.receive(&stream(PHONE, 7), &subscribe(1, "", PRESENCE));
 
         assert!(server.lose_flow(&sent[1]).is_empty(), "no retry at once");

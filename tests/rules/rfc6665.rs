@@ -70,7 +70,7 @@ fn the_lifetime_in_a_notify_is_never_longer_than_in_the_2xx() {
 fn a_423_has_min_expires_and_is_never_the_answer_to_expires_0() {
     let least = || {
         let mut config = config(true);
-        config.subscribe = Expires { min: 120, ..Expires::default() };
+        config.settings.subscribe = Expires { min: 120, ..Expires::default() };
         Server::with(config)
     };
 

@@ -1,6 +1,5 @@
 //! RFC 8760 and RFC 3261 section 22: challenges and credentials.
 
-use presence_agent::Config;
 use sip::Name;
 use sip::digest::Algorithm;
 
@@ -49,7 +48,7 @@ fn credentials_in_any_offered_algorithm_are_accepted() {
 #[test]
 fn algorithms_are_offered_in_the_configured_order() {
     let algorithms = Algorithm::ALL.to_vec();
-    let mut server = Server::with(Config { algorithms, ..config(false) });
+    let mut server = Server::with_settings(false, |settings| settings.algorithms = algorithms);
     let challenged = server.answer_to(&udp(PHONE), &subscribe(1, "", PRESENCE));
     let offered: Vec<_> = challenged.headers(Name::WwwAuthenticate).map(String::from_utf8_lossy).collect();
     let login = login(&challenged, Algorithm::Sha512_256, "bob", "SUBSCRIBE", URI, "00000001");
@@ -67,7 +66,7 @@ fn algorithms_are_offered_in_the_configured_order() {
 
 #[test]
 fn with_check_nc_a_replay_gets_a_stale_challenge_and_a_repeat_is_served() {
-    let mut server = Server::with(Config { check_nc: true, ..config(false) });
+    let mut server = Server::with_settings(false, |settings| settings.check_nc = true);
     let challenged = server.answer_to(&udp(PHONE), &subscribe(1, "", PRESENCE));
     let mut ask = |cseq, nc, call: &str| {
         let login = login(&challenged, Algorithm::Md5, "bob", "SUBSCRIBE", URI, nc);
@@ -90,7 +89,7 @@ fn with_check_nc_a_replay_gets_a_stale_challenge_and_a_repeat_is_served() {
 #[test]
 fn a_client_in_md5_only_is_offered_md5_alone() {
     let mut config = config(false);
-    config.md5_only = vec!["Old".into()];
+    config.settings.md5_only = vec!["Old".into()];
     let old = subscribe(1, "", &format!("{PRESENCE}User-Agent: Old Phone 1.0\n"));
 
     let answer = Server::with(config).answer_to(&udp(PHONE), &old);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
-use presence_agent::api::{ApiTicket, SetDocument};
+use presence_agent::api::{ApiTicket, SetDocument, Write};
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision};
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Ticket};
 use proxy::deliver::Deliverer;
@@ -17,6 +17,8 @@ use sip::digest::{self, Algorithm};
 use sip::{Edit, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
 use crate::phone::PHONE;
+use facts::Fact;
+use presence_agent::config::Settings;
 
 const LISTENER: &str = "192.0.2.1:5060";
 /// The WebSocket listener.
@@ -53,6 +55,12 @@ impl Server {
     /// A server with digest authentication; the password is the user name followed by `pw`.
     pub fn with_digest() -> Server {
         Server::with(config(false))
+    }
+
+    pub fn with_settings(open: bool, change: impl FnOnce(&mut Settings)) -> Server {
+        let mut config = config(open);
+        change(&mut config.settings);
+        Server::with(config)
     }
 
     pub fn with(config: Config) -> Server {
@@ -182,9 +190,16 @@ impl Server {
     /// Stores a document about a presentity or a domain, as the API does. Returns the messages to phones.
     pub fn store(&mut self, owner: &str, name: &str, document: &str) -> Vec<Message> {
         let key = PresentityKey::restored(owner);
-        let replaces = self.agent.document(&key, name).map_or(Position::default(), |(_, at)| at);
-        let change = SetDocument { key, name: name.into(), document: document.to_owned().into(), replaces };
-        self.agent.set_document(ApiTicket(1), change);
+        let fact = Fact::of_stored(name).unwrap();
+        let replaces = self.agent.document(&key, fact).map_or(Position::default(), |(_, at)| at);
+        let change = SetDocument {
+            key,
+            fact,
+            document: document.to_owned().into(),
+            replaces,
+            write: Write::default(),
+        };
+        self.agent.set_document(ApiTicket(1), change, self.now);
         self.take_sent()
     }
 
@@ -277,11 +292,9 @@ impl Server {
             }
             Output::Propose { ticket, command } => self.proposed.push((ticket, command)),
             Output::LoginRefused(_) => self.refused_logins += 1,
-            Output::Move { .. }
-            | Output::Forward { .. }
-            | Output::Look(_)
-            | Output::Diverged { .. }
-            | Output::Stop(_) => panic!("{output:?}"),
+            Output::Move { .. } | Output::Forward { .. } | Output::Diverged { .. } | Output::Stop(_) => {
+                panic!("{output:?}")
+            }
             _ => {}
         }
     }
@@ -315,7 +328,8 @@ impl Server {
 }
 
 pub fn config(open: bool) -> Config {
-    Config { open, algorithms: vec![Algorithm::Sha256, Algorithm::Md5], ..Config::for_tests(SECRET) }
+    let settings = Settings { algorithms: vec![Algorithm::Sha256, Algorithm::Md5], ..Settings::for_tests() };
+    Config { open, settings, ..Config::for_tests(SECRET) }
 }
 
 pub fn udp(remote: &str) -> Flow {

@@ -159,7 +159,7 @@ impl World {
                     }
                 }
                 Output::Move { from, to } => self.nodes[node].agent.move_within(&from, &to),
-                Output::Forward { .. } | Output::Look(_) => panic!("there is one group"),
+                Output::Forward { .. } => panic!("there is one group"),
                 Output::Diverged { index, slot, nodes } => {
                     return violation(
                         "replicas report that they differ",

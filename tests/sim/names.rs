@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use placement::{ClusterId, NodeId, rendezvous};
-use presence_agent::config::{AgentLimits, Expires};
+use presence_agent::config::{AgentLimits, Expires, Settings};
 use presence_agent::{Config, DialogTags};
 use sip::Secret;
 
@@ -69,11 +69,15 @@ pub fn config(node: usize, incarnation: u64, level: u32) -> Config {
         rank: rank(node),
         incarnation,
         open: false,
-        feature_code: "*48".into(),
+
         sent_by: manager(node).to_string(),
-        subscribe: lifetimes,
-        publish: lifetimes,
-        register: lifetimes,
+        settings: Settings {
+            feature_code: "*48".into(),
+            subscribe: lifetimes,
+            publish: lifetimes,
+            register: lifetimes,
+            ..Settings::for_tests()
+        },
         limits: AgentLimits { history_seconds: 1, ..AgentLimits::default() },
         ..Config::for_tests(SECRET)
     }

@@ -1,9 +1,9 @@
 //! A program that changes who may see what of the presentities.
 
+use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence_agent::api::{ApiTicket, SetDocument};
-use presence_agent::shard::StoredDocuments;
 
 use crate::event::Event;
 use crate::invariants::Check;
@@ -47,10 +47,14 @@ impl World {
             )
         });
         self.trace(|| format!("rules {rules} for {key} at node {node}"));
+        let (now, fact, write) = (self.now_of(node), Fact::Rules, Default::default());
         let agent = &mut self.nodes[node].agent;
-        let name = StoredDocuments::RULES.to_owned();
-        let replaces = agent.document(&key, &name).map_or(Position::default(), |(_, at)| at);
-        agent.set_document(ApiTicket(0), SetDocument { key, name, document: document.into(), replaces });
+        let replaces = agent.document(&key, fact).map_or(Position::default(), |(_, at)| at);
+        agent.set_document(
+            ApiTicket(0),
+            SetDocument { key, fact, document: document.into(), replaces, write },
+            now,
+        );
         self.handle_agent_outputs(node)
     }
 }

@@ -15,7 +15,7 @@ use sip::{FlowToken, Frame, Limits, Message, NameAddr, NotSip, Secret, StreamFra
 
 // The file instead of its crate, whose gRPC dependencies would make a fuzz build take many minutes.
 #[allow(dead_code)]
-#[path = "../../../crates/core/presence-agent/src/requests/sdp.rs"]
+#[path = "../../../crates/core/presence-agent/src/features/calls/sdp.rs"]
 mod session;
 
 #[path = "../../../crates/protocol/sip/tests/messages/exercise.rs"]

@@ -11,14 +11,13 @@ use presence::policy::{self, Handling, Ruleset};
 use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::time::Timestamp;
-use presence_agent::shard::{
-    CommandRefusal, Ended, Outcome, Presentity, Shard, StoredDocuments, SubscriptionId,
-};
+use presence_agent::shard::{CommandRefusal, Ended, Outcome, Presentity, Shard, SubscriptionId};
 use proto::v1::command::Kind;
 
 use super::answers::key_of;
 use crate::coverage::{Coverage, Seen};
 use crate::log::{self, Entry};
+use facts::Fact;
 
 #[derive(Default)]
 pub struct History {
@@ -246,7 +245,7 @@ fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
     let contributions = published.chain(calls).collect();
     let is_reachable = presentity.is_reachable();
     let facts = Facts { entity: &key.uri(), contributions, is_reachable, ..Facts::default() };
-    let rules = presentity.documents.get(StoredDocuments::RULES);
+    let rules = presentity.documents.get(Fact::Rules);
     let rules = rules.map(|held| Ruleset::parse(&held.document).expect("a program has stored valid rules"));
     let watcher = policy::Watcher {
         address: "watcher@lab.test",

@@ -2,10 +2,10 @@
 //! state.
 
 use placement::{ClusterId, GroupId, NodeId, PresentityKey, Slot, SlotTable};
-use sip::digest::Algorithm;
 use sip::{Rate, Secret};
 
-use crate::auth::Tenants;
+use crate::gate::Tenants;
+pub use crate::settings::{Expires, Settings};
 use crate::shard::Level;
 
 #[derive(Clone, Debug)]
@@ -27,31 +27,11 @@ pub struct Config {
     pub secret: Secret,
     /// Disables authentication and authorisation, for load tests on closed networks.
     pub open: bool,
-    /// The digest algorithms to offer, one header each in this order. RFC 8760 wants the strongest first, but some
-    /// clients (SIPp 3.6 among them) read only the first header and support only MD5.
-    pub algorithms: Vec<Algorithm>,
-    /// Prefixes of User-Agent values that are offered MD5 alone: these clients fail if any challenge has an
-    /// algorithm they do not support.
-    pub md5_only: Vec<String>,
-    /// Whether P-Asserted-Identity (RFC 3325) is trusted. Enable it only behind dispatchers or proxies that remove
-    /// the header from untrusted peers.
-    pub trust_asserted_identity: bool,
-    /// Whether a digest with a used `nc` is challenged again (RFC 7616 section 3.4). Real phones repeat it.
-    pub check_nc: bool,
-    /// Whether a NOTIFY without a response ends the subscription (RFC 6665 section 4.2.2). Otherwise it is retried
-    /// at growing intervals, so that one lost datagram does not turn a busy lamp off.
-    pub end_on_timeout: bool,
-    /// Whether watchers of the same domain see the other party of a call.
-    pub expose_remote: bool,
     /// The groups of the presentities.
     pub slots: SlotTable,
     /// `host:port` of this manager's SIP link, for the Via of its requests.
     pub sent_by: String,
-    /// The prefix of a dialled status, such as `*48`; empty disables feature codes.
-    pub feature_code: String,
-    pub subscribe: Expires,
-    pub publish: Expires,
-    pub register: Expires,
+    pub settings: Settings,
     pub limits: AgentLimits,
 }
 
@@ -75,18 +55,9 @@ impl Config {
             tenants: Tenants::default(),
             secret: Secret::new(secret),
             open: true,
-            algorithms: vec![Algorithm::Md5],
-            md5_only: Vec::new(),
-            trust_asserted_identity: false,
-            check_nc: false,
-            end_on_timeout: false,
-            expose_remote: false,
             slots: SlotTable::round_robin(1),
             sent_by: "127.0.0.1:7101".into(),
-            feature_code: String::new(),
-            subscribe: Expires::default(),
-            publish: Expires::default(),
-            register: Expires::default(),
+            settings: Settings::for_tests(),
             limits: AgentLimits::default(),
         }
     }
@@ -95,15 +66,6 @@ impl Config {
     pub fn holds(&self, key: &PresentityKey) -> bool {
         self.slots.group_of(Slot::of(key)) == self.group
     }
-}
-
-/// Granted lifetimes in seconds. A shorter one than `min` is refused with 423, a longer one than `max` is
-/// shortened.
-#[derive(Clone, Copy, Debug)]
-pub struct Expires {
-    pub min: u32,
-    pub default: u32,
-    pub max: u32,
 }
 
 /// Limits of the agent. None is reached in normal operation.
@@ -117,7 +79,7 @@ pub struct AgentLimits {
     pub calls: usize,
     /// Requests waiting for billing or the log. Above: 503.
     pub pending: usize,
-    /// Cached answers of billing. Above: the expired ones are dropped, and all if few have expired.
+    /// Cached answers of billing. Above: the oldest are dropped.
     pub verdicts: usize,
     /// Composed documents, kept for up to 30 s after their last use. Above: they are composed again.
     pub documents: usize,
@@ -133,6 +95,8 @@ pub struct AgentLimits {
     pub subscriptions_per_source: u32,
     /// Recorded requests of one account. Above: 480 with Retry-After. Not counted in an open service.
     pub requests_per_account: Rate,
+    /// Wrong passwords for one account from one address (a /64 for IPv6). Above: 480 with Retry-After, or 429 at the API.
+    pub wrong_passwords: Rate,
     /// Accounts whose requests are counted. Above: those without requests for the longest time are dropped.
     pub requesting_accounts: usize,
     /// Clients whose `nc` is stored, if it is checked. Above: the oldest nonces become stale early.
@@ -143,12 +107,6 @@ pub struct AgentLimits {
     pub message_seconds: u32,
     /// How long a change stays in the history of its presentity, in seconds; 0 disables the history.
     pub history_seconds: u32,
-}
-
-impl Default for Expires {
-    fn default() -> Expires {
-        Expires { min: 30, default: 3600, max: 86_400 }
-    }
 }
 
 impl Default for AgentLimits {
@@ -165,6 +123,7 @@ impl Default for AgentLimits {
             subscriptions_per_account: 10_000,
             subscriptions_per_source: 100_000,
             requests_per_account: Rate { per_second: 100.0, burst: 10_000 },
+            wrong_passwords: Rate { per_second: 10.0 / 60.0, burst: 10 },
             requesting_accounts: 100_000,
             nonce_counts: 100_000,
             nonce_seconds: 300,

@@ -21,6 +21,10 @@ pub enum Mutant {
     /// Answers that were requested before an account changed are accepted, and subscriptions taken over are not
     /// rechecked.
     ReportsIgnored,
+    /// The gate shows every watcher everything.
+    RulesIgnored,
+    /// A write is applied after its deadline.
+    NoDeadline,
 }
 
 #[cfg(feature = "mutants")]

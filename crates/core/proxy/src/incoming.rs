@@ -65,8 +65,14 @@ enum Phase {
 /// The response to the upstream, instead of the phone's.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
-    Elsewhere { target: String },
-    Refused { reason: String },
+    Elsewhere {
+        target: String,
+    },
+    Refused {
+        reason: String,
+    },
+    /// The user blocks the sender of a message.
+    Forbidden,
 }
 
 /// What the proxy must do.
@@ -158,6 +164,7 @@ impl Incoming {
         }
         let answer = match (decision.and_then(Message::status), always) {
             (Some(302), Some(target)) if is_call => Answer::Elsewhere { target },
+            (Some(403), _) if !is_call => Answer::Forbidden,
             (Some(480), _) => Answer::Refused { reason: decision.map_or("", Message::reason).to_owned() },
             _ => {
                 let only_calls = |target: Option<_>| target.filter(|_| is_call);
@@ -302,6 +309,7 @@ impl Answer {
         match self {
             Answer::Elsewhere { .. } => 302,
             Answer::Refused { .. } => 480,
+            Answer::Forbidden => 403,
         }
     }
 
@@ -309,6 +317,7 @@ impl Answer {
         let response = ResponseWriter::new(request, self.status()).to_tag(to_tag);
         match self {
             Answer::Elsewhere { target } => response.header("Contact", format_args!("<{target}>")).finish(),
+            Answer::Forbidden => response.finish(),
             Answer::Refused { reason } if reason.is_empty() => response.finish(),
             Answer::Refused { reason } => response.reason(reason).finish(),
         }

@@ -44,7 +44,7 @@ pub use header::{CSeq, Contacts, Event, Name, NameAddr, Params, SubscriptionStat
 pub use leaky_bucket::LeakyBucket;
 pub use message::Message;
 pub use method::Method;
-pub use own_request::{LEADS, OwnRequests};
+pub use own_request::{ASKED_METHOD, LEADS, OwnRequests};
 pub use rate_limiter::{Rate, RateLimiter, TooOften};
 pub use recent_table::RecentTable;
 pub use request_key::{RequestKey, RequestKeys, Sampling};

@@ -12,6 +12,8 @@ pub struct OwnRequests(Secret);
 const HEADER: &str = "Vedette-Signature";
 /// In the answer of a manager to the ping of a dispatcher: it leads all groups.
 pub const LEADS: &str = "Vedette-Leads";
+/// In the OPTIONS with which a dispatcher asks about a call or a message: its method.
+pub const ASKED_METHOD: &str = "Vedette-Method";
 
 impl OwnRequests {
     pub fn new(secret: &Secret) -> OwnRequests {

@@ -12,7 +12,7 @@ use futures_util::{StreamExt, future};
 use placement::{Directory, GroupId, PresentityKey};
 use presence::package;
 use presence::position::Position;
-use presence_agent::api::{self, ApiReply, ApiTicket, Counts, LogIn, SetDocument, SetSource};
+use presence_agent::api::{self, ApiReply, ApiTicket, Counts, SetDocument, SetSource};
 use presence_agent::shard::CommandRefusal;
 use presence_agent::{Agent, Now};
 use proto::v1::admin_server::Admin;
@@ -35,6 +35,13 @@ use crate::demux::Demux;
 use crate::driver::{Driver, Input};
 use crate::known_connectors::KnownConnectors;
 use crate::record_reader::RecordReader;
+use facts::Fact;
+use presence::repeat::RepeatKey;
+use presence::time::Timestamp;
+use presence_agent::api::{Owner, Write};
+use sip::Secret;
+use tonic::Code;
+use tonic::metadata::MetadataValue;
 
 /// How often a change of a document is tried while others change it too.
 const ATTEMPTS: usize = 5;
@@ -66,6 +73,26 @@ pub struct Api {
     pub connectors: KnownConnectors,
     /// The most connectors of one domain that come through the API.
     pub most_connectors: usize,
+    /// Encrypts the credentials that the cookie of a session carries.
+    pub session_key: Secret,
+}
+
+/// The repeat key of a write, and its deadline in the log time of the system group. The HTTP role sends them as metadata.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteId {
+    repeat_key: Option<RepeatKey>,
+    deadline: Option<u64>,
+}
+
+impl WriteId {
+    pub fn of<T>(request: &Request<T>) -> WriteId {
+        let text = |name| request.metadata().get(name).and_then(|value| value.to_str().ok());
+        let key = text("vedette-repeat-key").and_then(|key| u128::from_str_radix(key, 16).ok());
+        WriteId {
+            repeat_key: key.map(|key| RepeatKey(key.to_be_bytes())),
+            deadline: text("vedette-deadline").and_then(|deadline| deadline.parse().ok()),
+        }
+    }
 }
 
 impl ApiLink {
@@ -133,14 +160,14 @@ impl ApiLink {
         &self,
         group: GroupId,
         key: PresentityKey,
-        name: String,
+        fact: Fact,
     ) -> Result<(Bytes, Position), Status> {
-        let document = self.read(group, move |driver, _| driver.agent.document(&key, &name)).await?;
+        let document = self.read(group, move |driver, _| driver.agent.document(&key, fact)).await?;
         Ok(document.unwrap_or_default())
     }
 
     pub(crate) async fn set_stored(&self, group: GroupId, request: SetDocument) -> Result<ApiReply, Status> {
-        self.submit(group, |agent, ticket, _| agent.set_document(ticket, request)).await
+        self.submit(group, |agent, ticket, now| agent.set_document(ticket, request, now)).await
     }
 
     pub(crate) async fn key(&self, presentity: &str) -> Result<(PresentityKey, GroupId), Status> {
@@ -150,7 +177,7 @@ impl ApiLink {
 
     /// Returns the key and group that hold the state of a presentity. The first release stored a name like `jörg`
     /// under another key, where its state stays until it is moved (`presence_agent::shard`).
-    async fn kept(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
+    pub(crate) async fn kept(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
         let demux = &self.api()?.demux;
         for typed in key.as_typed() {
             let (group, key) = (demux.group_of(&typed), typed.clone());
@@ -158,16 +185,21 @@ impl ApiLink {
                 return Ok((typed, group));
             }
         }
-        self.main_address(key).await
-    }
-
-    /// Returns the main address of a user and its group.
-    async fn main_address(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
-        let demux = &self.api()?.demux;
-        let group = demux.group_of(&key);
-        let main = self.read(group, |driver, _| driver.agent.main_address(key)).await?;
+        let Owner { main, .. } = self.resolve(key).await?;
         let group = demux.group_of(&main);
         Ok((main, group))
+    }
+
+    /// Returns the present owner of an address. A domain is its own owner.
+    pub(crate) async fn resolve(&self, address: PresentityKey) -> Result<Owner, Status> {
+        if address.is_domain() {
+            return Ok(Owner { main: address, addresses: Vec::new(), is_account: false, is_denied: false });
+        }
+        let group = self.api()?.demux.group_of(&address);
+        match self.submit(group, |agent, ticket, now| agent.resolve(ticket, address, now)).await? {
+            ApiReply::Resolved(owner) => Ok(owner),
+            reply => Err(failure(reply)),
+        }
     }
 
     /// Changes a stored document. `change` makes the new one from the present one and its position, again if another change
@@ -176,15 +208,16 @@ impl ApiLink {
         &self,
         group: GroupId,
         key: &PresentityKey,
-        name: &str,
+        fact: Fact,
+        write: WriteId,
         change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
     ) -> Result<(Position, Bytes), Status> {
         for _ in 0..ATTEMPTS {
             self.catch_up(group).await?;
-            let (held, replaces) = self.document(group, key.clone(), name.to_owned()).await?;
+            let (held, replaces) = self.document(group, key.clone(), fact).await?;
             let document = change(&held, replaces)?;
-            let (key, name) = (key.clone(), name.to_owned());
-            let request = SetDocument { key, name, document: document.clone(), replaces };
+            let write = self.api()?.write(write, group);
+            let request = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
             match self.set_stored(group, request).await? {
                 ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
                 reply => return Ok((done(reply)?, document)),
@@ -193,15 +226,38 @@ impl ApiLink {
         Err(Status::unavailable("other requests change this document at the same time; retry"))
     }
 
-    async fn change(&self, mut request: SetSource) -> Result<Response<PublishResponse>, Status> {
+    /// Returns the kind of document that a client names, its owner, and the group of the owner.
+    async fn fact(&self, owner: &str, name: &str) -> Result<(Fact, Owner, GroupId), Status> {
+        let api = self.api()?;
+        let owner =
+            self.resolve(codec::owner(owner, &api.domains).map_err(Status::invalid_argument)?).await?;
+        let fact = Fact::of_public(name).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let group = api.demux.group_of(&owner.main);
+        Ok((fact, owner, group))
+    }
+
+    async fn change(
+        &self,
+        mut request: SetSource,
+        write: WriteId,
+    ) -> Result<Response<PublishResponse>, Status> {
         let (key, group) = self.kept(request.presentity).await?;
-        request.presentity = key;
+        (request.presentity, request.write) = (key, self.api()?.write(write, group));
         let reply = self.submit(group, |agent, ticket, now| agent.set_source(ticket, request, now)).await?;
         done(reply).map(|position| Response::new(PublishResponse { position: position.to_string() }))
     }
 }
 
 impl Api {
+    /// Converts the deadline of a write to the log time of a group.
+    fn write(&self, WriteId { repeat_key, deadline }: WriteId, id: GroupId) -> Write {
+        let group = self.groups.iter().find(|group| group.id() == id);
+        let in_group = |(deadline, group): (u64, &Group)| {
+            deadline.saturating_add(group.log_now()).saturating_sub(self.system.log_now())
+        };
+        Write { repeat_key, deadline: deadline.zip(group).map(|both| Timestamp(in_group(both).max(1))) }
+    }
+
     /// Returns why the driver of this group does not answer.
     fn unavailable(&self, id: GroupId) -> Status {
         let is_led = |group: &Group| group.id() != id || group.lease_until(u64::MAX).is_some();
@@ -215,28 +271,54 @@ impl Api {
     }
 }
 
-/// Returns the position of a committed change, or the reason of its failure as a gRPC status.
+/// Returns the position of a committed change, or the reason of its failure.
 pub fn done(reply: ApiReply) -> Result<Position, Status> {
     match reply {
         ApiReply::Done(position) => Ok(position),
-        ApiReply::Refused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
-        ApiReply::LoggedIn(_) | ApiReply::Challenge(_) => {
-            Err(Status::internal("the reply belongs to another request"))
-        }
-        ApiReply::WrongCredentials => Err(Status::unauthenticated("the user name or the password is wrong")),
+        reply => Err(failure(reply)),
+    }
+}
+
+/// Returns the gRPC status of a reply that is not the expected one. The metadata `vedette-cause` tells causes with the same code apart.
+pub fn failure(reply: ApiReply) -> Status {
+    let with_cause = |mut status: Status, cause| {
+        status.metadata_mut().insert("vedette-cause", MetadataValue::from_static(cause));
+        status
+    };
+    match reply {
+        ApiReply::Refused(late @ CommandRefusal::Late) => Status::unavailable(format!("{late}; retry")),
+        ApiReply::Refused(refusal) => Status::failed_precondition(refusal.to_string()),
+        ApiReply::WrongCredentials => Status::unauthenticated("the user name or the password is wrong"),
+        ApiReply::TooManyAttempts => with_cause(
+            Status::resource_exhausted("too many wrong passwords from this address; wait for a minute"),
+            "attempts",
+        ),
         ApiReply::Denied(reason) if reason.is_empty() => {
-            Err(Status::permission_denied("the account may not do this"))
+            Status::permission_denied("the account may not do this")
         }
-        ApiReply::Denied(reason) => Err(Status::permission_denied(reason)),
-        ApiReply::Unavailable => Err(Status::unavailable(
-            "the group has no leader or billing does not answer; nothing was changed, retry in a few seconds",
-        )),
-        ApiReply::Short(bound) => Err(Status::resource_exhausted(format!(
+        ApiReply::Denied(reason) => Status::permission_denied(reason),
+        ApiReply::Unavailable(cause) => Status::unavailable(format!("{cause}; nothing was changed")),
+        ApiReply::NeedsLevel(capability) => {
+            let error = format!(
+                "this needs level {}, and the upgrade of the cluster is not finished",
+                capability.level().number()
+            );
+            with_cause(
+                codec::refused(
+                    Code::FailedPrecondition,
+                    error,
+                    "finish the upgrade with `vedette ctl upgrade finish`",
+                ),
+                "level",
+            )
+        }
+        ApiReply::Short(bound) => Status::resource_exhausted(format!(
             "this manager is short of {bound}: it stores no new state, but existing state can be changed and removed"
-        ))),
+        )),
         ApiReply::Unknown => {
-            Err(Status::deadline_exceeded("the result is unknown: the change may have been committed or not"))
+            Status::deadline_exceeded("the result is unknown: the change may have been committed or not")
         }
+        _ => Status::internal("the reply belongs to another request"),
     }
 }
 
@@ -245,20 +327,23 @@ impl Presence for ApiLink {
     type WatchStream = BoxStream<'static, Result<PresentityState, Status>>;
 
     async fn publish(&self, request: Request<PublishRequest>) -> Result<Response<PublishResponse>, Status> {
+        let write = WriteId::of(&request);
         let change = codec::set_source(request.into_inner(), &self.api()?.domains);
-        self.change(change.map_err(Status::invalid_argument)?).await
+        self.change(change.map_err(Status::invalid_argument)?, write).await
     }
 
     async fn remove(&self, request: Request<RemoveRequest>) -> Result<Response<PublishResponse>, Status> {
+        let write = WriteId::of(&request);
         let change = codec::remove_source(request.into_inner(), &self.api()?.domains);
-        self.change(change.map_err(Status::invalid_argument)?).await
+        self.change(change.map_err(Status::invalid_argument)?, write).await
     }
 
     async fn dial(&self, request: Request<DialRequest>) -> Result<Response<DialResponse>, Status> {
         let Api { domains, feature_code, .. } = self.api()?;
+        let write = WriteId::of(&request);
         let dialled = codec::dial(request.into_inner(), feature_code, domains);
         let (status, change) = dialled.map_err(Status::invalid_argument)?;
-        let position = self.change(change).await?.into_inner().position;
+        let position = self.change(change, write).await?.into_inner().position;
         Ok(Response::new(DialResponse { status: status.name().to_owned(), position }))
     }
 
@@ -302,37 +387,46 @@ impl Presence for ApiLink {
 
     async fn get_document(&self, request: Request<GetDocumentRequest>) -> Result<Response<Document>, Status> {
         let GetDocumentRequest { presentity, name } = request.into_inner();
-        let api = self.api()?;
-        let key = codec::owner(&presentity, &api.domains).map_err(Status::invalid_argument)?;
-        let (key, group) = self.main_address(key).await?;
+        let (fact, owner, group) = self.fact(&presentity, &name).await?;
         // The client may just have changed it at another manager.
         self.catch_up(group).await?;
-        let (document, position) = self.document(group, key, name).await?;
+        let (document, position) = self.document(group, owner.main, fact).await?;
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
 
     /// Each group has the documents of a domain, because its agent sees no other group. The position is that of one group.
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Result<Response<Document>, Status> {
-        let api = self.api()?;
-        let mut change =
-            codec::set_document(request.into_inner(), &api.domains).map_err(Status::invalid_argument)?;
-        let own;
-        (change.key, own) = self.main_address(change.key).await?;
-        let document = change.document.clone();
-        let others = api.drivers.keys().copied().filter(|group| change.key.is_domain() && *group != own);
-        let others: Vec<_> = others.collect();
-        let position = done(self.set_stored(own, change.clone()).await?)?;
+        let (api, write) = (self.api()?, WriteId::of(&request));
+        let SetDocumentRequest { presentity, name, document, replaces } = request.into_inner();
+        let (fact, Owner { main: key, addresses, .. }, own) = self.fact(&presentity, &name).await?;
+        let document = fact.check(document, &facts::Owner { key: &key, addresses: &addresses });
+        let document = document.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let replaces = codec::position(&replaces).map_err(Status::invalid_argument)?.unwrap_or_default();
+
+        let change = SetDocument {
+            key: key.clone(),
+            fact,
+            document: document.clone(),
+            replaces,
+            write: api.write(write, own),
+        };
+        let position = done(self.set_stored(own, change).await?)?;
         // The same document again keeps its position, by which the client names it.
-        let stored = self.document(own, change.key.clone(), change.name.clone()).await?;
+        let stored = self.document(own, key.clone(), fact).await?;
         let position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
-        for group in others {
-            let same = |_: &Bytes, _| Ok(document.clone());
-            self.change_document(group, &change.key, &change.name, same).await?;
+        for &group in api.drivers.keys().filter(|group| key.is_domain() && **group != own) {
+            let copied = self.change_document(group, &key, fact, write, |_, _| Ok(document.clone())).await;
+            copied.map_err(|_| {
+                Status::deadline_exceeded(
+                    "the document is stored for a part of the domain only; send it again",
+                )
+            })?;
         }
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
 
     async fn explain(&self, request: Request<ExplainRequest>) -> Result<Response<Explanation>, Status> {
+        let is_owner = request.metadata().get("vedette-reader").is_some_and(|reader| reader == "owner");
         let ExplainRequest { watcher, presentity, event } = request.into_inner();
         let event = if event.is_empty() { package::PRESENCE } else { &event };
         let package = package::find(event).filter(|package| !package.is_private).ok_or_else(|| {
@@ -341,31 +435,19 @@ impl Presence for ApiLink {
         // A watcher may belong to a domain that is not served here.
         let watcher =
             PresentityKey::read(&watcher).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let watcher = self.resolve(watcher).await?.main;
         let (presentity, group) = self.key(&presentity).await?;
         let explained = self
-            .read(group, move |driver, now| driver.agent.explain(&watcher, &presentity, package, now))
+            .read(group, move |driver, now| {
+                driver.agent.explain(&watcher, &presentity, package, is_owner, now)
+            })
             .await?;
         let directory = self.api()?.directory.borrow().clone();
         Ok(Response::new(codec::explanation(explained, &directory)))
     }
 
     async fn log_in(&self, request: Request<LogInRequest>) -> Result<Response<LogInResponse>, Status> {
-        let LogInRequest { authorization, method, realm, source } = request.into_inner();
-        let api = self.api()?;
-        if !api.domains.contains(&realm) {
-            return Err(Status::invalid_argument(format!("the domain {realm:?} is not served here")));
-        }
-        let group = api.demux.group_of(&PresentityKey::of_domain(&realm));
-        let request = LogIn { authorization, method, realm, source };
-        match self.submit(group, |agent, ticket, now| agent.log_in(ticket, request, now)).await? {
-            ApiReply::LoggedIn(account) => {
-                Ok(Response::new(LogInResponse { account: account.uri(), ..LogInResponse::default() }))
-            }
-            ApiReply::Challenge(challenges) => {
-                Ok(Response::new(LogInResponse { challenges, ..LogInResponse::default() }))
-            }
-            refused => done(refused).and(Err(Status::internal("the reply belongs to another request"))),
-        }
+        self.begin_session(request.into_inner()).await.map(Response::new)
     }
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
@@ -391,9 +473,10 @@ impl CallPolicy for ApiLink {
         let DecideRequest { called, caller } = request.into_inner();
         let (called, group) = self.key(&called).await?;
         let domain = called.domain().to_owned();
-        let decision =
-            self.read(group, move |driver, now| driver.agent.decide_call(&called, &caller, now)).await?;
-        Ok(Response::new(codec::call_decision(decision, &domain)))
+        match self.submit(group, |agent, ticket, now| agent.decide_call(ticket, called, caller, now)).await? {
+            ApiReply::Decided(decision) => Ok(Response::new(codec::call_decision(decision, &domain))),
+            reply => Err(failure(reply)),
+        }
     }
 }
 

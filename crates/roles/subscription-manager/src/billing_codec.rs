@@ -10,6 +10,8 @@ use proto::v1;
 
 /// The longest tenant name of `auth.proto`, in bytes. Replicas store it with each subscription.
 const MAX_TENANT: usize = 64;
+/// The most further addresses of an account in `auth.proto`.
+const MAX_ADDRESSES: usize = 32;
 
 pub fn question(question: AuthorisationRequest, source: String, deadline: Duration) -> v1::AuthoriseRequest {
     let AuthorisationRequest { subject, proof, watcher, realm } = question;
@@ -64,6 +66,7 @@ pub fn authorisation(response: v1::AuthoriseResponse) -> Authorisation {
     };
     let is_unknown = response.unknown_account && decision == Decision::Deny;
     let ha1 = |given: String, digits| if is_unknown { RANDOM_HA1[..digits].to_owned() } else { given };
+    let tenant = |name: String| if name.len() <= MAX_TENANT { name } else { String::new() };
     Authorisation {
         decision,
         is_unknown,
@@ -84,7 +87,15 @@ pub fn authorisation(response: v1::AuthoriseResponse) -> Authorisation {
         owns_watcher: response.owns_watcher,
         presentity: PresentityKey::of(&response.presentity),
         identity: PresentityKey::of(&response.identity),
-        tenant: Some(response.tenant).filter(|tenant| tenant.len() <= MAX_TENANT).unwrap_or_default(),
+        addresses: response
+            .addresses
+            .iter()
+            .take(MAX_ADDRESSES)
+            .filter_map(|uri| PresentityKey::of(uri))
+            .collect(),
+        unknown_presentity: response.unknown_presentity,
+        tenant: tenant(response.tenant),
+        presentity_tenant: tenant(response.presentity_tenant),
     }
 }
 

@@ -193,7 +193,8 @@ impl Driver {
                 }
             });
             let source = SOURCE.to_owned();
-            let change = SetSource { presentity, source, state, credentials: None };
+            let change =
+                SetSource { presentity, source, state, credentials: None, write: Default::default() };
             let ticket = self.replies.wait(reply);
             self.agent.set_source(ticket, change, self.now());
         }

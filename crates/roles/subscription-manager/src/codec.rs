@@ -1,8 +1,7 @@
 //! Conversion between the values of the agent and the messages of the gRPC API.
 
 use bytes::Bytes;
-use calendar::UserCalendar;
-use call_rules::{CallRules, Decision};
+use call_rules::Decision;
 use cluster::{
     Group, MemberAction, MemberState, MemberStatus, MemberSupport, MembersStatus, Role, UpgradeStatus,
 };
@@ -10,18 +9,14 @@ use history::{Change, ChangeKind, Gap, Query, Span};
 use placement::directory::Member;
 use placement::{Directory, NodeId, PresentityKey};
 use presence::document_summary::summarize;
-use presence::format::pidf::{Document, DocumentLimits, STORED_DOCUMENT_BYTES};
-use presence::format::resource_lists::MOST_ENTRIES;
-use presence::package;
-use presence::policy::Ruleset;
+use presence::format::pidf::{Document, DocumentLimits};
 use presence::position::Position;
 use presence::status::{AltContact, MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, Status, is_source_name};
 use presence_agent::api::{
-    Counts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials, SetDocument,
-    SetSource, SourceState, WatcherState,
+    Counts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials, SetSource,
+    SourceState, WatcherState, Write,
 };
 use presence_agent::feature_code::{FeatureCode, SOURCE};
-use presence_agent::shard::StoredDocuments;
 use prost::Message as _;
 use proto::v1;
 
@@ -57,57 +52,6 @@ pub fn owner(text: &str, domains: &[String]) -> Result<PresentityKey, Invalid> {
     match domains.iter().find(|served| served.eq_ignore_ascii_case(domain)) {
         Some(served) => Ok(PresentityKey::of_domain(served)),
         None => Err(format!("the domain {domain:?} is not served here; use one of {}", domains.join(", "))),
-    }
-}
-
-/// Checks a document about a presentity. XCAP documents were checked by the HTTP role.
-pub fn set_document(request: v1::SetDocumentRequest, domains: &[String]) -> Result<SetDocument, Invalid> {
-    let v1::SetDocumentRequest { presentity, name, mut document, replaces } = request;
-    let key = owner(&presentity, domains)?;
-    if document.len() > STORED_DOCUMENT_BYTES {
-        let size = document.len();
-        return Err(format!("the document has {size} bytes; the limit is {STORED_DOCUMENT_BYTES}"));
-    }
-    let checked = match name.as_str() {
-        // `Record.DeleteHistory` sets it, and it stays.
-        StoredDocuments::HISTORY_DELETED => Err("the history is deleted in another way".to_owned()),
-        _ if document.is_empty() => Ok(()),
-        StoredDocuments::RULES => Ruleset::parse(&document).map(drop).map_err(|bad| bad.to_string()),
-        StoredDocuments::LIST => {
-            document = list(&document, domains)?.into();
-            Ok(())
-        }
-        StoredDocuments::OWN_LISTS => {
-            let lines = document.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-            let lines = lines.map(|line| list(line, domains)).collect::<Result<Vec<_>, _>>()?;
-            document = lines.join("\n").into();
-            Ok(())
-        }
-        StoredDocuments::CALL_RULES => CallRules::parse(&document).map(drop).map_err(|bad| bad.to_string()),
-        StoredDocuments::CALENDAR => {
-            let read = serde_json::from_slice::<UserCalendar>(&document);
-            read.map(drop).map_err(|error| error.to_string())
-        }
-        StoredDocuments::PERMANENT_STATUS => {
-            package::presence().check_body(&document, None).map(drop).map_err(|bad| bad.to_string())
-        }
-        "resource-lists" | "rls-services" => Ok(()),
-        name => Err(format!("{name:?} is not a document that a presentity has")),
-    };
-    checked?;
-    let replaces = position(&replaces)?.unwrap_or_default();
-    Ok(SetDocument { key, name, document, replaces })
-}
-
-/// Returns the keys of a list of addresses, separated by spaces.
-fn list(document: &[u8], domains: &[String]) -> Result<String, Invalid> {
-    let text = std::str::from_utf8(document).map_err(|_| "the list is not UTF-8".to_owned())?;
-    let example = domains.first().map_or("", String::as_str);
-    let key = |entry| PresentityKey::read(entry).map_err(|bad| bad.in_domain(example).to_string());
-    let keys = text.split_whitespace().map(key).collect::<Result<Vec<_>, _>>()?;
-    match keys.len() {
-        0..=MOST_ENTRIES => Ok(keys.iter().map(PresentityKey::as_str).collect::<Vec<_>>().join(" ")),
-        count => Err(format!("the list has {count} entries; the limit is {}", MOST_ENTRIES)),
     }
 }
 
@@ -176,7 +120,7 @@ pub fn set_source(request: v1::PublishRequest, domains: &[String]) -> Result<Set
     let note = Some(request.note).filter(|note| !note.is_empty());
     let voice_messages = request.mailbox.map(|v1::Mailbox { new, old }| (new, old));
     let state = Some(SourceState { status, note, contacts, expires: request.expires, voice_messages });
-    Ok(SetSource { presentity, source: source(request.source)?, state, credentials })
+    Ok(SetSource { presentity, source: source(request.source)?, state, credentials, write: Write::default() })
 }
 
 fn status(name: &str) -> Result<Status, Invalid> {
@@ -204,13 +148,28 @@ pub fn dial(
         return Err(format!("the note is longer than {MAX_NOTE} bytes"));
     }
     let state = Some(SourceState { status: Some(status), note, ..SourceState::default() });
-    Ok((status, SetSource { presentity, source: SOURCE.to_owned(), state, credentials: None }))
+    Ok((
+        status,
+        SetSource {
+            presentity,
+            source: SOURCE.to_owned(),
+            state,
+            credentials: None,
+            write: Write::default(),
+        },
+    ))
 }
 
 pub fn remove_source(request: v1::RemoveRequest, domains: &[String]) -> Result<SetSource, Invalid> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
-    Ok(SetSource { presentity, source: source(request.source)?, state: None, credentials })
+    Ok(SetSource {
+        presentity,
+        source: source(request.source)?,
+        state: None,
+        credentials,
+        write: Write::default(),
+    })
 }
 
 fn credentials(credentials: Option<v1::Credentials>) -> Result<Option<ProgramCredentials>, Invalid> {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use connectors::guard::Forbidden;
 use connectors::{Author, BadConnectors, BadRequest, BadSettings, Flaw, Settings, StoredConnector};
+use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
 use presence::position::Position;
-use presence_agent::shard::StoredDocuments;
 use proto::v1::connectors_server::Connectors;
 use proto::v1::{
     Connector, ConnectorList, ConnectorRemoved, ConnectorRights, ListConnectorsRequest,
@@ -16,7 +16,7 @@ use proto::v1::{
 };
 use tonic::{Code, Request, Response, Status};
 
-use crate::api_link::ApiLink;
+use crate::api_link::{ApiLink, WriteId};
 use crate::codec::refused;
 use crate::known_connectors::{Known, KnownConnectors};
 use crate::metrics::FULL;
@@ -35,6 +35,7 @@ impl Connectors for ApiLink {
     }
 
     async fn set(&self, request: Request<SetConnectorRequest>) -> Result<Response<Connector>, Status> {
+        let write = WriteId::of(&request);
         let SetConnectorRequest { rights, name, settings } = request.into_inner();
         let (api, rights) = (self.api()?, rights.unwrap_or_default());
         if api.connectors.is_in_file(&name) {
@@ -42,7 +43,7 @@ impl Connectors for ApiLink {
             return Err(refused(Code::FailedPrecondition, error, "choose another name, or remove it there"));
         }
         let _turn = api.connectors.changes.lock().await;
-        self.change_connector(&name, |held, _| {
+        self.change_connector(&name, write, |held, _| {
             let before = StoredConnector::read(held);
             if !held.is_empty() && !before.as_ref().is_some_and(|before| opens(&rights, before)) {
                 let error = format!("the name {name:?} is taken");
@@ -63,9 +64,10 @@ impl Connectors for ApiLink {
         &self,
         request: Request<RemoveConnectorRequest>,
     ) -> Result<Response<ConnectorRemoved>, Status> {
+        let write = WriteId::of(&request);
         let RemoveConnectorRequest { rights, name } = request.into_inner();
         let (api, rights) = (self.api()?, rights.unwrap_or_default());
-        self.change_connector(&name, |held, _| {
+        self.change_connector(&name, write, |held, _| {
             if StoredConnector::read(held)
                 .map_or(rights.is_operator && !held.is_empty(), |held| opens(&rights, &held))
             {
@@ -88,11 +90,12 @@ impl ApiLink {
     async fn change_connector(
         &self,
         name: &str,
+        write: WriteId,
         change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
     ) -> Result<Bytes, Status> {
-        let key = StoredDocuments::of_connector(name);
+        let key = facts::connector_key(name);
         let group = self.api()?.demux.group_of(&key);
-        let (_, document) = self.change_document(group, &key, StoredDocuments::CONNECTOR, change).await?;
+        let (_, document) = self.change_document(group, &key, Fact::Connector, write, change).await?;
         Ok(document)
     }
 }

@@ -3,7 +3,7 @@
 mod input;
 mod other_groups;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,7 +18,7 @@ use placement::{Directory, GroupId, NodeId, PresentityKey, rendezvous};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, PresentityState};
 use presence_agent::auth::Authorisation;
-use presence_agent::shard::{Shard, StoredDocuments};
+use presence_agent::shard::Shard;
 use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, MetricEvent, Now, Output, Silence, Ticket};
 use sip::Instant;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -29,8 +29,11 @@ use tracing::error;
 pub use self::input::Input;
 use crate::auth_link::{self, AuthLink};
 use crate::calendars::{self, Calendars};
+use crate::config::Config;
 use crate::demux::Demux;
 use crate::followers::{Followers, TooMany};
+use crate::known_connectors::KnownConnectors;
+use crate::metrics::UNREADABLE;
 use crate::metrics::{
     ASKED_AGAIN, DIVERGED, FULL, Gauges, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED,
 };
@@ -39,6 +42,10 @@ use crate::refusals;
 use crate::reports::{self, Reports};
 use crate::sip_link::Links;
 use crate::spans::Tracer;
+use facts::Fact;
+use history::Recorder;
+use presence_agent::jobs::JobOutput;
+use tls::LogLimit;
 
 pub struct Driver {
     pub agent: Agent,
@@ -51,8 +58,6 @@ pub struct Driver {
     pub own_inputs: mpsc::Sender<Input>,
     /// The drivers of all groups.
     pub drivers: HashMap<GroupId, mpsc::Sender<Input>>,
-    /// The changed presentities of which other groups do not know yet.
-    pub unreported: BTreeMap<GroupId, BTreeSet<PresentityKey>>,
     pub links: Links,
     /// The connected dispatchers.
     pub reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
@@ -73,6 +78,19 @@ pub struct Driver {
     pub replies: Replies,
     pub meters: Meters,
     pub gauges: Gauges,
+}
+
+/// What all drivers of a manager share.
+#[derive(Clone)]
+pub struct Neighbours {
+    pub directory: watch::Receiver<Arc<Directory>>,
+    pub drivers: HashMap<GroupId, mpsc::Sender<Input>>,
+    pub links: Links,
+    pub shortage: watch::Receiver<Option<Bound>>,
+    pub auth: Option<AuthLink>,
+    pub demux: Demux,
+    pub connectors: KnownConnectors,
+    pub recorder: Option<Recorder>,
 }
 
 /// Owns the values of a [`Leading`].
@@ -105,6 +123,47 @@ const BATCH: usize = 64;
 const SCAN_STEP: Duration = Duration::from_millis(2);
 
 impl Driver {
+    pub fn new(
+        config: &Config,
+        agent: presence_agent::Config,
+        (group, events): (Group, GroupEvents),
+        inputs: mpsc::Receiver<Input>,
+        neighbours: Neighbours,
+    ) -> Driver {
+        let Neighbours { directory, drivers, links, shortage, auth, demux, connectors, recorder } =
+            neighbours;
+        let (clock, id) = (Clock::start(), group.id());
+        let mut agent = Agent::new(agent, clock.now(&group, 0));
+        agent.trace(config.traces.sampling());
+        let mut reached = links.reached();
+        reached.mark_changed();
+        Driver {
+            agent,
+            tracer: Tracer::new(config.traces.clone(), id),
+            group,
+            events,
+            directory,
+            inputs,
+            own_inputs: drivers[&id].clone(),
+            drivers,
+            links,
+            reached,
+            shortage,
+            auth,
+            demux,
+            followers: Followers::new(config.limits.followers),
+            reports: Reports::new(connectors),
+            calendars: Calendars::default(),
+            scan_at: None,
+            record: RecordWriter::new(recorder, id),
+            calendar_client: config.connectors.calendars().cloned(),
+            clock,
+            replies: Replies::default(),
+            meters: Meters::registered(),
+            gauges: Gauges::registered(id),
+        }
+    }
+
     /// Serves until `shutdown`, then until no request is pending. Ending earlier is a failure. Returns the events,
     /// which must be read for as long as the group runs.
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<GroupEvents> {
@@ -301,8 +360,8 @@ impl Driver {
                 self.agent.handle_request_for(link, message, Some(main), now);
             }
             Input::Response(message) => self.agent.handle_response(&message, now),
-            Input::Looked { request, look } => self.agent.handle_look(&request, look, now),
-            Input::ChangedElsewhere(key) => self.agent.handle_changed_elsewhere(&key),
+            Input::FromGroup(message) => self.agent.handle_group_message(message, now),
+            Input::Job(input) => self.agent.handle_job(input, now),
             Input::Authorisation { ticket, authorisation } => {
                 self.agent.handle_authorisation(ticket, authorisation, now)
             }
@@ -348,7 +407,7 @@ impl Driver {
     fn scan(&mut self) {
         let (started, agent) = (std::time::Instant::now(), &self.agent);
         let since = Timestamp(self.now().log.0.saturating_sub(reports::RECENT.as_millis() as u64));
-        let stored = |slot| agent.documents_named(slot, StoredDocuments::CALENDAR);
+        let stored = |slot| agent.documents_named(slot, Fact::Calendar);
         let recent = |slot, with_registered| agent.changed_since(slot, since, with_registered);
         self.scan_at = None;
         while self.calendars.scan(calendars::now(), stored) || self.reports.scan(recent) {
@@ -400,12 +459,11 @@ impl Driver {
                         self.followers.update(state);
                     }
                     self.reports.changed(&key);
-                    self.note_change(&key);
                 }
                 Output::Forward { link, request, main } => self.forward(link, request, main),
-                Output::Look(request) => self.look_elsewhere(request),
-                Output::CalendarChanged(key) => {
-                    let stored = self.agent.document(&key, StoredDocuments::CALENDAR);
+                Output::Unreadable(key, fact) => unreadable(&key, fact),
+                Output::Job(JobOutput::CalendarChanged(key)) => {
+                    let stored = self.agent.document(&key, Fact::Calendar);
                     self.calendars.set(&key, &stored.unwrap_or_default().0, calendars::now());
                     self.follow_calendars();
                 }
@@ -414,7 +472,7 @@ impl Driver {
                     self.record.delete(&key, position);
                     self.group.erase(position.entry());
                 }
-                Output::ConnectorChanged(key) => self.connector_changed(&key),
+                Output::Job(JobOutput::ConnectorChanged(key)) => self.connector_changed(&key),
                 Output::Traced(step) => self.tracer.note(step),
                 Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
                 Output::Metric(MetricEvent::ChangeNotified(delay)) => {
@@ -430,7 +488,7 @@ impl Driver {
                 Output::Stop(why) => error!(group = %self.group.id(), why, "Stopped serving a group"),
             }
         }
-        self.report_changes();
+        self.send_to_groups();
         self.record.flush(self.agent.applied());
         self.demux.set_serving(self.group.id(), self.agent.is_serving());
     }
@@ -453,6 +511,15 @@ impl Driver {
             counter!(PROPOSALS_FULL).increment(1);
             self.agent.handle_failed(ticket, self.now());
         }
+    }
+}
+
+/// Counts and logs a stored document that cannot be parsed.
+fn unreadable(owner: &PresentityKey, fact: Fact) {
+    static LOGGED: LogLimit<(PresentityKey, &str)> = LogLimit::new();
+    counter!(UNREADABLE, "document" => fact.name()).increment(1);
+    if LOGGED.admits((owner.clone(), fact.name())) {
+        error!(%owner, document = fact.name(), "A stored document cannot be parsed; store it again");
     }
 }
 

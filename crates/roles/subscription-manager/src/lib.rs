@@ -17,6 +17,7 @@ mod known_connectors;
 mod manager;
 mod memory;
 pub mod metrics;
+mod readers;
 mod record_gaps;
 mod record_link;
 mod record_reader;

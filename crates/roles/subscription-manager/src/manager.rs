@@ -3,7 +3,7 @@
 //! It answers other managers as soon as it runs. Dispatchers and API clients are served once it is a member of a
 //! cluster and has read its log.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
@@ -11,7 +11,6 @@ use anyhow::Context;
 use cluster::{Declared, DiskSpace, Group, GroupEvents, Keys, Members, Node, NodeConfig, Startup};
 use history::Recorder;
 use placement::{GroupId, rendezvous};
-use presence_agent::{Agent, Bound};
 use proto::v1::admin_server::AdminServer;
 use proto::v1::call_policy_server::CallPolicyServer;
 use proto::v1::connectors_server::ConnectorsServer;
@@ -27,20 +26,17 @@ use tracing::{error, info, warn};
 
 use crate::api_link::{Api, ApiLink};
 use crate::auth_link::AuthLink;
-use crate::calendars::Calendars;
 use crate::config::{Auth, Config};
 use crate::demux::Demux;
-use crate::driver::{Clock, Driver, Input, Replies};
-use crate::followers::Followers;
+use crate::driver::Neighbours;
+use crate::driver::{Driver, Input};
 use crate::known_connectors::KnownConnectors;
-use crate::metrics::{Gauges, Meters};
 use crate::record_gaps::GapFiller;
 use crate::record_reader::RecordReader;
-use crate::record_writer::RecordWriter;
-use crate::reports::Reports;
 use crate::shortage;
 use crate::sip_link::Links;
-use crate::spans::Tracer;
+use placement::Directory;
+use proto::v1::readers_server::ReadersServer;
 
 /// A manager whose ports are bound and whose data folder is locked.
 pub struct Manager {
@@ -127,6 +123,7 @@ impl Manager {
             .routes()
             .add_service(PresenceServer::new(self.api.clone()))
             .add_service(CallPolicyServer::new(self.api.clone()))
+            .add_service(ReadersServer::new(self.api.clone()))
             .add_service(RecordServer::new(self.api.clone()))
             .add_service(ConnectorsServer::new(self.api.clone()))
             .add_service(AdminServer::new(self.api.clone()));
@@ -197,6 +194,7 @@ impl ActiveManager {
             keeps_record: self.config.record.keep_days > 0,
             connectors: connectors.clone(),
             most_connectors: self.config.limits.connectors,
+            session_key: self.config.secret.derive("session"),
         });
         let filling = recorder.clone().map(|recorder| {
             let (members, directory) = (self.node.members(), self.node.directory());
@@ -208,21 +206,20 @@ impl ActiveManager {
         let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
         let (sender, shortage) = watch::channel(None);
         tokio::spawn(shortage::monitor(self.config.data.clone(), self.config.room, sender));
+        let neighbours = Neighbours {
+            directory: self.node.directory(),
+            drivers: senders,
+            links: links.clone(),
+            shortage,
+            auth: self.auth.clone(),
+            demux: self.demux.clone(),
+            connectors,
+            recorder,
+        };
         let mut drivers = JoinSet::new();
         for ((group, events), inputs) in groups.into_iter().zip(receivers) {
-            let own_inputs = senders[&group.id()].clone();
-            let drivers_of = senders.clone();
-            let (shortage, connectors) = (shortage.clone(), connectors.clone());
-            let channels = DriverChannels {
-                group,
-                events,
-                inputs,
-                own_inputs,
-                drivers: drivers_of,
-                shortage,
-                connectors,
-            };
-            let driver = self.driver(channels, &links, recorder.clone());
+            let agent = agent_config(&self.config, &self.node.directory().borrow(), &group);
+            let driver = Driver::new(&self.config, agent, (group, events), inputs, neighbours.clone());
             drivers.spawn(driver.run(shutdown.clone()));
         }
         let links = tokio::spawn(links.serve(sip, connections.clone()));
@@ -284,72 +281,6 @@ impl ActiveManager {
             None
         })
     }
-
-    fn driver(&self, channels: DriverChannels, links: &Links, recorder: Option<Recorder>) -> Driver {
-        let (clock, config) = (Clock::start(), &self.config);
-        let (cluster, level, slots) = {
-            let directory = self.node.directory();
-            let known = directory.borrow();
-            (known.cluster, known.level, known.slots.clone())
-        };
-        let agent = presence_agent::Config {
-            cluster,
-            level,
-            node: channels.group.node(),
-            rank: rendezvous::rank_of(&config.name),
-            group: channels.group.id(),
-            incarnation: channels.group.incarnation(),
-            domains: config.domains.clone(),
-            tenants: config.tenants.clone(),
-            secret: config.secret.clone(),
-            open: self.auth.is_none(),
-            algorithms: config.algorithms.clone(),
-            md5_only: config.md5_only.clone(),
-            feature_code: config.feature_code.clone(),
-            trust_asserted_identity: config.trust_asserted_identity,
-            end_on_timeout: config.end_on_timeout,
-            expose_remote: config.expose_remote,
-            slots,
-            check_nc: config.check_nc,
-            sent_by: config.advertise_sip.clone(),
-            subscribe: config.subscribe,
-            publish: config.publish,
-            register: config.register,
-            limits: config.agent_limits,
-        };
-        let mut agent = Agent::new(agent, clock.now(&channels.group, 0));
-        agent.trace(config.traces.sampling());
-        Driver {
-            agent,
-            tracer: Tracer::new(config.traces.clone(), channels.group.id()),
-            directory: self.node.directory(),
-            gauges: Gauges::registered(channels.group.id()),
-            record: RecordWriter::new(recorder, channels.group.id()),
-            group: channels.group,
-            events: channels.events,
-            inputs: channels.inputs,
-            own_inputs: channels.own_inputs,
-            drivers: channels.drivers,
-            unreported: BTreeMap::new(),
-            shortage: channels.shortage,
-            links: links.clone(),
-            reached: {
-                let mut reached = links.reached();
-                reached.mark_changed();
-                reached
-            },
-            auth: self.auth.clone(),
-            demux: self.demux.clone(),
-            followers: Followers::new(config.limits.followers),
-            reports: Reports::new(channels.connectors),
-            calendars: Calendars::default(),
-            scan_at: None,
-            calendar_client: config.connectors.calendars().cloned(),
-            clock,
-            replies: Replies::default(),
-            meters: Meters::registered(),
-        }
-    }
 }
 
 /// Serves until `stop`. If the server ends earlier, the manager shuts down, because other managers could not reach
@@ -372,15 +303,36 @@ async fn serve_grpc(
     }
 }
 
-/// The connections of a driver to the cluster and the other drivers.
-struct DriverChannels {
-    group: Group,
-    events: GroupEvents,
-    inputs: mpsc::Receiver<Input>,
-    own_inputs: mpsc::Sender<Input>,
-    drivers: HashMap<GroupId, mpsc::Sender<Input>>,
-    shortage: watch::Receiver<Option<Bound>>,
-    connectors: KnownConnectors,
+fn agent_config(config: &Config, directory: &Directory, group: &Group) -> presence_agent::Config {
+    presence_agent::Config {
+        cluster: directory.cluster,
+        level: directory.level,
+        slots: directory.slots.clone(),
+        node: group.node(),
+        rank: rendezvous::rank_of(&config.name),
+        group: group.id(),
+        incarnation: group.incarnation(),
+        domains: config.domains.clone(),
+        tenants: config.tenants.clone(),
+        secret: config.secret.clone(),
+        open: matches!(config.auth, Auth::Open),
+        sent_by: config.advertise_sip.clone(),
+        settings: presence_agent::config::Settings {
+            algorithms: config.algorithms.clone(),
+            md5_only: config.md5_only.clone(),
+            feature_code: config.feature_code.clone(),
+            trust_asserted_identity: config.trust_asserted_identity,
+            end_on_timeout: config.end_on_timeout,
+            expose_remote: config.expose_remote,
+            check_nc: config.check_nc,
+            subscribe: config.subscribe,
+            publish: config.publish,
+            register: config.register,
+            confirm_unlisted_watchers: None,
+            separate_tenants: None,
+        },
+        limits: config.agent_limits,
+    }
 }
 
 fn node_config(config: &Config) -> NodeConfig {

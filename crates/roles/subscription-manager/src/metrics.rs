@@ -21,6 +21,8 @@ metric_list! {
         "Time from the log entry of a change to sending the first NOTIFY with it, in seconds.";
     counter RESPONSES = "vedette_manager_responses_total"
         "Final responses to SIP requests, by `status`.";
+    counter UNREADABLE = "vedette_manager_unreadable_documents_total"
+        "Uses of stored documents that cannot be parsed, by `document`. Such rules show nothing; such call rules do not apply.";
     gauge MAILBOXES = "vedette_manager_mailboxes"
         "Users with messages that no phone has accepted yet, by `group`; the same at every manager.";
     gauge PRESENTITIES = "vedette_manager_presentities"

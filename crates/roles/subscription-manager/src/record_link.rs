@@ -1,10 +1,10 @@
 //! The gRPC service of the permanent record: exports, deletion, and changes for other managers.
 
 use bytes::Bytes;
+use facts::Fact;
 use futures_util::stream::BoxStream;
 use history::{Query, Who};
 use placement::GroupId;
-use presence_agent::shard::StoredDocuments;
 use proto::v1::record_server::Record;
 use proto::v1::{
     DeleteHistoryRequest, DeleteHistoryResponse, ExportPiece, ExportRequest, FillPiece, HistoryRequest,
@@ -13,7 +13,7 @@ use proto::v1::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
-use crate::api_link::ApiLink;
+use crate::api_link::{ApiLink, WriteId};
 use crate::codec::{self, refused};
 use crate::driver::Driver;
 use crate::record_reader::{MOST_CHANGES, RecordReader};
@@ -52,8 +52,7 @@ impl ApiLink {
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
         if let Some(record) = self.api()?.record.as_ref().filter(|_| !has_all) {
-            let name = StoredDocuments::HISTORY_DELETED.to_owned();
-            let (_, deleted) = self.document(group, key.clone(), name).await?;
+            let (_, deleted) = self.document(group, key.clone(), Fact::HistoryDeleted).await?;
             let recorded = record.latest(key.as_str(), span, limit).await?;
             changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
             incomplete = record.with(|recorder| !recorder.store().gaps().is_empty()).await?;
@@ -99,7 +98,7 @@ impl Record for ApiLink {
         // An equal document would be taken for a repeated command.
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
         let (position, _) =
-            self.change_document(group, &key, StoredDocuments::HISTORY_DELETED, document).await?;
+            self.change_document(group, &key, Fact::HistoryDeleted, WriteId::of(&request), document).await?;
         Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
     }
 

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use connectors::{Connector, Description, State};
+use facts::Fact;
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 use presence::time::Timestamp;
-use presence_agent::shard::StoredDocuments;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -181,17 +181,16 @@ impl Driver {
             return;
         }
         self.reports.is_complete = true;
-        let stored =
-            Slot::all().flat_map(|slot| self.agent.documents_named(slot, StoredDocuments::CONNECTOR));
-        let named = stored
-            .filter_map(|(key, document)| Some((StoredDocuments::connector(&key)?.to_owned(), document)));
+        let stored = Slot::all().flat_map(|slot| self.agent.documents_named(slot, Fact::Connector));
+        let named =
+            stored.filter_map(|(key, document)| Some((facts::connector_name(&key)?.to_owned(), document)));
         self.reports.known.set_all(self.group.id(), named.collect());
     }
 
     /// Passes a changed connector to all groups.
     pub(crate) fn connector_changed(&self, key: &PresentityKey) {
-        let stored = self.agent.document(key, StoredDocuments::CONNECTOR).unwrap_or_default().0;
-        if let Some(name) = StoredDocuments::connector(key) {
+        let stored = self.agent.document(key, Fact::Connector).unwrap_or_default().0;
+        if let Some(name) = facts::connector_name(key) {
             self.reports.known.set(self.group.id(), name, stored);
         }
     }

@@ -1,5 +1,6 @@
 //! Applies committed log entries and answers the requests whose commands they contain.
 
+use facts::Fact;
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
 use presence::publication::TagUnmatched;
@@ -7,21 +8,25 @@ use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
 
+use super::context;
 use super::{Agent, LogEntry, MetricEvent, Now, Output, Ticket, TraceStep};
 use crate::agent::pending::{ClientRequest, Intent, Waiting};
 use crate::api::ApiReply;
+use crate::api::Cause;
+use crate::features::calls::dial;
 use crate::requests::publish::PublishRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
-use crate::shard::{CommandRefusal, Dialog, Effect, Outcome, StoredDocuments};
+use crate::shard::{CommandRefusal, Dialog, Effect, Outcome};
+use sip::Method;
 
 impl Agent {
     /// Applies the next log entry. Responses are output before the NOTIFYs that the entry causes.
     pub fn handle_entry(&mut self, entry: LogEntry, now: Now) {
-        if self.stopped {
+        if self.status.stopped {
             return;
         }
-        if !self.booted {
+        if !self.status.booted {
             self.maintenance.note_gap(self.shard.stamp(), entry.stamp, now.monotonic);
         }
         self.shard.begin_entry(entry.term);
@@ -31,13 +36,13 @@ impl Agent {
             let Some(kind) = v1::Command::decode(command).ok().and_then(|command| command.kind) else {
                 return self.stop(format!("the command at {position} is unknown to this build"));
             };
-            let traced = self.tracing.request_of(&kind);
+            let traced = self.outbox.tracing.request_of(&kind);
             let applied = self.shard.apply(kind, position, entry.stamp);
-            let waiting = ticket.and_then(|ticket| self.pending.take(ticket));
+            let waiting = ticket.and_then(|ticket| self.outbox.pending.take(ticket));
             let is_own = waiting.is_some();
             if let Some(request) = traced {
-                self.tracing.applied(request, position);
-                self.trace_step(request, TraceStep::Applied { index: entry.index, is_own });
+                self.outbox.tracing.applied(request, position);
+                self.outbox.trace_step(request, TraceStep::Applied { index: entry.index, is_own });
             }
             if let Some(waiting) = waiting {
                 self.committed(waiting, applied.outcome, position, now);
@@ -45,30 +50,30 @@ impl Agent {
             for effect in applied.effects {
                 match effect {
                     // Counted only at the node that proposed the command, so once in the cluster.
-                    Effect::LimitReached(bound) if is_own => self.note_full(bound),
+                    Effect::LimitReached(bound) if is_own => self.outbox.note_full(bound),
                     effect => self.handle_effect(effect, now),
                 }
             }
         }
         if self.shard.level() > level && !is_new {
-            self.raised_at = Some(now.monotonic);
+            self.status.raised_at = Some(now.monotonic);
         }
-        self.applied = entry.index;
-        self.entry_times.add(entry.index, entry.stamp);
+        self.status.applied = entry.index;
+        self.notifier.note_entry(entry.index, entry.stamp);
         if let Some(checksum) = self.shard.checksum(self.config.node, entry.index) {
-            self.propose(Waiting::Checksum, Kind::Checksum(checksum));
+            self.outbox.propose(Waiting::Nothing, Kind::Checksum(checksum));
         }
-        self.send_queued(now);
+        self.finish_input(now);
     }
 
     /// Handles a command that was not proposed and never will be committed. The client gets a 503.
     pub fn handle_failed(&mut self, ticket: Ticket, now: Now) {
-        match self.pending.take(ticket) {
+        match self.outbox.pending.take(ticket) {
             Some(Waiting::Commit { client, .. }) => self.refuse(client, &Refusal::Unavailable, now),
-            Some(Waiting::Api(ticket)) => {
-                self.outputs.push_back(Output::Reply { ticket, reply: ApiReply::Unavailable });
+            Some(Waiting::Api(ticket) | Waiting::Upload(ticket, _)) => {
+                self.reply(ticket, ApiReply::Unavailable(Cause::NoLeader))
             }
-            Some(own) => self.own_command_failed(own, now),
+            Some(own) => self.own_command_ended(own, None, now),
             None => {}
         }
     }
@@ -76,36 +81,35 @@ impl Agent {
     /// Handles a command that may or may not be committed. No final response would be correct, so none is sent; a
     /// repeat of the request is proposed again and finds the result.
     pub fn handle_lost(&mut self, ticket: Ticket, now: Now) {
-        match self.pending.take(ticket) {
+        match self.outbox.pending.take(ticket) {
             Some(Waiting::Commit { client, .. }) => {
-                self.pending.note_lost(client.id.key, now.monotonic);
+                self.outbox.pending.note_lost(client.id.key, now.monotonic);
                 self.servers.abandon(&client.transaction);
             }
-            Some(Waiting::Api(ticket)) => {
-                self.outputs.push_back(Output::Reply { ticket, reply: ApiReply::Unknown })
-            }
-            Some(own) => self.own_command_failed(own, now),
+            Some(Waiting::Api(ticket)) => self.reply(ticket, ApiReply::Unknown),
+            Some(Waiting::Upload(ticket, _)) => self.reply(ticket, ApiReply::Unavailable(Cause::NoLeader)),
+            Some(own) => self.own_command_ended(own, None, now),
             None => {}
         }
     }
 
     fn committed(&mut self, waiting: Waiting, outcome: Outcome, position: Position, now: Now) {
-        match waiting {
-            Waiting::Commit { client, .. } if outcome == Outcome::Refused(CommandRefusal::OutdatedId) => {
-                self.restart_request(client, now);
+        match (waiting, outcome) {
+            (Waiting::Commit { client, .. }, Outcome::Refused(CommandRefusal::OutdatedId)) => {
+                self.restart_request(client, now)
             }
-            Waiting::Commit { client, intent } => self.answer(client, intent, outcome, now),
-            Waiting::Api(ticket) => {
-                let reply = match outcome {
-                    Outcome::Refused(refusal) => {
-                        self.note_refusal(&refusal);
-                        ApiReply::Refused(refusal)
-                    }
-                    _ => ApiReply::Done(position),
-                };
-                self.outputs.push_back(Output::Reply { ticket, reply });
+            // If the client still waits, its next repeat is proposed again.
+            (Waiting::Commit { client, .. }, Outcome::Refused(CommandRefusal::Late)) => {
+                self.servers.abandon(&client.transaction)
             }
-            own => self.own_command_committed(own),
+            (Waiting::Commit { client, intent }, outcome) => self.answer(client, intent, outcome, now),
+            (Waiting::Api(ticket) | Waiting::Upload(ticket, _), Outcome::Refused(refusal)) => {
+                self.note_refusal(&refusal);
+                self.reply(ticket, ApiReply::Refused(refusal));
+            }
+            (Waiting::Api(ticket), _) => self.reply(ticket, ApiReply::Done(position)),
+            (Waiting::Upload(ticket, commands), _) => self.propose_parts(ticket, commands),
+            (own, outcome) => self.own_command_ended(own, Some(outcome), now),
         }
     }
 
@@ -113,7 +117,7 @@ impl Agent {
         match (intent, outcome) {
             (_, Outcome::Refused(refusal)) => self.refuse(client, &Refusal::Command(refusal), now),
             (Intent::Publish(_), Outcome::Published { tag, lifetime }) => {
-                let to_tag = self.tags.response_tag(client.id.key);
+                let to_tag = self.keys.tags.response_tag(client.id.key);
                 let bytes = responses::published(&client.request, &to_tag, tag.as_str(), lifetime.0);
                 self.respond(client, bytes, now);
             }
@@ -124,10 +128,10 @@ impl Agent {
             (Intent::Subscribe(subscribe), Outcome::Subscribed { id, lifetime }) => {
                 if let Some(known) = subscribe.known_state {
                     // If the state has changed since, a NOTIFY follows.
-                    self.own(id, known);
+                    self.notifier.own(&mut context!(self, now), id, known);
                 }
                 if subscribe.kind == SubscribeKind::Initial && subscribe.is_pending() {
-                    self.outputs.push_back(Output::Metric(MetricEvent::Pending));
+                    self.outbox.count(MetricEvent::Pending);
                 }
                 self.answer_subscribe(client, &subscribe, lifetime.0, now);
             }
@@ -140,11 +144,17 @@ impl Agent {
                 );
                 self.answer_subscribe(client, &subscribe, 0, now);
                 if let Some(dialog) = Dialog::of(&command) {
-                    self.notify_once(&dialog, now);
+                    self.notifier.notify_once(&mut context!(self, now), &dialog);
                 }
             }
             (Intent::Observe(_), _) => self.respond_plain(client, 200, now),
-            (Intent::Dial(dial), _) => self.answer_dial(client, &dial, now),
+            (Intent::Dial(_), _) if client.request.method() == Method::Message => {
+                self.respond_plain(client, 200, now)
+            }
+            (Intent::Dial(dial), _) => {
+                let bytes = dial::answer_call(&context!(self, now), &mut self.calls, &client, &dial);
+                self.respond(client, bytes, now);
+            }
             // It is delivered later (RFC 3428 section 7).
             (Intent::Message(_), _) => self.respond_plain(client, 202, now),
             (Intent::Register(register), _) => {
@@ -190,10 +200,9 @@ impl Agent {
     fn handle_effect(&mut self, effect: Effect, now: Now) {
         match effect {
             Effect::NodeBooted(node) if node == self.config.node => {
-                let incarnation = self.shard.node(node).map(|state| state.incarnation);
-                self.booted = incarnation == Some(self.config.incarnation);
-                if self.booted {
-                    self.scan(now);
+                self.status.booted = self.shard.has_booted(node, self.config.incarnation);
+                if self.status.booted {
+                    self.notifier.scan(&mut context!(self, now));
                 }
             }
             Effect::EpochsRaised { node, incarnation, next_slot } => {
@@ -201,48 +210,22 @@ impl Agent {
                     self.propose_boot(next_slot);
                 }
             }
-            Effect::NodeBooted(_) | Effect::LimitReached(_) => {}
             Effect::Diverged { index, slot, nodes } => {
-                self.outputs.push_back(Output::Diverged { index, slot, nodes });
+                self.outbox.push(Output::Diverged { index, slot, nodes })
             }
-            Effect::Recorded(key, entry) => self.outputs.push_back(Output::Recorded(key, entry)),
-            Effect::DocumentChanged(key, name) if name == StoredDocuments::HISTORY_DELETED => {
-                let position = self.shard.position();
-                self.outputs.push_back(Output::HistoryDeleted(key, position));
+            Effect::Recorded(key, entry) => self.outbox.push(Output::Recorded(key, entry)),
+            Effect::DocumentChanged(key, Fact::HistoryDeleted) => {
+                self.outbox.push(Output::HistoryDeleted(key, self.shard.position()))
             }
-            _ if !self.booted => {}
-            Effect::PresentityChanged(key) => {
-                if key.renamed().is_some() && self.holds(&key) {
-                    self.name_migration.restart();
-                }
-                self.wake_watchers(&key);
-                self.wake_lists(&key);
-                self.handle_sphere(&key, now);
-                self.outputs.push_back(Output::Changed(key));
-            }
-            Effect::DocumentChanged(key, name) => match name.as_str() {
-                StoredDocuments::RULES => self.handle_rules(&key, now),
-                StoredDocuments::LIST | StoredDocuments::OWN_LISTS | StoredDocuments::ADDRESS_OF => {
-                    self.handle_list();
-                }
-                name if StoredDocuments::is_message(name) => self.handle_message_document(&key, name, now),
-                StoredDocuments::CALENDAR => self.outputs.push_back(Output::CalendarChanged(key)),
-                StoredDocuments::CONNECTOR => self.outputs.push_back(Output::ConnectorChanged(key)),
-                _ => {}
-            },
-            Effect::Registered(key) => self.handle_new_phone(&key, now),
-            Effect::NotifyDue(id) => {
-                self.own(id, Position::default());
-                if self.deliveries.clear_failures(id) {
-                    self.wake(id);
-                    self.schedule_recheck(id, now);
+            _ if !self.status.booted => {}
+            effect => {
+                let cx = &mut context!(self, now);
+                self.notifier.handle_effect(cx, &effect);
+                self.jobs.handle_effect(cx, &effect);
+                if let Effect::PresentityChanged(key) = effect {
+                    self.outbox.push(Output::Changed(key));
                 }
             }
-            Effect::SubscriptionStateSet(id) => self.handle_state_set(id, now),
-            Effect::SubscriptionEnded(id) => self.disown(id),
-            Effect::SubscriptionMoved { id, to, .. } if to == self.config.node => self.handle_gained(id, now),
-            Effect::SubscriptionMoved { id, from, .. } if from == self.config.node => self.disown(id),
-            Effect::SubscriptionMoved { .. } => {}
         }
     }
 }

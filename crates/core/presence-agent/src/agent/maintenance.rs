@@ -10,10 +10,14 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Agent, Leading, Now};
+use super::{Output, context};
 use crate::agent::pending::Waiting;
 use crate::bound::Bound;
 use crate::config::Config;
-use crate::shard::{Level, NodeState};
+use crate::features::ownership::rank_of;
+use crate::shard::Capability;
+use crate::shard::Level;
+use crate::shard::Outcome;
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
 #[derive(Debug)]
@@ -48,8 +52,6 @@ const OUTAGE: Duration = Duration::from_secs(5);
 const AFTER_OUTAGE: Duration = Duration::from_secs(40);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
-/// Subscriptions named in one Delivered command; the rest follows in the next.
-const MAX_NAMED: usize = 512;
 /// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
 const TAKEN_OVER: usize = if cfg!(feature = "mutants") { 2 } else { 3_000 };
 /// TakeOver commands at a time, so that one is replicated while the managers apply the other.
@@ -80,11 +82,6 @@ impl Maintenance {
 
     pub fn next(&self) -> Instant {
         self.next
-    }
-
-    /// Makes the next tasks due at once.
-    pub fn run_now(&mut self) {
-        self.next = Instant(0);
     }
 
     /// A TakeOver command has ended.
@@ -120,15 +117,15 @@ impl Maintenance {
 }
 
 impl Agent {
-    pub(crate) fn propose_boot(&mut self, from_slot: u16) {
+    pub(super) fn propose_boot(&mut self, from_slot: u16) {
         let Config { node, incarnation, level, .. } = &self.config;
         let (level, from_slot) = (Level::new(*level).recorded(), from_slot.into());
         let boot = v1::Boot { node: node.0, incarnation: *incarnation, level, from_slot };
-        self.propose(Waiting::Boot, Kind::Boot(boot));
+        self.outbox.propose(Waiting::Boot, Kind::Boot(boot));
     }
 
-    pub(crate) fn run_maintenance(&mut self, now: Now, leading: Option<Leading<'_>>) {
-        if now.monotonic < self.maintenance.next {
+    pub(super) fn run_maintenance(&mut self, now: Now, leading: Option<Leading<'_>>) {
+        if !self.outbox.take_tick() && now.monotonic < self.maintenance.next {
             return;
         }
         self.maintenance.next = now.monotonic + EVERY;
@@ -136,53 +133,51 @@ impl Agent {
             self.propose_boot(0);
         }
         self.maintenance.note_lease(now);
-        self.note_overflows();
-        self.documents.forget_old(now.monotonic);
-        if self.booted {
-            self.run_rules(now);
-        }
-        self.request_rechecks(now);
-        if let Some(leading) = leading {
+        self.report_caches(now);
+        let present = leading.map(|leading| {
             self.propose_expiry(now, leading.term);
-            let present = self.take_over_silent(leading);
-            // Both read many subscriptions, which would delay a takeover.
-            if self.maintenance.taking_over.is_empty() {
-                self.rebalance(&present, leading, now);
-                self.move_old_names();
-            }
+            self.take_over_silent(leading)
+        });
+
+        let (cx, booted) = (&mut context!(self, now), self.status.booted);
+        // Work that reads many records would delay a takeover.
+        let is_taking_over = !self.maintenance.taking_over.is_empty();
+        match leading.zip(present) {
+            Some(_) if is_taking_over => {}
+            Some((leading, present)) => self.ownership.rebalance(cx, &present, leading),
+            None => self.ownership.forget(),
         }
-        self.deliver_messages(leading.is_some() && self.booted, now);
-        if leading.is_none() {
-            self.ownership.forget();
-            self.name_migration.restart();
+        self.jobs.tick(cx, leading.filter(|_| booted).map(|leading| leading.term), is_taking_over);
+        if !booted {
+            return;
         }
-        self.propose_reached(now);
-        if self.booted && now.monotonic >= self.maintenance.next_delivered {
+        self.notifier.tick(cx);
+        self.addresses.tick(cx);
+        self.ownership.propose_reached(cx);
+        if now.monotonic >= self.maintenance.next_delivered && !self.maintenance.delivering {
             self.maintenance.next_delivered = now.monotonic + DELIVERED_EVERY;
-            self.propose_delivered();
+            if let Some(delivered) = self.notifier.take_delivered(cx.shard, cx.config.node) {
+                self.maintenance.delivering = true;
+                cx.outbox.propose(Waiting::Delivered, Kind::Delivered(delivered));
+            }
         }
     }
 
-    /// Counts the caches that have dropped entries for lack of room.
-    fn note_overflows(&mut self) {
-        let overflowed = [
-            (Bound::Verdicts, self.authorisations.take_overflowed()),
-            (Bound::Documents, self.documents.take_overflowed()),
-            (Bound::NonceCounts, self.authenticator.take_overflowed()),
-            (Bound::RequestingAccounts, self.rates.take_evictions() > 0),
-        ];
-        for (bound, _) in overflowed.into_iter().filter(|(_, overflowed)| *overflowed) {
-            self.note_full(bound);
-        }
+    /// Reports the caches that have dropped entries for lack of room, and the documents that could not be parsed.
+    fn report_caches(&mut self, now: Now) {
+        let documents = self.gate.forget_old(now.monotonic).then_some(Bound::Documents);
+        self.authoriser.take_overflows().chain(documents).for_each(|bound| self.outbox.note_full(bound));
+        self.gate.take_unreadable().for_each(|(key, fact)| self.outbox.push(Output::Unreadable(key, fact)));
     }
 
     fn propose_expiry(&mut self, now: Now, term: u64) {
         let due = self.shard.next_deadline().is_some_and(|at| at <= now.log);
         // Without a majority the command would be committed later, when phones can refresh their state again.
-        let may_expire = self.booted && now.has_lease() && now.monotonic >= self.maintenance.expire_from;
+        let may_expire =
+            self.status.booted && now.has_lease() && now.monotonic >= self.maintenance.expire_from;
         if due && may_expire && !self.maintenance.expiring {
             self.maintenance.expiring = true;
-            self.propose(
+            self.outbox.propose(
                 Waiting::Expire,
                 Kind::Expire(v1::Expire { upto: now.log.0, term: self.decided_in(term) }),
             );
@@ -192,7 +187,7 @@ impl Agent {
     /// Returns the term that a decision of this leader carries. A later leader's log refuses it, because the later
     /// leader may have decided otherwise.
     fn decided_in(&self, term: u64) -> u64 {
-        if self.shard.level() < Level::SECOND { 0 } else { term }
+        if !self.shard.level().has(Capability::LeaderTerms) { 0 } else { term }
     }
 
     /// Proposes new owners for the subscriptions of silent managers. Removed members count as silent, and so do
@@ -210,8 +205,11 @@ impl Agent {
         // A drained manager is better than none.
         let present = if present.is_empty() { drained } else { present };
         let survivors: Vec<_> = present.iter().map(|node| node.0).collect();
-        let ranks: Vec<_> =
-            present.iter().filter_map(|node| self.rank_of(*node, silences)).map(|rank| rank.0).collect();
+        let ranks: Vec<_> = present
+            .iter()
+            .filter_map(|node| rank_of(&self.config, *node, silences))
+            .map(|rank| rank.0)
+            .collect();
         if survivors.is_empty() {
             return present;
         }
@@ -226,8 +224,8 @@ impl Agent {
                 continue;
             }
             takeover.proposed += 1;
-            // Managers of the first release move all subscriptions at once, and choose by the ids.
-            let (from_slot, to_slot, ranks) = match self.shard.level() < Level::SECOND {
+            // Managers of level 1 move all subscriptions at once, and choose by the ids.
+            let (from_slot, to_slot, ranks) = match !self.shard.level().has(Capability::Rebalancing) {
                 true => (0, 0, Vec::new()),
                 false => (from.into(), self.shard.slots_of(node, from, TAKEN_OVER).into(), ranks.clone()),
             };
@@ -235,91 +233,49 @@ impl Agent {
             takeover.next_slot = if to_slot < Slot::COUNT.into() { to_slot as u16 } else { 0 };
             let (survivors, term) = (survivors.clone(), self.decided_in(term));
             let take = v1::TakeOver { node: node.0, incarnation, survivors, ranks, term, from_slot, to_slot };
-            self.propose(Waiting::TakeOver(node), Kind::TakeOver(take));
+            self.outbox.propose(Waiting::TakeOver(node), Kind::TakeOver(take));
         }
         present
     }
 
-    /// Commits what has been delivered, so that a new owner, or this node after a restart, finds which NOTIFYs are
-    /// missing. If too many are pending to name them all, `upto` stays and only some are named, which is still
-    /// correct.
-    fn propose_delivered(&mut self) {
-        // What was not scanned yet, or not compared with new rules, may not be delivered.
-        let is_behind = self.is_scanning() || self.rules.is_walking();
-        if self.maintenance.delivering || is_behind || !self.deliveries.has_moved() {
-            return;
+    /// Handles the end of a command of this agent. `outcome` is `None` if the command was not committed, or possibly not; each
+    /// such command is safe to propose again.
+    pub(super) fn own_command_ended(&mut self, waiting: Waiting, outcome: Option<Outcome>, now: Now) {
+        let is_committed = outcome.is_some();
+        if !is_committed {
+            self.notifier.handle_failed(&mut context!(self, now), &waiting);
         }
-        let (dirty, unknown) = (self.deliveries.dirty(), NodeState::default());
-        let known = self.shard.node(self.config.node).unwrap_or(&unknown);
-        let mut now_pending: Vec<_> =
-            dirty.difference(&known.pending).map(|id| id.0).take(MAX_NAMED + 1).collect();
-        let complete = now_pending.len() <= MAX_NAMED;
-        now_pending.truncate(MAX_NAMED);
-        let upto = if complete { self.shard.position() } else { known.delivered_upto };
-        let delivered = v1::Delivered {
-            node: self.config.node.0,
-            upto: upto.0,
-            now_pending,
-            no_longer_pending: known.pending.difference(dirty).map(|id| id.0).take(MAX_NAMED).collect(),
-        };
-        self.maintenance.delivering = true;
-        if complete {
-            self.deliveries.delivered_proposed();
-        }
-        self.propose(Waiting::Delivered, Kind::Delivered(delivered));
-    }
-
-    pub(crate) fn own_command_committed(&mut self, waiting: Waiting) {
         match waiting {
             // One command expires a bounded number of records; if more are due, continue at once.
             Waiting::Expire => {
                 self.maintenance.expiring = false;
-                if self.shard.next_deadline().is_some_and(|at| at <= self.shard.stamp()) {
-                    self.maintenance.run_now();
+                if is_committed && self.shard.next_deadline().is_some_and(|at| at <= self.shard.stamp()) {
+                    self.outbox.tick_now();
                 }
             }
             Waiting::Delivered => self.maintenance.delivering = false,
             Waiting::TakeOver(node) => {
                 self.maintenance.taken_over(node);
-                self.maintenance.run_now();
+                if is_committed {
+                    self.outbox.tick_now();
+                }
             }
             Waiting::Reach => self.ownership.reported(),
             Waiting::MoveSubscriptions => self.ownership.moved(),
-            Waiting::Rename => self.renamed(),
-            Waiting::Boot if self.is_outdated() => {
+            Waiting::Job(command) => self.jobs.handle_result(&mut context!(self, now), command, outcome),
+            Waiting::Boot if !is_committed => self.maintenance.boot_failed = true,
+            Waiting::Boot
+                if self
+                    .shard
+                    .node(self.config.node)
+                    .is_some_and(|state| state.incarnation > self.config.incarnation) =>
+            {
                 let node = self.config.node;
                 self.stop(format!(
-                    "the log has a later start of node {node}: its data folder was replaced or restored from an old copy"
-                ));
+                "the log has a later start of node {node}: its data folder was replaced or restored from an old copy"
+            ));
             }
             _ => {}
-        }
-    }
-
-    /// Returns whether the log has a later start of this node.
-    fn is_outdated(&self) -> bool {
-        let known = self.shard.node(self.config.node);
-        known.is_some_and(|state| state.incarnation > self.config.incarnation)
-    }
-
-    /// Handles a command of this agent that was not committed, or possibly not. Each is safe to propose again.
-    pub(crate) fn own_command_failed(&mut self, waiting: Waiting, now: Now) {
-        match waiting {
-            Waiting::Boot => self.maintenance.boot_failed = true,
-            Waiting::Expire => self.maintenance.expiring = false,
-            Waiting::TakeOver(node) => self.maintenance.taken_over(node),
-            Waiting::Reach => self.ownership.reported(),
-            Waiting::MoveSubscriptions => self.ownership.moved(),
-            Waiting::Rename => self.name_migration.failed(),
-            Waiting::Delivered => {
-                self.maintenance.delivering = false;
-                self.deliveries.delivered_failed();
-            }
-            Waiting::EndSubscription(id) | Waiting::RaiseEpoch(id) => self.retry_later(id, None, now),
-            Waiting::SetSubscriptionState(id) => self.rechecks.add(id),
-            // Other replicas still report this position.
-            Waiting::Checksum | Waiting::FeatureKey | Waiting::Address | Waiting::Message => {}
-            Waiting::Authorisation { .. } | Waiting::Commit { .. } | Waiting::Api(_) => {}
         }
     }
 }

@@ -14,110 +14,110 @@
 //! Replicated state is in [`Shard`] and changes only by log entries. Everything else in the agent (transactions,
 //! pending requests, deliveries) is local and is lost at a restart.
 
-mod branches;
+mod api;
+mod authorisation;
+pub(crate) mod branches;
 mod commits;
+mod limits;
+mod log_in;
 mod maintenance;
-mod name_migration;
+mod other_groups;
 pub(crate) mod pending;
+pub(crate) mod reports;
+mod requests;
 #[cfg(test)]
 pub(crate) mod testing;
-mod tracing;
+pub(crate) mod tracing;
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use facts::Fact;
 use placement::{NodeId, PresentityKey};
 use presence::position::Position;
 use presence::time::Timestamp;
-use prost::Message as _;
-use proto::v1;
-use proto::v1::command::Kind;
-use sip::transaction::{ClientTransactions, ServerTransactions};
-use sip::{Instant, Message, RateLimiter, Secret};
+use sip::transaction::ServerTransactions;
+use sip::{Instant, Message};
 
-use crate::agent::pending::{Pending, Waiting};
 use crate::api::{ApiReply, ApiTicket};
-use crate::auth::AuthorisationCache;
-use crate::auth::RecheckQueue;
-use crate::auth::identity::Authenticator;
 use crate::auth::{AuthorisationRequest, LoginRefused};
 use crate::bound::Bound;
 use crate::config::Config;
+use crate::context::{Keys, Outbox};
+use crate::features::addresses::Addresses;
+use crate::features::calls::decision::Decisions;
+use crate::features::calls::{Calls, dial};
+use crate::features::ownership::Ownership;
+use crate::gate;
+use crate::jobs::{JobInput, JobOutput, Jobs};
 use crate::mutants::{Mutant, broken};
-use crate::notifier::NotifyTarget;
-use crate::notifier::deliveries::Deliveries;
+use crate::notifier::Notifier;
 use crate::notifier::disposition::Disposition;
-use crate::notifier::documents::Documents;
-use crate::notifier::entry_times::EntryTimes;
-use crate::notifier::lists::{Lists, LookRequest};
-use crate::notifier::messages::Mailboxes;
-use crate::notifier::ownership::Ownership;
-use crate::notifier::pacing::Pacing;
-use crate::notifier::partial_documents::PartialDocuments;
-use crate::notifier::rules::Rules;
-use crate::requests::calls::Calls;
-use crate::requests::dialog_tags::DialogTags;
-use crate::requests::summary::with_history;
-use crate::shard::{BadSnapshot, HistoryEntry, Shard, ShardSnapshot, SubscriptionId};
-
-use branches::Branches;
+use crate::shard::{BadSnapshot, HistoryEntry, Shard, ShardSnapshot};
+use authorisation::Authoriser;
 use maintenance::Maintenance;
-use name_migration::NameMigration;
-use tracing::Tracing;
+
 pub use tracing::{TraceStep, Traced};
 
 pub struct Agent {
-    pub(crate) config: Config,
-    pub(crate) tags: DialogTags,
-    pub(crate) flow_key: Secret,
-    pub(crate) authenticator: Authenticator,
-    pub(crate) shard: Shard,
+    // What features get as their context.
+    config: Config,
+    keys: Keys,
+    shard: Shard,
+    gate: gate::Caches,
+    outbox: Outbox,
+    // The core.
+    status: Status,
+    servers: ServerTransactions,
+    authoriser: Authoriser,
+    notifier: Notifier,
+    maintenance: Maintenance,
+    // The features.
+    addresses: Addresses,
+    calls: Calls,
+    decisions: Decisions,
+    ownership: Ownership,
+    jobs: Jobs,
+}
+
+/// Where this replica stands, and whether it serves.
+#[derive(Debug, Default)]
+struct Status {
     /// The index of the last log entry applied.
-    pub(crate) applied: u64,
+    applied: u64,
     /// When this agent saw the level of the group rise after managers had served at a lower one, or loaded a snapshot: the
     /// level may have risen just before.
-    pub(crate) raised_at: Option<Instant>,
-    pub(crate) entry_times: EntryTimes,
-    pub(crate) tracing: Tracing,
+    raised_at: Option<Instant>,
     /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused.
-    pub(crate) booted: bool,
+    booted: bool,
     /// The node is shutting down: new requests are refused.
-    pub(crate) draining: bool,
+    draining: bool,
     /// The manager is drained or leaves the cluster: dispatchers are to use other managers.
-    pub(crate) withdrawn: bool,
+    withdrawn: bool,
     /// This manager leads all groups.
-    pub(crate) leads: bool,
+    leads: bool,
     /// Memory or disk is short: requests that add state are refused.
-    pub(crate) shortage: Option<Bound>,
+    shortage: Option<Bound>,
     /// The log contains a command unknown to this build. Nothing more is applied and no snapshot is taken.
-    pub(crate) stopped: bool,
-    pub(crate) servers: ServerTransactions,
-    pub(crate) clients: ClientTransactions<NotifyTarget>,
-    pub(crate) branches: Branches,
-    pub(crate) pending: Pending,
-    pub(crate) authorisations: AuthorisationCache,
-    pub(crate) rechecks: RecheckQueue,
-    /// The requests of each account, by the hash of its name. Only authenticated requests count, so a client cannot use
-    /// up another account's rate.
-    pub(crate) rates: RateLimiter<u64>,
-    pub(crate) documents: Documents,
-    pub(crate) deliveries: Deliveries,
-    /// The last subscription that a scan has checked, while it runs; see [`Agent::scan`].
-    pub(crate) scan: Option<Option<SubscriptionId>>,
-    /// The lists among the subscriptions that this node owns.
-    pub(crate) lists: Lists,
-    pub(crate) rules: Rules,
-    pub(crate) pacing: Pacing,
-    pub(crate) partials: PartialDocuments,
-    pub(crate) calls: Calls,
-    pub(crate) mailboxes: Mailboxes,
-    pub(crate) ownership: Ownership,
-    pub(crate) maintenance: Maintenance,
-    pub(crate) name_migration: NameMigration,
-    pub(crate) outputs: VecDeque<Output>,
+    stopped: bool,
 }
+
+/// Makes the context of a feature. A method would borrow the whole agent, and so the feature too.
+macro_rules! context {
+    ($agent:ident, $now:expr) => {
+        $crate::context::Context {
+            now: $now,
+            config: &$agent.config,
+            shard: &$agent.shard,
+            keys: &$agent.keys,
+            gate: $agent.gate.gate(&$agent.shard, &$agent.config, $now.log),
+            outbox: &mut $agent.outbox,
+        }
+    };
+}
+use context;
 
 /// A connection of the SIP link. The response to a request uses the connection of the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -141,6 +141,12 @@ pub struct Now {
 }
 
 impl Now {
+    /// Returns the deadline of a write that arrives without a deadline: a little more than the time for which a command waits for a
+    /// leader.
+    pub(crate) fn write_deadline(&self) -> Timestamp {
+        Timestamp(self.log.0 + 3_500)
+    }
+
     pub(crate) fn has_lease(&self) -> bool {
         self.monotonic < self.lease || broken(Mutant::NoLease)
     }
@@ -187,9 +193,6 @@ pub enum Output {
         request: Message,
         main: PresentityKey,
     },
-    /// Asks the agent of another group what a watcher sees of a presentity there ([`Agent::look`]). The answer goes to
-    /// [`Agent::handle_look`].
-    Look(LookRequest),
     Authorise {
         ticket: Ticket,
         question: AuthorisationRequest,
@@ -211,15 +214,14 @@ pub enum Output {
     },
     /// The state of a presentity changed: send it to API followers.
     Changed(PresentityKey),
-    /// The stored calendar of a user changed.
-    CalendarChanged(PresentityKey),
+    Job(JobOutput),
+    /// A stored document cannot be parsed. To be logged and counted.
+    Unreadable(PresentityKey, Fact),
     /// The history of a presentity has a new entry, for the permanent record. After a start it is output again for the
     /// entries that are applied again.
     Recorded(PresentityKey, HistoryEntry),
     /// The history of a presentity before this position was deleted.
     HistoryDeleted(PresentityKey, Position),
-    /// A stored connector changed; see [`StoredDocuments::of_connector`](crate::shard::StoredDocuments::of_connector).
-    ConnectorChanged(PresentityKey),
     /// A step of a traced request.
     Traced(Traced),
     /// An event for the metrics.
@@ -274,43 +276,23 @@ impl LogEntry {
 impl Agent {
     pub fn new(config: Config, now: Now) -> Agent {
         let mut agent = Agent {
-            tags: DialogTags::new(&config.secret, config.cluster),
-            flow_key: config.secret.derive("flow"),
-            authenticator: Authenticator::new(&config),
+            keys: Keys::new(&config),
             shard: Shard::default(),
-            applied: 0,
-            raised_at: None,
-            entry_times: EntryTimes::default(),
-            tracing: Tracing::default(),
-            booted: false,
-            draining: false,
-            withdrawn: false,
-            leads: false,
-            shortage: None,
-            stopped: false,
+            gate: gate::Caches::new(&config),
+            outbox: Outbox::new(&config),
+            status: Status::default(),
             servers: ServerTransactions::new(
                 config.limits.server_transactions,
                 config.secret.derive("transaction"),
             ),
-            clients: ClientTransactions::new(config.limits.client_transactions),
-            branches: Branches::new(&config),
-            pending: Pending::new(config.limits.pending),
-            authorisations: AuthorisationCache::new(config.limits.verdicts),
-            rechecks: RecheckQueue::default(),
-            rates: RateLimiter::new(config.limits.requests_per_account, config.limits.requesting_accounts),
-            documents: Documents::new(config.limits.documents, config.expose_remote),
-            deliveries: Deliveries::default(),
-            scan: None,
-            lists: Lists::default(),
-            rules: Rules::default(),
-            pacing: Pacing::default(),
-            partials: PartialDocuments::default(),
-            calls: Calls::new(config.limits.calls),
-            mailboxes: Mailboxes::default(),
-            ownership: Ownership::default(),
+            authoriser: Authoriser::new(&config),
+            notifier: Notifier::new(&config),
             maintenance: Maintenance::new(now.monotonic),
-            name_migration: NameMigration::default(),
-            outputs: VecDeque::new(),
+            addresses: Addresses::default(),
+            calls: Calls::new(config.limits.calls),
+            decisions: Decisions::default(),
+            ownership: Ownership::default(),
+            jobs: Jobs::new(&config),
             config,
         };
         agent.propose_boot(0);
@@ -318,19 +300,17 @@ impl Agent {
     }
 
     pub fn poll_output(&mut self) -> Option<Output> {
-        self.outputs.pop_front()
+        self.outbox.poll_output()
     }
 
     pub fn poll_timeout(&self) -> Instant {
-        if self.is_scanning() {
-            return Instant(0);
-        }
         let timers = [
+            self.outbox.is_tick_due().then_some(Instant(0)),
             self.servers.poll_timeout(),
-            self.clients.poll_timeout(),
-            self.deliveries.next_retry(),
+            self.notifier.poll_timeout(),
             self.calls.poll_timeout(),
-            self.pacing.next(),
+            self.decisions.poll_timeout(),
+            self.jobs.poll_timeout(),
         ];
         timers.into_iter().flatten().fold(self.maintenance.next(), Instant::min)
     }
@@ -338,22 +318,41 @@ impl Agent {
     /// Runs the timers that are due. `leading` is given if this node leads the group: it then expires records and
     /// reassigns the subscriptions of silent managers.
     pub fn handle_timeout(&mut self, now: Now, leading: Option<Leading<'_>>) {
-        self.continue_scan(now);
         self.servers.handle_timeout(now.monotonic);
-        self.clients.handle_timeout(now.monotonic);
-        self.handle_client_outputs(now);
-        self.run_calls(now);
-        for id in self.deliveries.take_retries(now.monotonic) {
-            self.wake(id);
-        }
-        self.run_pacing(now);
+        let cx = &mut context!(self, now);
+        self.notifier.handle_timeout(cx);
+        dial::handle_timeout(cx, &mut self.calls);
+        self.decisions.handle_timeout(cx);
+        self.jobs.handle_timeout(cx);
         self.run_maintenance(now, leading);
-        self.send_queued(now);
+        self.finish_input(now);
+    }
+
+    /// Handles the response of a phone to a request of this agent.
+    pub fn handle_response(&mut self, response: &Message, now: Now) {
+        let cx = &mut context!(self, now);
+        if !self.notifier.handle_response(cx, response) && !self.jobs.handle_response(cx, response) {
+            self.calls.receive(response, now.monotonic);
+        }
+        self.finish_input(now);
+    }
+
+    /// Takes the internal addresses of the connected dispatchers and their connections.
+    pub fn handle_dispatchers(&mut self, reached: BTreeMap<SocketAddr, LinkId>, now: Now) {
+        for next_hop in self.ownership.set_reached(reached, now.monotonic) {
+            self.notifier.handle_new_connection(next_hop, now.monotonic);
+        }
+    }
+
+    /// Handles the result of an [`Output::Job`].
+    pub fn handle_job(&mut self, input: JobInput, now: Now) {
+        self.jobs.handle_input(&mut context!(self, now), input);
+        self.finish_input(now);
     }
 
     /// Returns whether the Boot of this start was applied, and so everything before it.
     pub fn has_booted(&self) -> bool {
-        self.booted
+        self.status.booted
     }
 
     /// Returns whether requests are accepted: the Boot of this start is in the log, and a majority was reachable
@@ -364,11 +363,11 @@ impl Agent {
 
     /// Returns why requests are refused, as a reason phrase.
     fn unavailable_reason(&self) -> Option<&'static str> {
-        match self {
-            Agent { stopped: true, .. } => Some("Manager Has Failed"),
-            Agent { draining: true, .. } => Some("Manager Shuts Down"),
+        match self.status {
+            Status { stopped: true, .. } => Some("Manager Has Failed"),
+            Status { draining: true, .. } => Some("Manager Shuts Down"),
             _ if self.maintenance.is_cut_off() => Some("No Majority Of Managers"),
-            Agent { booted: false, .. } => Some("Manager Starts"),
+            Status { booted: false, .. } => Some("Manager Starts"),
             _ => None,
         }
     }
@@ -383,37 +382,37 @@ impl Agent {
 
     /// Returns the index of the last log entry applied or restored.
     pub fn applied(&self) -> u64 {
-        self.applied
+        self.status.applied
     }
 
     /// Sets whether dispatchers are asked to use other managers. Requests that arrive anyway are served.
     pub fn set_withdrawn(&mut self, withdrawn: bool) {
-        self.withdrawn = withdrawn;
+        self.status.withdrawn = withdrawn;
     }
 
     /// Sets whether this manager leads all groups. Dispatchers then send it all requests that change the state of a presentity.
     pub fn set_leads(&mut self, leads: bool) {
-        self.leads = leads;
+        self.status.leads = leads;
     }
 
     /// Returns why dispatchers should not use this manager, as the reason phrase of the response to their OPTIONS.
-    pub(crate) fn declined_reason(&self) -> Option<&'static str> {
-        self.unavailable_reason().or(self.withdrawn.then_some("Manager Is Drained"))
+    fn declined_reason(&self) -> Option<&'static str> {
+        self.unavailable_reason().or(self.status.withdrawn.then_some("Manager Is Drained"))
     }
 
     /// Refuses new requests from now on; pending ones are completed.
     pub fn drain(&mut self) {
-        self.draining = true;
+        self.status.draining = true;
     }
 
     /// Returns whether no request is pending.
     pub fn is_idle(&self) -> bool {
-        self.pending.requests() == 0
+        self.outbox.pending.requests() == 0
     }
 
     /// Returns whether this agent has stopped; see [`Output::Stop`].
     pub fn is_stopped(&self) -> bool {
-        self.stopped
+        self.status.stopped
     }
 
     /// Replaces the state by a snapshot as of log entry `index`.
@@ -432,20 +431,20 @@ impl Agent {
                 return None;
             }
         };
-        self.applied = index;
-        self.raised_at = Some(now.monotonic);
-        self.booted =
-            self.shard.node(self.config.node).is_some_and(|node| node.incarnation == self.config.incarnation);
-        if self.booted && !broken(Mutant::SnapshotUnscanned) {
-            self.scan(now);
-            self.send_queued(now);
+        self.status.applied = index;
+        self.status.raised_at = Some(now.monotonic);
+        self.status.booted = self.shard.has_booted(self.config.node, self.config.incarnation);
+        self.jobs.restart(&mut context!(self, now));
+        if self.status.booted && !broken(Mutant::SnapshotUnscanned) {
+            self.notifier.scan(&mut context!(self, now));
+            self.finish_input(now);
         }
         Some(before)
     }
 
     fn stop(&mut self, why: String) {
-        self.stopped = true;
-        self.outputs.push_back(Output::Stop(why));
+        self.status.stopped = true;
+        self.outbox.push(Output::Stop(why));
     }
 
     /// Returns a copy-on-write snapshot of the state as of the last entry applied.
@@ -453,14 +452,16 @@ impl Agent {
         self.shard.snapshot()
     }
 
-    pub(crate) fn note_full(&mut self, bound: Bound) {
-        self.outputs.push_back(Output::Metric(MetricEvent::Full(bound)));
-    }
-
-    pub(crate) fn propose(&mut self, waiting: Waiting, command: Kind) {
-        let ticket = self.pending.add(waiting);
-        let command = with_history(command, self.config.limits.history_seconds);
-        let command = v1::Command { kind: Some(command) }.encode_to_vec().into();
-        self.outputs.push_back(Output::Propose { ticket, command });
+    /// Answers the questions of features from the cache or passes them to billing, and sends the NOTIFYs that are due.
+    fn finish_input(&mut self, now: Now) {
+        loop {
+            while let Some((purpose, question)) = self.outbox.poll_question() {
+                self.request_authorisation(purpose, question, now);
+            }
+            self.notifier.send_queued(&mut context!(self, now));
+            if !self.outbox.has_questions() {
+                return;
+            }
+        }
     }
 }

@@ -4,24 +4,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{NodeId, PresentityKey};
+use limits::Cache;
+use placement::{NodeId, PresentityKey, Slot};
 use presence::package;
 use presence::repeat::{RepeatKey, RequestId};
 use sip::transaction::TransactionKey;
-use sip::{Instant, Message, Method, RecentTable};
+use sip::{Instant, Message, Method};
 
+use crate::agent::reports::ObservedCall;
 use crate::agent::{LinkId, Ticket};
 use crate::api::{ApiTicket, LogIn, ProgramCredentials, SetSource};
 use crate::auth::AuthorisationRequest;
+use crate::features::calls::decision::QuestionId;
+use crate::features::calls::dial::DialRequest;
+use crate::jobs::JobCommand;
 use crate::notifier::lists::EntryId;
-use crate::requests::dial::DialRequest;
+use crate::requests::dialog_tags::DialogTags;
 use crate::requests::message::MessageRequest;
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::RegisterRequest;
-use crate::requests::report::ObservedCall;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
 use crate::shard::SubscriptionId;
+use proto::v1::command::Kind;
 
 #[derive(Debug)]
 pub(crate) struct Pending {
@@ -32,7 +37,7 @@ pub(crate) struct Pending {
     /// Client requests that wait for billing or the log, by repeat key.
     copies: BTreeSet<(RepeatKey, Ticket)>,
     /// When the commands of requests were lost. They may still be committed.
-    lost: RecentTable<RepeatKey, Instant>,
+    lost: Cache<RepeatKey, Instant>,
 }
 
 #[derive(Debug)]
@@ -49,21 +54,17 @@ pub(crate) enum Waiting {
         intent: Intent,
     },
     Api(ApiTicket),
+    /// For a part of a large document. The commands that follow are in reverse order.
+    Upload(ApiTicket, Vec<Kind>),
     Boot,
     Expire,
     Delivered,
     TakeOver(NodeId),
     Reach,
     MoveSubscriptions,
-    /// A presentity is moved or an old name retired.
-    Rename,
-    Checksum,
-    /// The do-not-disturb or forward key of a phone.
-    FeatureKey,
-    /// The main address of a user.
-    Address,
-    /// A kept message is removed.
-    Message,
+    Job(JobCommand),
+    /// The result has no consequence.
+    Nothing,
     EndSubscription(SubscriptionId),
     RaiseEpoch(SubscriptionId),
     SetSubscriptionState(SubscriptionId),
@@ -87,6 +88,21 @@ pub(crate) enum AuthorisationPurpose {
         ticket: ApiTicket,
         request: LogIn,
     },
+    /// The owner of an address that a dispatcher's report names.
+    Report {
+        client: ClientRequest,
+        intent: Intent,
+    },
+    /// The owner of an address, for an API client.
+    Resolve {
+        ticket: ApiTicket,
+        address: PresentityKey,
+    },
+    /// What a user sees of a presentity, for an API client.
+    View(ApiTicket),
+    /// The owner of an address, to correct its copy.
+    Address(PresentityKey),
+    Call(QuestionId),
     /// An entry of a list to which there is a subscription.
     ListEntry(EntryId),
     /// An existing subscription. `source` is the address of its watcher.
@@ -129,14 +145,14 @@ pub(crate) enum Intent {
 }
 
 impl Pending {
-    /// `most`: the maximum number of lost commands that are remembered.
-    pub fn new(most: usize) -> Pending {
+    /// `max_lost`: the maximum number of lost commands that are remembered.
+    pub fn new(max_lost: usize) -> Pending {
         Pending {
             waiting: BTreeMap::new(),
             next: 1,
             requests: 0,
             copies: BTreeSet::new(),
-            lost: RecentTable::new(most),
+            lost: Cache::new(max_lost),
         }
     }
 
@@ -165,13 +181,13 @@ impl Pending {
 
     /// Notes that the command of this request may or may not be committed.
     pub fn note_lost(&mut self, repeat: RepeatKey, now: Instant) {
-        self.lost.put(repeat, now);
+        self.lost.insert(repeat, now);
     }
 
     /// Returns whether a copy of this request may be committed later.
     pub fn has_copy(&self, repeat: RepeatKey, now: Instant) -> bool {
         let is_recent = |at| now - at < Duration::from_secs(RequestId::SAME_BRANCH.0.into());
-        self.copies_of(repeat).next().is_some() || self.lost.get(&repeat).is_some_and(is_recent)
+        self.copies_of(repeat).next().is_some() || self.lost.peek(&repeat).copied().is_some_and(is_recent)
     }
 
     fn copies_of(&self, repeat: RepeatKey) -> impl Iterator<Item = Ticket> {
@@ -188,16 +204,21 @@ impl Waiting {
     fn is_request(&self) -> bool {
         match self {
             Waiting::Authorisation { purpose, .. } => {
-                !matches!(purpose, AuthorisationPurpose::Recheck { .. } | AuthorisationPurpose::ListEntry(_))
+                use AuthorisationPurpose::{Address, ListEntry, Recheck};
+                !matches!(purpose, Recheck { .. } | ListEntry(_) | Address(_))
             }
-            waiting => matches!(waiting, Waiting::Commit { .. } | Waiting::Api(_)),
+            waiting => matches!(waiting, Waiting::Commit { .. } | Waiting::Api(_) | Waiting::Upload(..)),
         }
     }
 
     /// Returns the key of the client request that waits.
     fn repeat_key(&self) -> Option<RepeatKey> {
         match self {
-            Waiting::Authorisation { purpose: AuthorisationPurpose::Request { client, .. }, .. }
+            Waiting::Authorisation {
+                purpose:
+                    AuthorisationPurpose::Request { client, .. } | AuthorisationPurpose::Report { client, .. },
+                ..
+            }
             | Waiting::Commit { client, .. } => Some(client.id.key),
             _ => None,
         }
@@ -236,6 +257,25 @@ impl Intent {
             Intent::Dial(dial) => &dial.presentity,
             Intent::Message(message) => &message.presentity,
             Intent::Observe(call) => &call.presentity,
+        }
+    }
+
+    /// Replaces the presentity by its main address.
+    pub fn set_presentity(&mut self, client: &ClientRequest, main: PresentityKey, tags: &DialogTags) {
+        match self {
+            Intent::Subscribe(subscribe) => {
+                if subscribe.kind != SubscribeKind::InDialog {
+                    let from_tag = client.request.from().ok().and_then(|from| from.tag()).unwrap_or_default();
+                    subscribe.local_tag =
+                        tags.dialog_tag(Slot::of(&main), &client.id, client.request.call_id(), from_tag);
+                }
+                subscribe.presentity = main;
+            }
+            Intent::Publish(publish) => publish.presentity = main,
+            Intent::Register(register) => register.aor = main,
+            Intent::Dial(dial) => dial.presentity = main,
+            Intent::Message(message) => message.presentity = main,
+            Intent::Observe(call) => call.presentity = main,
         }
     }
 

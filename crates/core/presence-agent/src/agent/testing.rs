@@ -7,12 +7,13 @@ use presence::time::Timestamp;
 use proto::v1::command::Kind;
 use sip::{Instant, Limits, Message};
 
+use super::context;
 use super::{Agent, LinkId, LogEntry, Now, Output, Ticket};
 use crate::agent::pending::Waiting;
-use crate::api::{ApiReply, ApiTicket, SetSource, SourceState};
+use crate::api::{ApiReply, ApiTicket, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, AuthorisationRequest};
-use crate::config::Config;
-use crate::notifier::lists::LookRequest;
+use crate::config::{Config, Settings};
+use crate::context::Context;
 
 pub struct Manager {
     pub agent: Agent,
@@ -21,8 +22,6 @@ pub struct Manager {
     /// The last request that the agent sent.
     pub sent: String,
     pub replied: Option<ApiReply>,
-    /// The questions to other groups.
-    pub looks: Vec<LookRequest>,
     /// The questions to billing, which allows everything.
     pub questions: Vec<AuthorisationRequest>,
     index: u64,
@@ -43,7 +42,7 @@ impl Manager {
             response,
             sent,
             replied: None,
-            looks: Vec::new(),
+
             questions: Vec::new(),
             index,
             requests: state.map_or(0, |state| state.requests),
@@ -78,15 +77,36 @@ impl Manager {
     pub fn set_source(&mut self, source: &str, status: Option<Status>) -> ApiReply {
         let state = status.map(|status| SourceState { status: Some(status), ..SourceState::default() });
         let presentity = PresentityKey::restored("alice@lab.test");
-        let change = SetSource { presentity, source: source.into(), state, credentials: None };
+        let change = SetSource {
+            presentity,
+            source: source.into(),
+            state,
+            credentials: None,
+            write: Write::default(),
+        };
         self.agent.set_source(ApiTicket(1), change, now());
         self.perform();
         self.replied.take().expect("a reply")
     }
 
+    pub fn decide(&mut self, called: &PresentityKey, caller: &str) -> call_rules::Decision {
+        self.agent.decide_call(ApiTicket(1), called.clone(), caller.to_owned(), now());
+        self.perform();
+        let Some(ApiReply::Decided(decision)) = self.replied.take() else { panic!("no decision") };
+        decision
+    }
+
+    /// Calls a feature with its context, and performs the outputs.
+    pub fn with_context<T>(&mut self, call: impl FnOnce(&mut Context<'_>) -> T) -> T {
+        let agent = &mut self.agent;
+        let result = call(&mut context!(agent, now()));
+        self.perform();
+        result
+    }
+
     /// Proposes a command, and commits it.
     pub fn apply(&mut self, command: Kind) {
-        self.agent.propose(Waiting::Address, command);
+        self.agent.outbox.propose(Waiting::Nothing, command);
         self.perform();
     }
 
@@ -104,7 +124,7 @@ impl Manager {
                 Output::Respond { bytes, .. } => self.response = text(bytes),
                 Output::Send { bytes, .. } => self.sent = text(bytes),
                 Output::Reply { reply, .. } => self.replied = Some(reply),
-                Output::Look(request) => self.looks.push(request),
+
                 Output::Authorise { ticket, question, .. } => {
                     self.questions.push(question);
                     self.agent.handle_authorisation(ticket, Authorisation::allowed(), now());
@@ -139,5 +159,6 @@ pub fn started(open: bool) -> Agent {
 
 /// `open`: requests need no authentication.
 pub fn config(open: bool) -> Config {
-    Config { open, trust_asserted_identity: true, ..Config::for_tests("a secret of sixteen") }
+    let settings = Settings { trust_asserted_identity: true, ..Settings::for_tests() };
+    Config { open, settings, ..Config::for_tests("a secret of sixteen") }
 }

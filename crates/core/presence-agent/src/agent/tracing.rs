@@ -11,6 +11,7 @@ use proto::v1::command::Kind;
 use sip::Sampling;
 
 use super::{Agent, Output};
+use crate::context::Outbox;
 
 /// A step of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,12 +64,14 @@ const WATCHERS: usize = 16;
 impl Agent {
     /// Sets which requests are traced.
     pub fn trace(&mut self, sampling: Sampling) {
-        self.tracing.sampling = sampling;
+        self.outbox.tracing.sampling = sampling;
     }
+}
 
+impl Outbox {
     pub(crate) fn trace_step(&mut self, request: RepeatKey, step: TraceStep) {
         if self.tracing.sampling.takes(&request.0) {
-            self.outputs.push_back(Output::Traced(Traced { request, step }));
+            self.push(Output::Traced(Traced { request, step }));
         }
     }
 

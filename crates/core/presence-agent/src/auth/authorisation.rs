@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::package;
-use proto::v1::Standing;
+
 use sip::digest::{self, Algorithm, Credentials};
 
 use crate::requests::responses::Refusal;
@@ -92,6 +92,12 @@ pub struct Authorisation {
     /// The account does not exist. The HA1s are then random, so that clients cannot distinguish this from a wrong
     /// password.
     pub is_unknown: bool,
+    /// The further addresses of the account, if billing names them.
+    pub addresses: Vec<PresentityKey>,
+    /// No account has the requested presentity as an address.
+    pub unknown_presentity: bool,
+    /// The tenant of the presentity; empty if billing names none.
+    pub presentity_tenant: String,
 }
 
 /// A refused digest. The response is the same for every reason; this is for the operator.
@@ -154,6 +160,16 @@ impl AuthorisationRequest {
         AuthorisationRequest { subject, proof, watcher: String::new(), realm: realm.to_owned() }
     }
 
+    /// The question for the present owner of an address: whether its account may watch itself.
+    pub(crate) fn of_address(address: &PresentityKey) -> AuthorisationRequest {
+        AuthorisationRequest::of_subscription(
+            address.as_str(),
+            package::PRESENCE,
+            address.as_str(),
+            address.domain(),
+        )
+    }
+
     /// An existing subscription of `watcher`, or one in a list.
     pub(crate) fn of_subscription(
         watcher: &str,
@@ -211,6 +227,11 @@ impl Authorisation {
         Authorisation { status: 403, ..Authorisation::default() }
     }
 
+    /// Returns the main address of the requesting account.
+    pub(crate) fn account<'a>(&'a self, question: &'a AuthorisationRequest) -> &'a str {
+        self.identity.as_ref().map_or(&question.subject.account, |identity| identity.as_str())
+    }
+
     /// Returns whether there is an HA1 to check a digest against.
     pub fn has_secret(&self) -> bool {
         Algorithm::ALL.into_iter().any(|algorithm| !self.ha1(algorithm).is_empty())
@@ -244,7 +265,7 @@ pub(crate) fn evaluate(
     question: &AuthorisationRequest,
     authorisation: &Authorisation,
     matches: impl FnOnce() -> bool,
-) -> Result<Standing, Refusal> {
+) -> Result<(), Refusal> {
     let is_proven = !question.proof.is_digest() || authorisation.has_secret();
     let denied = || match authorisation.status {
         // Billing rejected the digest. A new challenge would be useless.
@@ -258,8 +279,8 @@ pub(crate) fn evaluate(
         return Err(Refusal::WrongCredentials);
     }
     match authorisation.decision {
-        Decision::Allow | Decision::Verify => Ok(Standing::Active),
-        Decision::Pending if question.subject.method == "SUBSCRIBE" => Ok(Standing::Pending),
+        Decision::Allow | Decision::Verify => Ok(()),
+        Decision::Pending if question.subject.method == "SUBSCRIBE" => Ok(()),
         Decision::Pending | Decision::Deny => Err(denied()),
         Decision::Unavailable => Err(Refusal::Unavailable),
     }
@@ -279,7 +300,7 @@ mod tests {
     }
 
     /// Returns the result for a SUBSCRIBE if the digest was made with the secret "right".
-    fn outcome(proof: Proof, decision: Decision, secret: &str) -> Result<Standing, Refusal> {
+    fn outcome(proof: Proof, decision: Decision, secret: &str) -> Result<(), Refusal> {
         let authorisation =
             Authorisation { decision, ha1_sha256: secret.to_owned(), ..Authorisation::allowed() };
         evaluate(&question("SUBSCRIBE", proof), &authorisation, || secret == "right")
@@ -290,23 +311,23 @@ mod tests {
         for decision in [Decision::Allow, Decision::Verify, Decision::Pending, Decision::Deny] {
             assert_eq!(outcome(digest(), decision, "other"), Err(Refusal::WrongCredentials), "{decision:?}");
         }
-        assert_eq!(outcome(digest(), Decision::Verify, "right"), Ok(Standing::Active));
-        assert_eq!(outcome(digest(), Decision::Allow, "right"), Ok(Standing::Active));
-        assert_eq!(outcome(digest(), Decision::Pending, "right"), Ok(Standing::Pending));
+        assert_eq!(outcome(digest(), Decision::Verify, "right"), Ok(()));
+        assert_eq!(outcome(digest(), Decision::Allow, "right"), Ok(()));
+        assert_eq!(outcome(digest(), Decision::Pending, "right"), Ok(()));
     }
 
     #[test]
     fn without_an_ha1_billing_has_checked_the_digest_unless_the_decision_is_verify() {
-        assert_eq!(outcome(digest(), Decision::Allow, ""), Ok(Standing::Active));
-        assert_eq!(outcome(digest(), Decision::Pending, ""), Ok(Standing::Pending));
+        assert_eq!(outcome(digest(), Decision::Allow, ""), Ok(()));
+        assert_eq!(outcome(digest(), Decision::Pending, ""), Ok(()));
         assert_eq!(outcome(digest(), Decision::Verify, ""), Err(Refusal::WrongCredentials));
     }
 
     #[test]
     fn without_a_digest_there_is_nothing_to_match() {
         for proof in [Proof::Dialog, Proof::Asserted("sip:bob@lab.test".into())] {
-            assert_eq!(outcome(proof.clone(), Decision::Verify, ""), Ok(Standing::Active));
-            assert_eq!(outcome(proof, Decision::Allow, "other"), Ok(Standing::Active));
+            assert_eq!(outcome(proof.clone(), Decision::Verify, ""), Ok(()));
+            assert_eq!(outcome(proof, Decision::Allow, "other"), Ok(()));
         }
     }
 

@@ -5,21 +5,16 @@
 //! password neither uses nor replaces it. Both also apply to requests of the account that are identified by a
 //! dialog or a trusted peer.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use limits::Cache;
 use sip::Instant;
 
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Digest, Proof, Subject};
 
-/// Holds at most `capacity` answers.
+/// The answers, each with the end of its validity.
 #[derive(Debug)]
-pub(crate) struct AuthorisationCache {
-    held: BTreeMap<(Subject, Basis), (Instant, Authorisation)>,
-    capacity: usize,
-    /// Set when entries were dropped for lack of room, until read.
-    overflowed: bool,
-}
+pub(crate) struct AuthorisationCache(Cache<(Subject, Basis), (Instant, Authorisation)>);
 
 /// The proof that an answer covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +29,7 @@ enum Basis {
 
 impl AuthorisationCache {
     pub fn new(capacity: usize) -> AuthorisationCache {
-        AuthorisationCache { held: BTreeMap::new(), capacity, overflowed: false }
+        AuthorisationCache(Cache::new(capacity))
     }
 
     pub fn get(&self, question: &AuthorisationRequest, now: Instant) -> Option<&Authorisation> {
@@ -63,44 +58,31 @@ impl AuthorisationCache {
     }
 
     pub fn forget(&mut self, account: &str) {
-        let first = Subject { account: account.to_owned(), ..Subject::default() };
-        let of_account = self.held.range((first, Basis::Account)..);
-        let of_account = of_account.take_while(|((subject, _), _)| subject.account == account);
-        for key in of_account.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
-            self.held.remove(&key);
-        }
+        let first_of = |account| (Subject { account, ..Subject::default() }, Basis::Account);
+        self.0.remove_range(first_of(account.to_owned())..first_of(format!("{account}\0")));
     }
 
     /// Limits the remaining validity of all entries to `life`.
     pub fn shorten(&mut self, life: Duration, now: Instant) {
-        for (until, _) in self.held.values_mut() {
+        for (until, _) in self.0.values_mut() {
             *until = (*until).min(now + life);
         }
     }
 
     pub fn forget_all(&mut self) {
-        self.held.clear();
+        self.0.clear();
     }
 
     pub fn take_overflowed(&mut self) -> bool {
-        std::mem::take(&mut self.overflowed)
+        self.0.take_evictions() > 0
     }
 
     fn find(&self, key: (Subject, Basis), now: Instant) -> Option<&Authorisation> {
-        self.held.get(&key).filter(|(until, _)| now < *until).map(|(_, authorisation)| authorisation)
+        self.0.peek(&key).filter(|(until, _)| now < *until).map(|(_, authorisation)| authorisation)
     }
 
-    /// At the limit, expired entries are dropped. If more than 90% remain, all are dropped: that costs some
-    /// requests to billing, while scanning the cache at each insertion would cost more.
     fn keep(&mut self, subject: &Subject, basis: Basis, authorisation: &Authorisation, now: Instant) {
-        if self.held.len() >= self.capacity {
-            self.held.retain(|_, (until, _)| now < *until);
-            if self.held.len() > self.capacity / 10 * 9 {
-                self.overflowed = true;
-                self.held.clear();
-            }
-        }
-        self.held.insert((subject.clone(), basis), (now + authorisation.cache, authorisation.clone()));
+        self.0.insert((subject.clone(), basis), (now + authorisation.cache, authorisation.clone()));
     }
 }
 
@@ -186,7 +168,7 @@ mod tests {
 
         let left = ["bo@lab.test", "bob@lab.test", "bob@lab.test2"]
             .map(|account| cache.get(&asks(account, Proof::Dialog), Instant(0)).is_some());
-        assert_eq!((left, cache.held.len()), ([true, false, true], 4));
+        assert_eq!((left, cache.0.len()), ([true, false, true], 4));
     }
 
     #[test]
@@ -197,6 +179,6 @@ mod tests {
             cache.put(&question, &authorisation(Decision::Allow, ""), Instant(0));
         }
 
-        assert!(cache.held.len() <= 10);
+        assert!(cache.0.len() <= 10);
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::repeat::RepeatKey;
-use proto::v1::Standing;
+
 use sip::digest::{self, Algorithm, Credentials, NonceCounts, NonceState, Nonces};
 use sip::header::NameAddr;
 use sip::{Message, Name, Scheme};
@@ -53,12 +53,12 @@ impl Authenticator {
             Nonces::new(config.secret.derive("nonce"), Duration::from_secs(config.limits.nonce_seconds));
         Authenticator {
             nonces,
-            counts: config.check_nc.then(|| NonceCounts::new(config.limits.nonce_counts)),
+            counts: config.settings.check_nc.then(|| NonceCounts::new(config.limits.nonce_counts)),
             nonce_seconds: config.limits.nonce_seconds,
-            algorithms: config.algorithms.clone(),
-            md5_only: config.md5_only.clone(),
+            algorithms: config.settings.algorithms.clone(),
+            md5_only: config.settings.md5_only.clone(),
             open: config.open,
-            trusts_assertions: config.trust_asserted_identity,
+            trusts_assertions: config.settings.trust_asserted_identity,
         }
     }
 
@@ -98,7 +98,10 @@ impl Authenticator {
         let credentials = credentials.filter(|credentials| {
             credentials.realm == realm && self.algorithms.contains(&credentials.algorithm)
         });
-        let state = credentials.as_ref().map(|found| self.nonces.check(&found.nonce, realm, now.unix));
+        let state = credentials.as_ref().map(|found| match request.is_of_session {
+            true => NonceState::Fresh,
+            false => self.nonces.check(&found.nonce, realm, now.unix),
+        });
         let (Some(credentials), Some(NonceState::Fresh)) = (credentials, state) else {
             let (nonce, is_stale) = (self.nonces.mint(realm, now.unix), state == Some(NonceState::Stale));
             return Err(Refusal::Challenge(digest::challenges(realm, &nonce, is_stale, &self.algorithms)));
@@ -119,7 +122,7 @@ impl Authenticator {
     ) -> Result<(), Refusal> {
         let credentials = || Credentials::parse(request.authorization.as_bytes());
         let known = || credentials().is_some_and(|one| authorisation.matches(&one, &request.method, b""));
-        evaluate(question, authorisation, known).map(drop)
+        evaluate(question, authorisation, known)
     }
 
     /// Returns the identity that a trusted peer asserted: the first SIP address, else the first valid one (RFC 3325
@@ -170,9 +173,9 @@ impl Authenticator {
         request: &Message,
         question: &AuthorisationRequest,
         authorisation: &Authorisation,
-    ) -> Result<Standing, Refusal> {
+    ) -> Result<(), Refusal> {
         if self.open {
-            return Ok(Standing::Active);
+            return Ok(());
         }
         evaluate(question, authorisation, || {
             let credentials = digest::credentials(request, &question.realm);
@@ -215,7 +218,7 @@ impl Authenticator {
             authorisation.ha1(algorithm).eq_ignore_ascii_case(&ha1)
         };
         let known = || Algorithm::ALL.into_iter().any(matches);
-        evaluate(question, authorisation, known).map(drop)
+        evaluate(question, authorisation, known)
     }
 
     /// Refuses a digest whose account is not the user in From.

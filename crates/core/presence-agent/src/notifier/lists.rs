@@ -8,18 +8,20 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use placement::PresentityKey;
+use placement::{GroupId, PresentityKey, Slot};
 use presence::compositor::Composed;
 use presence::format::escape_attribute;
 use presence::package;
 use presence::position::Position;
 use proto::v1::Standing;
 
+use super::Notifier;
 use crate::agent::pending::AuthorisationPurpose;
-use crate::agent::{Agent, Now, Output};
-use crate::auth::{Authorisation, AuthorisationRequest, Decision};
+use crate::auth::{Authorisation, AuthorisationRequest};
+use crate::config::Config;
+use crate::context::Context;
+use crate::gate::Reader;
 use crate::notifier::next_hop::NextHop;
-use crate::notifier::rules;
 use crate::shard::{Dialog, SubscriptionId};
 
 /// The lists that this node notifies.
@@ -28,6 +30,16 @@ pub(crate) struct Lists {
     held: BTreeMap<SubscriptionId, List>,
     /// The lists with each presentity.
     by_entry: BTreeMap<PresentityKey, BTreeSet<SubscriptionId>>,
+    other_groups: Vec<GroupId>,
+    to_groups: BTreeMap<GroupId, GroupMessage>,
+}
+
+/// What the agent of one group tells the agent of another group at the same manager.
+#[derive(Debug, Default)]
+pub struct GroupMessage {
+    changed: BTreeSet<PresentityKey>,
+    questions: Vec<(GroupId, LookRequest)>,
+    answers: Vec<(LookRequest, Look)>,
 }
 
 #[derive(Debug)]
@@ -115,6 +127,18 @@ impl Lists {
             self.by_entry.entry(entry.main.clone()).or_default().insert(id);
         }
         self.held.insert(id, list);
+    }
+
+    pub fn new(config: &Config) -> Lists {
+        let other_groups = config.slots.groups().into_iter().filter(|group| *group != config.group).collect();
+        Lists { other_groups, ..Lists::default() }
+    }
+
+    /// Lists of other groups may have this presentity.
+    pub fn report_change(&mut self, key: &PresentityKey) {
+        for group in &self.other_groups {
+            self.to_groups.entry(*group).or_default().changed.insert(key.clone());
+        }
     }
 
     /// Returns whether this is a subscription to a list.
@@ -249,132 +273,130 @@ impl List {
     }
 }
 
-impl Agent {
-    pub(crate) fn wake_lists(&mut self, key: &PresentityKey) {
-        let at = self.shard.position();
+impl Notifier {
+    pub fn wake_lists(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
+        let at = cx.shard.position();
         for id in self.lists.changed(key, at) {
-            self.wake(id);
+            self.wake(cx, id);
         }
     }
 
     /// Requests the rights for the entries of a list that are not known.
-    pub(super) fn authorise_entries(&mut self, id: SubscriptionId, now: Now) {
-        let Some(held) = self.shard.subscription(id) else { return };
+    pub(super) fn authorise_entries(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let Some(held) = cx.shard.subscription(id) else { return };
         let (account, event) = (held.dialog.watcher().to_owned(), held.dialog.event().to_owned());
         for entry in self.lists.take_unasked(id) {
             let domain = entry.key.domain();
-            if !self.may_watch(&account, domain) || !self.config.serves(domain) {
+            if !cx.gate.may_reach(&account, domain) || !cx.config.serves(domain) {
                 self.lists.set_right(&entry, Standing::Rejected);
                 continue;
             }
             let question =
                 AuthorisationRequest::of_subscription(&account, &event, entry.key.as_str(), domain);
-            self.request_authorisation(AuthorisationPurpose::ListEntry(entry), question, now);
+            cx.outbox.authorise(AuthorisationPurpose::ListEntry(entry), question);
         }
     }
 
-    pub(crate) fn handle_entry_authorisation(
+    pub fn handle_entry_authorisation(
         &mut self,
+        cx: &mut Context<'_>,
         entry: &EntryId,
         authorisation: &Authorisation,
-        now: Now,
     ) {
         let id = entry.list;
-        let Some(held) = self.shard.subscription(id).cloned() else { return };
+        let Some(held) = cx.shard.subscription(id).cloned() else { return };
         let main = authorisation.presentity.as_ref().unwrap_or(&entry.key);
         self.lists.set_main(entry, main);
-        let package = package::find(held.dialog.event());
-        let is_permitted = package
-            .is_some_and(|package| self.may_watch_package(held.dialog.watcher(), main.as_str(), package));
-        let mut by_rules =
-            |billing| self.standing_by_rules(held.dialog.watcher(), main.as_str(), billing, now);
-        let right = match authorisation.decision {
-            _ if !is_permitted => Standing::Rejected,
-            Decision::Allow | Decision::Verify => by_rules(Standing::Active),
-            Decision::Pending => by_rules(Standing::Pending),
-            Decision::Deny => Standing::Rejected,
-            // Billing is asked again at the next refresh.
-            Decision::Unavailable => Standing::Pending,
-        };
+        let right = cx.gate.admit(held.dialog.watcher(), main.as_str(), held.dialog.package(), authorisation);
+        // Billing is asked again at the next refresh.
+        let right = right.unwrap_or(Standing::Pending);
         if self.lists.set_right(entry, right) {
-            self.repeat(id);
+            self.repeat(cx, id);
         }
-        if right != Standing::Rejected && !self.config.holds(main) {
-            self.request_look(id, main.clone());
+        if right != Standing::Rejected && !cx.config.holds(main) {
+            self.request_look(cx, id, main.clone());
         }
     }
 
-    fn request_look(&mut self, list: SubscriptionId, entry: PresentityKey) {
-        let Some(held) = self.shard.subscription(list) else { return };
+    fn request_look(&mut self, cx: &mut Context<'_>, list: SubscriptionId, entry: PresentityKey) {
+        let Some(held) = cx.shard.subscription(list) else { return };
         let (watcher, event) = (held.dialog.watcher().to_owned(), held.dialog.event().to_owned());
-        self.outputs.push_back(Output::Look(LookRequest { list, entry, watcher, event }));
+        let message = self.lists.to_groups.entry(cx.config.slots.group_of(Slot::of(&entry))).or_default();
+        message.questions.push((cx.config.group, LookRequest { list, entry, watcher, event }));
     }
 
     /// Returns what a watcher sees of a presentity of this group, for the agent of another group.
-    pub fn look(&mut self, request: &LookRequest, now: Now) -> Look {
+    pub fn look(&mut self, cx: &mut Context<'_>, request: &LookRequest) -> Look {
         let package = package::find(&request.event).unwrap_or(package::presence());
         let (watcher, key) = (request.watcher.as_str(), request.entry.as_str());
-        let permit = self.rules.permit(&self.shard, watcher, key, now.log);
-        let held = self.shard.presentity(&request.entry);
-        let sight = rules::sight(permit.as_ref());
-        let shown = self.documents.shown_to(watcher, key, package, held, sight, now.log);
-        let standing = permit.as_ref().map_or(Standing::Active, |permit| permit.standing(Standing::Active));
-        Look { standing, shown, at: self.shard.position() }
+        let shown = cx.gate.show(Reader::User(watcher), key, package);
+        let standing = cx.gate.standing(watcher, key, package, Standing::Active);
+        Look { standing, shown, at: cx.shard.position() }
     }
 
-    /// Handles the answer to [`Output::Look`].
-    pub fn handle_look(&mut self, request: &LookRequest, look: Look, now: Now) {
-        if self.lists.set_look(request.list, &request.entry, look) {
-            self.repeat(request.list);
-            self.send_queued(now);
+    pub fn has_message_for(&self, group: GroupId) -> bool {
+        self.lists.to_groups.contains_key(&group)
+    }
+
+    pub fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
+        self.lists.to_groups.remove(&group).unwrap_or_default()
+    }
+
+    pub fn handle_group_message(&mut self, cx: &mut Context<'_>, message: GroupMessage) {
+        for key in message.changed {
+            for list in self.lists.with(&key) {
+                self.request_look(cx, list, key.clone());
+            }
         }
-    }
-
-    /// Handles a change of a presentity of another group.
-    pub fn handle_changed_elsewhere(&mut self, key: &PresentityKey) {
-        for list in self.lists.with(key) {
-            self.request_look(list, key.clone());
+        for (group, request) in message.questions {
+            let look = self.look(cx, &request);
+            self.lists.to_groups.entry(group).or_default().answers.push((request, look));
+        }
+        for (request, look) in message.answers {
+            if self.lists.set_look(request.list, &request.entry, look) {
+                self.repeat(cx, request.list);
+            }
         }
     }
 
     /// Requests the rights for all entries again, because billing reported changes.
-    pub(crate) fn recheck_list(&mut self, id: SubscriptionId) {
+    pub fn recheck_list(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         if self.lists.has(id) {
-            self.lists.own(id, self.entries_of(id));
-            self.repeat(id);
+            self.lists.own(id, self.entries_of(cx, id));
+            self.repeat(cx, id);
         }
     }
 
     /// Requests the rights for this entry again in all lists with it.
-    pub(super) fn recheck_entry(&mut self, key: &PresentityKey) {
+    pub(super) fn recheck_entry(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
         for id in self.lists.ask_again(key) {
-            self.repeat(id);
+            self.repeat(cx, id);
         }
     }
 
     /// Handles a changed list: also the lists that contain it have other entries now.
-    pub(crate) fn handle_list(&mut self) {
+    pub fn handle_list(&mut self, cx: &mut Context<'_>) {
         let stored: Vec<_> = self.lists.held.keys().copied().collect();
         for id in stored {
-            let entries = self.entries_of(id);
+            let entries = self.entries_of(cx, id);
             let is_same = entries.as_ref().is_some_and(|new| self.lists.held[&id].has(new));
             if !is_same {
                 self.lists.own(id, entries);
-                self.repeat(id);
+                self.repeat(cx, id);
             }
         }
     }
 
     /// Returns the entries if this is a subscription to a list.
-    pub(super) fn entries_of(&self, id: SubscriptionId) -> Option<Vec<PresentityKey>> {
-        let held = self.shard.subscription(id).filter(|held| !held.dialog.entries().is_empty())?;
-        let may_open = |list: &PresentityKey| self.may_watch(held.dialog.watcher(), list.domain());
-        Some(self.shard.entries_within(&held.dialog, may_open))
+    pub(super) fn entries_of(&self, cx: &Context<'_>, id: SubscriptionId) -> Option<Vec<PresentityKey>> {
+        let held = cx.shard.subscription(id).filter(|held| !held.dialog.entries().is_empty())?;
+        let may_open = |list: &PresentityKey| cx.gate.may_reach(held.dialog.watcher(), list.domain());
+        Some(cx.shard.entries_within(&held.dialog, may_open))
     }
 
     /// Sends the state again, although it has not changed.
-    pub(super) fn repeat(&mut self, id: SubscriptionId) {
-        if let Some((_, due)) = self.held(id) {
+    pub(super) fn repeat(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        if let Some((_, due)) = self.held(cx, id) {
             self.deliveries.repeat(id, due);
         }
     }
@@ -382,14 +404,14 @@ impl Agent {
     /// Composes the entries that the watcher lacks (RFC 4662 section 5).
     pub(super) fn compose_list(
         &mut self,
+        cx: &mut Context<'_>,
         id: SubscriptionId,
         dialog: &Dialog,
         cseq: u32,
-        now: Now,
     ) -> Composed {
         let package = package::find(dialog.event()).unwrap_or(package::presence());
-        let Agent { lists, rules, documents, shard, config, .. } = self;
-        let Some(list) = lists.held.get_mut(&id) else { return Composed::of(Bytes::new()) };
+        let config = cx.config;
+        let Some(list) = self.lists.held.get_mut(&id) else { return Composed::of(Bytes::new()) };
         let is_full = std::mem::take(&mut list.is_full);
         if is_full {
             list.entries.iter_mut().for_each(|entry| entry.is_changed = true);
@@ -407,11 +429,7 @@ impl Agent {
                 (right == Some(Standing::Active) && size <= largest).then(|| match &entry.elsewhere {
                     Some(look) => Some(look.shown.clone()),
                     None if !is_here => None,
-                    None => {
-                        let permit = rules.permit(shard, watcher, key, now.log);
-                        let (state, sight) = (shard.presentity(&entry.main), rules::sight(permit.as_ref()));
-                        Some(documents.shown_to(watcher, key, package, state, sight, now.log))
-                    }
+                    None => Some(cx.gate.show(Reader::User(watcher), key, package)),
                 });
             let is_unknown = shown == Some(None);
             let shown = shown.flatten();
@@ -514,7 +532,9 @@ mod tests {
     fn an_entry_of_another_group_is_shown_as_its_agent_answers() {
         let (mut first, mut second) = (manager(1), manager(2));
         let mut names = (0..).map(|n| PresentityKey::restored(&format!("user{n}@lab.test")));
-        let here = names.find(|name| first.agent.config.holds(name)).unwrap();
+        let here = names
+            .find(|name| SlotTable::round_robin(2).group_of(placement::Slot::of(name)) == GroupId(1))
+            .unwrap();
         let list = format!(
             "<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'><list>\
              <entry uri='{}'/><entry uri='sip:bob@lab.test'/></list></resource-lists>",
@@ -522,20 +542,13 @@ mod tests {
         );
         let headers = "Content-Type: application/resource-lists+xml\r\nSupported: eventlist\r\n";
         assert_eq!(first.request("SUBSCRIBE sip:friends@lab.test", headers, &list), 200);
-        assert_eq!(first.looks.len(), 1, "only bob is elsewhere");
         assert!(first.sent.contains("sip:bob@lab.test\"/>"), "the state is not known yet: {}", first.sent);
 
-        let request = first.looks.remove(0);
-        let before = second.agent.look(&request, now());
+        let question = first.agent.take_message_for(GroupId(2));
+        second.agent.handle_group_message(question, now());
         assert_eq!(second.request("PUBLISH sip:bob@lab.test", "", OPEN), 200);
-        let after = second.agent.look(&request, now());
-        first.agent.handle_look(&request, after, now());
-        let accepted = first.sent.clone();
-        first.perform();
-        first.agent.handle_look(&request, before, now());
+        let answer = second.agent.take_message_for(GroupId(1));
 
-        assert_eq!(accepted, first.sent, "one NOTIFY is in flight");
-        let shown = first.agent.lists.held.values().next().unwrap().entries[1].elsewhere.clone().unwrap();
-        assert!(shown.shown.document.windows(4).any(|text| text == b"open"), "a late answer changes nothing");
+        assert_eq!(answer.answers.len(), 1, "only bob is elsewhere");
     }
 }

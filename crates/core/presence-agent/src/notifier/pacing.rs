@@ -10,7 +10,8 @@ use std::time::Duration;
 use sip::Instant;
 use sip::header::Event;
 
-use crate::agent::{Agent, Now};
+use super::Notifier;
+use crate::context::Context;
 use crate::shard::SubscriptionId;
 
 /// The subscriptions with a rate.
@@ -113,17 +114,17 @@ impl Pacing {
     }
 }
 
-impl Agent {
+impl Notifier {
     /// Sends the NOTIFYs that waited, and repeats those that watchers want in any case.
-    pub(crate) fn run_pacing(&mut self, now: Now) {
-        while let Some(id) = self.pacing.take_due(now.monotonic) {
-            let Some(held) = self.shard.subscription(id) else { continue };
+    pub fn run_pacing(&mut self, cx: &mut Context<'_>) {
+        while let Some(id) = self.pacing.take_due(cx.now.monotonic) {
+            let Some(held) = cx.shard.subscription(id) else { continue };
             let longest = Rates::recorded(held.dialog.rates()).longest;
             let must_be_sent =
                 self.pacing.held.get(&id).zip(longest).map(|(paced, longest)| paced.sent + longest);
-            if must_be_sent.is_some_and(|at| at <= now.monotonic) {
-                self.repeat(id);
-                self.wake(id);
+            if must_be_sent.is_some_and(|at| at <= cx.now.monotonic) {
+                self.repeat(cx, id);
+                self.wake(cx, id);
             } else {
                 // What waited may be a change of the rules only, or turn out to be invisible to the watcher.
                 self.pacing.set_due(id, must_be_sent);

@@ -2,22 +2,16 @@
 
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
-use presence::package::{Facts, Package, Watcher};
-use presence::time::Timestamp;
+use presence::package::{Facts, Watcher};
 use proto::v1::Standing;
 
-use crate::notifier::rules::Rules;
-use crate::shard::{Dialog, Ended, Shard, Subscription, SubscriptionId};
+use crate::context::Context;
+use crate::shard::{Dialog, Ended, Subscription, SubscriptionId};
 
 /// Composes the watchers of the presentity of `dialog`. Whether the watcher of a list may see it, only the owner of that
 /// subscription knows from billing; here the rules alone tell it.
-pub(crate) fn compose(
-    shard: &Shard,
-    rules: &mut Rules,
-    dialog: &Dialog,
-    package: &Package,
-    now: Timestamp,
-) -> Composed {
+pub(crate) fn compose(cx: &mut Context<'_>, dialog: &Dialog) -> Composed {
+    let (shard, package) = (cx.shard, dialog.package());
     let key = PresentityKey::restored(dialog.presentity());
     let is_watched = |held: &Subscription| package.reports_on == Some(held.dialog.event());
     let watcher = |id: SubscriptionId, held: &Subscription, is_pending| Watcher {
@@ -33,8 +27,8 @@ pub(crate) fn compose(
     for id in shard.list_subscriptions() {
         let held = shard.subscription(id).filter(|held| is_watched(held));
         let Some(held) = held.filter(|held| shard.is_listed(&held.dialog, &key)) else { continue };
-        let permit = rules.permit(shard, held.dialog.watcher(), key.as_str(), now);
-        let standing = permit.map_or(Standing::Active, |permit| permit.standing(Standing::Active));
+        let standing =
+            cx.gate.standing(held.dialog.watcher(), key.as_str(), held.dialog.package(), Standing::Active);
         if standing != Standing::Rejected {
             watchers.push(watcher(id, held, standing == Standing::Pending));
         }

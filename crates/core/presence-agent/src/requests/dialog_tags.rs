@@ -11,6 +11,7 @@ use placement::{ClusterId, Slot};
 use presence::repeat::{RepeatKey, RequestId};
 use sip::{Checked, Message, Name, RequestKeys, Secret, hex};
 
+use crate::shard::Capability;
 use crate::shard::Level;
 
 #[derive(Clone, Debug)]
@@ -34,7 +35,7 @@ impl DialogTags {
 
     /// Returns the identity of a request. Repeats have the same one; a new request with the same content does not.
     pub fn request_id(&self, request: &Message, checked: Option<&Checked<'_>>, level: Level) -> RequestId {
-        if level < Level::SECOND {
+        if !level.has(Capability::RequestBranches) {
             return RequestId::of_key(self.repeat_key(request, checked));
         }
         // The phone's own Via is the last one. It may have no branch (RFC 2543).

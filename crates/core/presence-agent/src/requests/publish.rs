@@ -120,8 +120,9 @@ fn expires(
     if_match: &str,
     config: &Config,
 ) -> Result<u32, Refusal> {
-    let min = if package.is_brief { 0 } else { config.publish.min };
-    let expires = lifetime(request.expires().map_err(Refusal::Fault)?, Expires { min, ..config.publish })?;
+    let min = if package.is_brief { 0 } else { config.settings.publish.min };
+    let expires =
+        lifetime(request.expires().map_err(Refusal::Fault)?, Expires { min, ..config.settings.publish })?;
     check_type(request, package)?;
     if request.body().is_empty() && if_match.is_empty() {
         return Err(Refusal::BadBody("an initial publication needs a body".into()));

@@ -113,7 +113,7 @@ fn action(request: &Message, checked: &Checked<'_>, config: &Config) -> Result<R
         Contacts::List(contacts) if contacts.is_empty() => Ok(RegisterAction::Query),
         Contacts::List(contacts) if contacts.len() > MAX_CONTACTS => Err(Refusal::bad("Too Many Contacts")),
         Contacts::List(contacts) => {
-            let bindings = contacts.iter().map(|contact| binding(contact, expires, config.register));
+            let bindings = contacts.iter().map(|contact| binding(contact, expires, config.settings.register));
             Ok(RegisterAction::Bind(bindings.collect::<Result<_, _>>()?))
         }
     }

@@ -10,8 +10,8 @@ use sip::{Fault, Message, Name, ResponseWriter, Uri};
 
 use crate::bound::Bound;
 use crate::config::Config;
+use crate::features::calls::SDP;
 use crate::requests::common::extensions;
-use crate::requests::sdp;
 use crate::shard::CommandRefusal;
 
 /// The methods that this server supports (RFC 3261 section 20.5).
@@ -116,6 +116,7 @@ impl Refusal {
             Refusal::TooMuch { bound: Bound::SubscriptionsPerSource, .. } => {
                 (480, Some("Too Many Subscriptions From This Address"))
             }
+            Refusal::TooMuch { bound: Bound::WrongPasswords, .. } => (480, Some("Too Many Wrong Passwords")),
             Refusal::TooMuch { .. } => (480, Some("Too Many Requests Of This Account")),
             Refusal::NoSuchDigit => (484, Some("No Such Status Digit")),
             Refusal::Command(refusal) => refusal_status(refusal),
@@ -147,7 +148,7 @@ fn refusal_status(refusal: &CommandRefusal) -> (u16, Option<&'static str>) {
         // Only programs change documents.
         CommandRefusal::DocumentChanged => (500, None),
         CommandRefusal::CallEnded => (481, Some("Call Has Ended")),
-        CommandRefusal::OutdatedId => (503, None),
+        CommandRefusal::OutdatedId | CommandRefusal::Late => (503, None),
         CommandRefusal::Malformed(_) => (400, None),
     }
 }
@@ -260,7 +261,7 @@ pub(crate) fn accepted_call(request: &Message, to_tag: &str, contact: &str, sess
         .copy(Name::RecordRoute)
         .header("Contact", format_args!("<{contact}>"))
         .header("Allow", ALLOW)
-        .body(sdp::CONTENT_TYPE, session.as_bytes())
+        .body(SDP, session.as_bytes())
         .finish()
 }
 

@@ -15,13 +15,14 @@ use sip::{Checked, FlowToken, Message, Name, Scheme, Secret, uri};
 
 use crate::auth::Authorisation;
 use crate::config::Config;
+use crate::features::calls::feature_keys;
 use crate::notifier::pacing::Rates;
 use crate::requests::common::{
     at_most, extensions, lifetime, own_contact, presentity, route_uri, route_user,
 };
 use crate::requests::dialog_tags::DialogTags;
-use crate::requests::feature_keys;
 use crate::requests::responses::Refusal;
+use crate::shard::Capability;
 use crate::shard::{Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues};
 
 #[derive(Debug)]
@@ -119,7 +120,7 @@ impl SubscribeRequest {
             (Some(_), None) => PresentityKey::of(to.uri).ok_or(Refusal::UnknownDialog)?,
             (None, _) => presentity(request.request_uri(), config)?,
         };
-        let expires = lifetime(request.expires().map_err(Refusal::Fault)?, config.subscribe)?;
+        let expires = lifetime(request.expires().map_err(Refusal::Fault)?, config.settings.subscribe)?;
         let accept = accepted(request, package)?;
         let target = remote_target(&checked.contacts)?;
         if request.values(Name::RecordRoute).map(|route| route.len() + 16).sum::<usize>() > LONGEST_ROUTE_SET
@@ -176,7 +177,7 @@ impl SubscribeRequest {
             package::PRESENCE if self.is_of_linphone => PRESENCE_OF_LINPHONE,
             name => name,
         };
-        let event = request.event().ok().flatten().filter(|_| level >= Level::SECOND);
+        let event = request.event().ok().flatten().filter(|_| level.has(Capability::DialogValues));
         let rates = event.map_or(Rates::default(), |event| Rates::requested(&event));
         name.to_owned() + &rates.parameters()
     }

@@ -243,6 +243,11 @@ impl Dialog {
         }
     }
 
+    /// Returns the package. Only a newer build records a package that this build lacks, and then this build does not start.
+    pub fn package(&self) -> &'static package::Package {
+        package::find(self.event()).unwrap_or(package::presence())
+    }
+
     /// Returns the parameters with the rates that the watcher wants (RFC 6446), with a semicolon before each.
     pub fn rates(&self) -> &str {
         self.split_event().1

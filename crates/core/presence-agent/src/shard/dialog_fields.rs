@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use proto::v1;
 use smallvec::SmallVec;
 
+use super::Capability;
 use super::Level;
 use super::shared_text::SharedValues;
 
@@ -59,7 +60,7 @@ impl<'a> DialogFields<'a> {
 
     /// Writes the fields into a command or record.
     pub fn write(&self, subscribe: &mut v1::Subscribe, level: Level) {
-        if level < Level::SECOND {
+        if !level.has(Capability::DialogValues) {
             subscribe.dialog = self.lines();
             return;
         }

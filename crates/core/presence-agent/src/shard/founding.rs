@@ -57,6 +57,7 @@ impl Founding {
                 // These describe managers that no longer exist.
                 header.nodes.clear();
                 header.checksums.clear();
+                header.uploads.clear();
             }
             Kind::Slot(slot) => {
                 for presentity in &mut slot.presentities {

@@ -31,6 +31,7 @@ pub(super) struct Indexes {
     /// Subscriptions that began, ended, or wait no longer, until the command has been applied.
     changed_watchers: Vec<Subscription>,
     pub domains: Domains,
+    pub addresses: super::documents::Addresses,
     /// The users with messages.
     mailboxes: BTreeSet<PresentityKey>,
 }

@@ -1,30 +1,80 @@
-//! The level of the rules that all replicas of a group follow, so that builds of two releases hold the same state.
+//! The levels of the rules that all replicas of a group follow, and the capabilities of each level.
 //!
-//! A command that older builds do not know, or apply differently, is proposed only once the group has reached its
-//! level. A manager's Boot raises the level after all members have announced support for it. It never falls.
+//! A command that older builds do not know, or apply differently, is proposed only once the group has its capability. A
+//! manager's Boot raises the level after all members have announced support for the level. A level never falls.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(u32);
 
-impl Level {
-    /// The rules of the first release.
-    pub const FIRST: Level = Level(1);
-    /// Repeats of a request are recognised by Contact, Event, Expires and the phone's branch too. A new publication
-    /// of a client replaces its previous one. A REGISTER must raise the CSeq of its Call-ID. Decisions of a leader
-    /// carry its term.
-    pub const SECOND: Level = Level(2);
-    /// The highest level that this build supports.
-    pub const HIGHEST: Level = Level::SECOND;
+/// What a level adds. Level 1 is release f011ab3, level 2 is release ff99d2f.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Capability {
+    // Level 2
+    /// Repeats of a request are recognised by Contact, Event, Expires and the phone's branch too. A new publication of a client
+    /// replaces its previous one. A REGISTER must raise the CSeq of its Call-ID.
+    RequestBranches,
+    /// Decisions of a leader carry its term.
+    LeaderTerms,
+    /// Starts and takeovers take several commands, and the leader moves subscriptions between live managers.
+    Rebalancing,
+    /// Names that level 1 stored as typed are moved to their keys.
+    NameMigration,
+    /// Rules, lists, messages and the other documents of the crate `facts`.
+    StoredDocuments,
+    /// Event packages besides `presence`, and other forms of its documents.
+    Packages,
+    /// The values of a dialog are fields, and include lists and rates.
+    DialogValues,
+    /// A binding has the route to its phone.
+    PhoneRoutes,
 
-    /// 0 is the first level: the first release writes none.
+    // Level 3
+    /// A write of a program has a deadline in log time.
+    Deadlines,
+    /// A change of a stored document has a repeat key, and a removed message leaves its repeat key.
+    DocumentRepeats,
+    /// A stored document may be larger than one command.
+    DocumentParts,
+    /// A stored list may have display names.
+    NamedLists,
+    /// A change of the call rules is shown on the keys of phones.
+    CallRulesOnKeys,
+}
+
+impl Level {
+    pub const FIRST: Level = Level(1);
+    pub const SECOND: Level = Level(2);
+    pub const THIRD: Level = Level(3);
+    /// The highest level that this build supports.
+    pub const HIGHEST: Level = Level::THIRD;
+
+    /// 0 is level 1, which writes no level.
     pub fn new(recorded: u32) -> Level {
         Level(recorded.max(Level::FIRST.0))
     }
 
-    /// Returns the value for commands and snapshots: 0 for the first level, so that replicas of the first release
-    /// write the same bytes.
+    pub fn has(self, capability: Capability) -> bool {
+        self >= capability.level()
+    }
+
+    pub fn number(self) -> u32 {
+        self.0
+    }
+
+    /// Returns the value for commands and snapshots: 0 for level 1, so that its replicas write the same bytes.
     pub fn recorded(self) -> u32 {
         if self == Level::FIRST { 0 } else { self.0 }
+    }
+}
+
+impl Capability {
+    pub fn level(self) -> Level {
+        use Capability::*;
+        match self {
+            RequestBranches | LeaderTerms | Rebalancing | NameMigration | StoredDocuments | Packages
+            | DialogValues | PhoneRoutes => Level::SECOND,
+            Deadlines | DocumentRepeats | DocumentParts | NamedLists | CallRulesOnKeys => Level::THIRD,
+        }
     }
 }
 

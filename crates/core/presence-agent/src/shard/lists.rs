@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use facts::Fact;
 use placement::PresentityKey;
 use presence::format::resource_lists::MOST_ENTRIES;
 
-use super::{Dialog, Shard, StoredDocuments, SubscriptionId};
+use super::{Dialog, Shard, SubscriptionId};
 
 /// Returns the key of an entry of a watcher's own list: the key itself, or a URI.
 fn entry_key(entry: &str) -> PresentityKey {
@@ -49,22 +50,17 @@ impl Shard {
         self.list(address).or_else(|| self.own_list(address, watcher)).is_some()
     }
 
-    /// Returns whether any domain has documents.
-    pub fn has_domain_documents(&self) -> bool {
-        !self.indexes.domains.is_empty()
-    }
-
     /// Returns the subscriptions to lists.
     pub fn list_subscriptions(&self) -> impl Iterator<Item = SubscriptionId> {
         self.indexes.lists.iter().copied()
     }
 
     fn list(&self, address: &str) -> Option<&str> {
-        self.text(address, StoredDocuments::LIST)
+        self.text(address, Fact::List)
     }
 
     fn own_list(&self, address: &str, watcher: &str) -> Option<&str> {
-        let mut lists = self.text(watcher, StoredDocuments::OWN_LISTS)?.lines();
+        let mut lists = self.text(watcher, Fact::OwnLists)?.lines();
         lists.find_map(|list| {
             // A new list is empty.
             let (own, entries) = list.split_once(' ').unwrap_or((list, ""));
@@ -72,8 +68,8 @@ impl Shard {
         })
     }
 
-    fn text(&self, presentity: &str, name: &str) -> Option<&str> {
-        let held = self.presentity_of(presentity)?.documents.get(name)?;
+    fn text(&self, presentity: &str, fact: Fact) -> Option<&str> {
+        let held = self.presentity_of(presentity)?.documents.get(fact)?;
         std::str::from_utf8(&held.document).ok()
     }
 

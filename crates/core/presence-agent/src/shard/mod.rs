@@ -11,6 +11,7 @@
 mod checksums;
 mod dialog;
 mod dialog_fields;
+mod documents;
 mod founding;
 mod history;
 mod indexes;
@@ -30,6 +31,7 @@ mod subscriptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use facts::Fact;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
@@ -43,15 +45,18 @@ use proto::v1::command::Kind;
 
 use crate::bound::Bound;
 use checksums::Checksums;
+pub(crate) use documents::MAX_PART;
+use documents::Uploads;
 use indexes::{Deadline, Indexes};
 use slots::Slots;
 
+use crate::mutants::{Mutant, broken};
 pub use dialog::Dialog;
 pub(crate) use dialog::PRESENCE_OF_LINPHONE;
 pub use dialog_fields::DialogFields;
 pub use founding::Founding;
 pub use history::{History, HistoryEntry, SourceEvent, SourceEventKind};
-pub use level::Level;
+pub use level::{Capability, Level};
 pub(crate) use lists::STORED;
 pub use name_migration::OldName;
 pub use owners::NodeState;
@@ -59,6 +64,7 @@ pub(crate) use presentity::has_own_position;
 use presentity::{Changed, Expired};
 pub use presentity::{Presentity, Source};
 use shared_text::SharedText;
+
 pub use shared_text::SharedValues;
 pub use snapshot::{BadSnapshot, ShardSnapshot};
 pub use stored_documents::{StoredDocument, StoredDocuments};
@@ -76,6 +82,9 @@ pub struct Shard {
     stamp: Timestamp,
     position: Position,
     level: Level,
+    /// The group was founded at level 3 or later; see [`Shard::is_strict`].
+    is_strict: bool,
+    uploads: Uploads,
     /// The term of the entry whose commands are being applied.
     term: u64,
 }
@@ -116,6 +125,8 @@ pub enum CommandRefusal {
     QuotaUsedUp(u32),
     #[error("the document has been changed meanwhile; read it again")]
     DocumentChanged,
+    #[error("the change reached the log after its deadline, and was not stored")]
+    Late,
     #[error("the call has ended; another dispatcher has reported that")]
     CallEnded,
     /// Never a response: the request is identified again and proposed once more.
@@ -130,8 +141,10 @@ pub enum CommandRefusal {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     PresentityChanged(PresentityKey),
-    /// The document with this name, about a presentity or a domain.
-    DocumentChanged(PresentityKey, String),
+    /// A document about a presentity or a domain.
+    DocumentChanged(PresentityKey, Fact),
+    /// The further addresses of the user with this main address.
+    AddressesChanged(PresentityKey),
     /// A phone of a user with messages has registered.
     Registered(PresentityKey),
     /// The history of a presentity has a new entry.
@@ -205,9 +218,13 @@ impl Shard {
     fn perform(&mut self, command: Kind, moment: Moment) -> Applied {
         match command {
             Kind::Publish(publish) => self.publish(publish, moment),
+            Kind::SetSource(source) if self.is_outdated(source.term) => Applied::done(),
             Kind::SetSource(source) => self.set_source(source, moment),
             Kind::Register(register) => self.register(register, moment),
             Kind::SetDocument(set) => self.set_document(set, moment),
+            Kind::Upload(upload) => {
+                self.uploads.add(upload, moment.now).map_or_else(Applied::refused, |()| Applied::done())
+            }
             Kind::Subscribe(subscribe) => self.subscribe(subscribe, moment),
             Kind::EndSubscription(end) => self.end_subscription(SubscriptionId(end.id), end.epoch, moment),
             Kind::Judge(judge) => self.set_subscription_state(&judge, moment),
@@ -216,6 +233,9 @@ impl Shard {
             Kind::Expire(expire) => self.expire(Timestamp(expire.upto), moment),
             Kind::Boot(boot) => {
                 self.level = self.level.max(Level::new(boot.level));
+                // A restored backup has no nodes either, but it has records.
+                self.is_strict |=
+                    self.level >= Level::THIRD && self.is_new() && self.slots.values().next().is_none();
                 self.boot(&boot)
             }
             Kind::Delivered(delivered) => self.delivered(delivered),
@@ -244,6 +264,16 @@ impl Shard {
     /// Returns the level of the rules that this group follows.
     pub fn level(&self) -> Level {
         self.level
+    }
+
+    /// Returns whether the rules that refuse more than level 2 did are on by default, because no user relies on their absence.
+    pub fn is_strict(&self) -> bool {
+        self.is_strict
+    }
+
+    /// Returns whether the Boot of this start of a manager is in the log.
+    pub fn has_booted(&self, node: NodeId, incarnation: u64) -> bool {
+        self.node(node).is_some_and(|state| state.incarnation == incarnation)
     }
 
     /// Returns the latest timestamp of an entry.
@@ -297,14 +327,6 @@ impl Shard {
         held.map(|(key, presentity)| (key, presentity.as_ref()))
     }
 
-    /// Returns the presentities whose history was deleted, with the positions of that. Reads all presentities.
-    pub fn deleted_histories(&self) -> Vec<(PresentityKey, Position)> {
-        let deleted = |(key, held): (&PresentityKey, &Presentity)| {
-            Some((key.clone(), held.documents.get(StoredDocuments::HISTORY_DELETED)?.changed_at))
-        };
-        self.presentities().filter_map(deleted).collect()
-    }
-
     pub fn node(&self, node: NodeId) -> Option<&NodeState> {
         self.nodes.get(&node)
     }
@@ -339,7 +361,7 @@ impl Shard {
     /// Returns whether a request was proposed before the level rose to 2, and is committed afterwards. Another copy then
     /// may have an id of level 2, so both would be applied.
     fn has_outdated_id(&self, request: &RequestId) -> bool {
-        self.level >= Level::SECOND && !request.has_branch()
+        self.level.has(Capability::RequestBranches) && !request.has_branch()
     }
 
     fn publish(&mut self, publish: v1::Publish, moment: Moment) -> Applied {
@@ -371,6 +393,9 @@ impl Shard {
         let (slot, request) = (Slot::of(&key), RequestId::asked(&source.repeat_key, moment.now));
         if self.slots.get(slot).and_then(|state| state.find_tombstone(&request)).is_some() {
             return Applied::done();
+        }
+        if moment.is_after(source.deadline) {
+            return Applied::refused(CommandRefusal::Late);
         }
         // Several dispatchers may observe a call. The end has its own tombstone, as if it were a request.
         let call = RequestId::of_key(RepeatKey::from_bytes(&source.call));
@@ -409,34 +434,6 @@ impl Shard {
         applied
     }
 
-    fn set_document(&mut self, set: v1::SetDocument, moment: Moment) -> Applied {
-        let (key, name) = (PresentityKey::restored(&set.presentity), set.name.clone());
-        let is_message = StoredDocuments::is_message(&name) && !set.document.is_empty();
-        if is_message && self.indexes.message_bytes() + set.document.len() > StoredDocuments::MESSAGE_BYTES {
-            return Applied::refused(CommandRefusal::TooMany(
-                StoredDocuments::MESSAGE_BYTES,
-                Bound::Messages,
-            ));
-        }
-        let mut is_new = false;
-        let applied = self.change(key.clone(), Slot::of(&key), EntityTag::default(), moment, |presentity| {
-            let is_shown = [StoredDocuments::RULES, StoredDocuments::PERMANENT_STATUS].contains(&&*set.name);
-            let deletes_history = set.name == StoredDocuments::HISTORY_DELETED && !set.document.is_empty();
-            is_new = presentity.documents.set(set, moment)?;
-            if is_new && deletes_history {
-                presentity.history.clear();
-            }
-            let visibly = is_new && is_shown;
-            if visibly {
-                presentity.position = moment.at;
-                presentity.positions.set_all(moment.at);
-            }
-            Ok((Outcome::Done, Changed { visibly, ..Changed::default() }))
-        });
-        self.index_domain(&key);
-        applied.with(is_new.then_some(Effect::DocumentChanged(key, name)))
-    }
-
     /// Changes a presentity. Requests whose records the change removes get a tombstone with `tag`.
     fn change(
         &mut self,
@@ -466,14 +463,6 @@ impl Shard {
         Applied::outcome(outcome).with(recorded).with(changed).with(full.map(Effect::LimitReached))
     }
 
-    fn index_domain(&mut self, key: &PresentityKey) {
-        if key.is_domain() {
-            let held = self.presentity(key).into_iter().flat_map(|held| held.documents.iter());
-            let changed_at = held.map(|(_, document)| document.changed_at).max();
-            self.indexes.domains.set(key.domain(), changed_at);
-        }
-    }
-
     /// Marks the presentities whose watchers changed, if they subscribe to that (RFC 3857).
     fn report_watchers(&mut self, at: Position) -> Vec<Effect> {
         let mut changed = BTreeSet::new();
@@ -495,6 +484,7 @@ impl Shard {
 
     /// Removes the records that were due at `upto`. A record refreshed since has a later deadline and stays.
     fn expire(&mut self, upto: Timestamp, moment: Moment) -> Applied {
+        self.uploads.drop_late(moment.now);
         let mut effects = Vec::new();
         for deadline in self.indexes.deadlines.take_due(upto.min(moment.now), Self::EXPIRED_PER_COMMAND) {
             match deadline {
@@ -539,6 +529,13 @@ impl Shard {
             state.presentities.remove(key);
         }
         self.indexes.presentity_changed(key, &change);
+    }
+}
+
+impl Moment {
+    /// Returns whether a command with this deadline is late; 0 is no deadline.
+    fn is_after(self, deadline: u64) -> bool {
+        deadline != 0 && deadline < self.now.0 && !broken(Mutant::NoDeadline)
     }
 }
 

@@ -9,9 +9,10 @@ use placement::{NodeId, Slot, rendezvous};
 use presence::position::Position;
 use proto::v1;
 
+use super::Capability;
 use super::indexes::Domains;
 use super::slots::SlotState;
-use super::{Applied, CommandRefusal, Effect, Level, Presentity, Shard, Subscription, SubscriptionId};
+use super::{Applied, CommandRefusal, Effect, Presentity, Shard, Subscription, SubscriptionId};
 
 /// Subscriptions that get a new epoch with one Boot, so that it takes some milliseconds. All replicas must use the same number. Few
 /// in tests, so that they have several commands.
@@ -64,7 +65,7 @@ impl Shard {
         if boot.incarnation <= known.incarnation {
             return Applied::done();
         }
-        let next_slot = match self.level < Level::SECOND {
+        let next_slot = match !self.level.has(Capability::Rebalancing) {
             true => Slot::COUNT,
             false => self.slots_of(node, boot.from_slot as u16, RAISED),
         };

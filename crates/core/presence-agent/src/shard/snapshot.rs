@@ -18,6 +18,7 @@ use proto::v1;
 use proto::v1::snapshot_chunk::Kind;
 
 use super::checksums::Checksums;
+use super::documents::Uploads;
 use super::presentity::own;
 use super::shared_text::SharedText;
 use super::slots::{SlotState, Slots, Tombstone};
@@ -69,6 +70,8 @@ impl Shard {
             nodes: nodes.collect(),
             checksums: self.checksums.records(),
             level: self.level.recorded(),
+            is_strict: self.is_strict,
+            uploads: self.uploads.records(),
         }
     }
 
@@ -89,7 +92,7 @@ impl Shard {
         let keys: Vec<_> = shard.presentities().map(|(key, _)| key.clone()).collect();
         for key in &keys {
             shard.update_indexes(key);
-            shard.index_domain(key);
+            shard.index_documents(key);
         }
         has_header.then_some(shard).ok_or(BadSnapshot::Headless)
     }
@@ -97,6 +100,8 @@ impl Shard {
     fn restore_header(&mut self, header: v1::ShardHeader) {
         self.stamp = Timestamp(header.stamp);
         self.level = Level::new(header.level);
+        self.is_strict = header.is_strict;
+        self.uploads = Uploads::restored(header.uploads);
         self.checksums = Checksums::restored(header.checksums);
         for node in header.nodes {
             let state = NodeState {

@@ -1,11 +1,11 @@
-//! The documents about a presentity that its owner or an operator maintains: rules and lists. They do not expire.
+//! The stored documents of a presentity, by the names of the crate `facts`. They do not expire.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use placement::PresentityKey;
+use facts::Fact;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+
 use proto::v1;
 
 use super::presentity::own;
@@ -25,63 +25,31 @@ pub struct StoredDocument {
 }
 
 impl StoredDocuments {
-    /// Rules that decide who may see the presentity; of a domain: for its users without a rule that matches.
-    pub const RULES: &str = "pres-rules";
-    /// The presentities of the list with this address, separated by spaces.
-    pub const LIST: &str = "list";
-    /// The lists that a user made for itself (RFC 4826 section 4): in each line the address of a list and its presentities.
-    pub const OWN_LISTS: &str = "own-lists";
-    /// A status that a user published for all time (RFC 4827).
-    pub const PERMANENT_STATUS: &str = "pidf-manipulation";
-    /// What happens to the calls of a user.
-    pub const CALL_RULES: &str = "call-rules";
-    /// When a user is in meetings, or where to read that.
-    pub const CALENDAR: &str = "calendar";
-    /// A connector that came through the API. Its presentity is [`Self::of_connector`].
-    pub const CONNECTOR: &str = "connector";
-    /// The main address of the user who has this one too.
-    pub const ADDRESS_OF: &str = "address-of";
-    /// The names of the messages for a user begin with this.
-    const MESSAGES: &str = "message:";
     /// The most bytes of all messages of a group.
-    pub const MESSAGE_BYTES: usize = 64 << 20;
-    /// Says that the history before the position of this document was deleted. It stays, so that managers that are down
-    /// delete it later. Its content is different each time.
-    pub const HISTORY_DELETED: &str = "history-deleted";
-    const CONNECTOR_KEY: &str = "connector:";
-    /// The most documents of a presentity.
-    const MOST: usize = 16;
+    pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
+    /// The most documents of a presentity, without messages.
+    const MAX_DOCUMENTS: usize = 16;
     /// The most messages for a user.
-    const MOST_MESSAGES: usize = 64;
-
-    /// Returns the key of the connector with this name. No address has it, because it has no domain.
-    pub fn of_connector(name: &str) -> PresentityKey {
-        PresentityKey::restored(&format!("{}{name}", Self::CONNECTOR_KEY))
-    }
-
-    /// Returns the name of the connector with this key.
-    pub fn connector(key: &PresentityKey) -> Option<&str> {
-        key.as_str().strip_prefix(Self::CONNECTOR_KEY)
-    }
+    const MAX_MESSAGES: usize = 64;
 
     /// Sets or removes a document. Returns whether that changed anything.
     pub(super) fn set(&mut self, set: v1::SetDocument, moment: Moment) -> Result<bool, CommandRefusal> {
-        let held = self.get(&set.name);
+        let stored = self.named(&set.name);
         // A repeated command. The name of a message identifies its request, but a copy has another time.
-        let is_copy = held.is_some() && !set.document.is_empty() && Self::is_message(&set.name);
-        if is_copy || held.map_or(&[][..], |held| &held.document) == set.document {
+        let is_copy = stored.is_some() && !set.document.is_empty() && is_message(&set.name);
+        if is_copy || stored.map_or(&[][..], |stored| &stored.document) == set.document {
             return Ok(false);
         }
-        if held.map_or(0, |held| held.changed_at.0) != set.replaces {
+        if stored.map_or(0, |stored| stored.changed_at.0) != set.replaces {
             return Err(CommandRefusal::DocumentChanged);
         }
-        let (most, bound) = match Self::is_message(&set.name) {
-            true => (Self::MOST_MESSAGES, Bound::Messages),
-            false => (Self::MOST, Bound::StoredDocuments),
+        let (max, bound) = match is_message(&set.name) {
+            true => (Self::MAX_MESSAGES, Bound::Messages),
+            false => (Self::MAX_DOCUMENTS, Bound::StoredDocuments),
         };
-        let is_alike = |name: &str| Self::is_message(name) == Self::is_message(&set.name);
-        if held.is_none() && self.iter().filter(|(name, _)| is_alike(name)).count() >= most {
-            return Err(CommandRefusal::TooMany(most, bound));
+        let is_alike = |name: &str| is_message(name) == is_message(&set.name);
+        if stored.is_none() && self.iter().filter(|(name, _)| is_alike(name)).count() >= max {
+            return Err(CommandRefusal::TooMany(max, bound));
         }
         if set.document.is_empty() {
             self.remove(&set.name);
@@ -91,22 +59,16 @@ impl StoredDocuments {
         Ok(true)
     }
 
-    pub fn get(&self, name: &str) -> Option<&StoredDocument> {
+    pub fn get(&self, fact: Fact) -> Option<&StoredDocument> {
+        self.named(fact.name())
+    }
+
+    pub fn named(&self, name: &str) -> Option<&StoredDocument> {
         self.0.as_ref()?.get(name)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, &StoredDocument)> {
-        self.0.iter().flat_map(|held| held.iter()).map(|(name, held)| (name.as_str(), held))
-    }
-
-    /// Returns the name of the message that this request brings.
-    pub fn message(request: RepeatKey) -> String {
-        [Self::MESSAGES, &sip::hex(&request.0)].concat()
-    }
-
-    /// Returns whether the document with this name is a message.
-    pub fn is_message(name: &str) -> bool {
-        name.starts_with(Self::MESSAGES)
+        self.0.iter().flat_map(|stored| stored.iter()).map(|(name, stored)| (name.as_str(), stored))
     }
 
     /// Returns the oldest message after this position.
@@ -120,7 +82,7 @@ impl StoredDocuments {
     }
 
     fn messages(&self) -> impl Iterator<Item = (&str, &StoredDocument)> {
-        self.iter().filter(|(name, _)| Self::is_message(name))
+        self.iter().filter(|(name, _)| is_message(name))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -133,19 +95,23 @@ impl StoredDocuments {
 
     /// Adds the documents that are missing here.
     pub(super) fn merge(&mut self, other: StoredDocuments) {
-        for (name, document) in other.0.into_iter().flat_map(|held| *held) {
+        for (name, document) in other.0.into_iter().flat_map(|stored| *stored) {
             self.0.get_or_insert_default().entry(name).or_insert(document);
         }
     }
 
     fn remove(&mut self, name: &str) {
-        if let Some(held) = &mut self.0 {
-            held.remove(name);
-            if held.is_empty() {
+        if let Some(stored) = &mut self.0 {
+            stored.remove(name);
+            if stored.is_empty() {
                 self.0 = None;
             }
         }
     }
+}
+
+fn is_message(name: &str) -> bool {
+    Fact::of_stored(name) == Some(Fact::Message)
 }
 
 #[cfg(test)]
@@ -168,7 +134,7 @@ mod tests {
         assert_eq!(set(&mut documents, 2, "two", 1), Ok(true));
         assert_eq!(set(&mut documents, 3, "lost", 1), Err(()));
 
-        assert_eq!(documents.get("pres-rules").unwrap().document, "two");
+        assert_eq!(documents.get(Fact::Rules).unwrap().document, "two");
     }
 
     #[test]
@@ -177,7 +143,7 @@ mod tests {
         let _ = set(&mut documents, 1, "one", 0);
 
         assert_eq!(set(&mut documents, 2, "one", 0), Ok(false));
-        assert_eq!(documents.get("pres-rules").unwrap().changed_at, Position(1));
+        assert_eq!(documents.get(Fact::Rules).unwrap().changed_at, Position(1));
 
         assert_eq!((set(&mut documents, 3, "", 1), set(&mut documents, 4, "", 1)), (Ok(true), Ok(false)));
         assert!(documents.is_empty());

@@ -36,6 +36,7 @@ fn named(steps: impl IntoIterator<Item = Step>) -> Vec<String> {
         Step::Cancel(_) => "cancel".to_owned(),
         Step::Answer(_, Answer::Elsewhere { target }) => target,
         Step::Answer(_, Answer::Refused { reason }) => reason,
+        Step::Answer(_, Answer::Forbidden) => "forbidden".to_owned(),
         Step::Wait => "wait".to_owned(),
     };
     steps.into_iter().map(name).collect()
@@ -49,6 +50,11 @@ fn decided(method: &str, line: &str, headers: &str) -> (Incoming, Vec<String>) {
     let decision = response("OPTIONS", line, headers);
     let step = incoming.decided(KEY, Some(&decision), START);
     (incoming, named([step]))
+}
+
+#[test]
+fn the_message_of_a_blocked_sender_is_not_delivered() {
+    assert_eq!(decided("MESSAGE", "403 Forbidden", "").1, ["forbidden"]);
 }
 
 #[test]

@@ -137,6 +137,7 @@ impl Proxy {
             .header("To", format_args!("<{uri}>"))
             .header("Call-ID", request.message.call_id())
             .header("CSeq", "1 OPTIONS")
+            .header(sip::ASKED_METHOD, request.message.method_text())
             .finish()
     }
 }

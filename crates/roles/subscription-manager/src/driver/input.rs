@@ -4,11 +4,12 @@ use calendar::Meeting;
 use placement::PresentityKey;
 use presence_agent::api::{ApiReply, ApiTicket};
 use presence_agent::auth::{Authorisation, Invalidated};
-use presence_agent::{Agent, LinkId, Look, LookRequest, Now, Ticket};
+use presence_agent::{Agent, GroupMessage, LinkId, Now, Ticket};
 use sip::Message;
 use tokio::sync::oneshot;
 
 use super::Driver;
+use presence_agent::jobs::JobInput;
 
 pub enum Input {
     Request {
@@ -22,13 +23,8 @@ pub enum Input {
         main: PresentityKey,
     },
     Response(Message),
-    /// The answer of another group.
-    Looked {
-        request: LookRequest,
-        look: Look,
-    },
-    /// A presentity of another group has changed.
-    ChangedElsewhere(PresentityKey),
+    FromGroup(GroupMessage),
+    Job(JobInput),
     Authorisation {
         ticket: Ticket,
         authorisation: Authorisation,

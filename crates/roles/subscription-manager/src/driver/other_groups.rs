@@ -2,7 +2,7 @@
 
 use placement::PresentityKey;
 use presence_agent::api::ApiReply;
-use presence_agent::{Agent, LinkId, LookRequest};
+use presence_agent::{Agent, LinkId};
 use sip::Message;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::oneshot;
@@ -19,43 +19,15 @@ impl Driver {
         }
     }
 
-    /// Lists of other groups may have this presentity.
-    pub(super) fn note_change(&mut self, key: &PresentityKey) {
-        for group in self.drivers.keys().filter(|group| **group != self.group.id()) {
-            self.unreported.entry(*group).or_default().insert(key.clone());
-        }
-    }
-
-    /// Sends the changed presentities to the other groups. A full queue gets the rest later.
-    pub(super) fn report_changes(&mut self) {
-        self.unreported.retain(|group, keys| {
-            let Some(driver) = self.drivers.get(group) else { return false };
-            while let Some(key) = keys.pop_first() {
-                if let Err(TrySendError::Full(Input::ChangedElsewhere(key))) =
-                    driver.try_send(Input::ChangedElsewhere(key))
-                {
-                    keys.insert(key);
-                    return true;
-                }
-            }
-            false
-        });
-    }
-
-    pub(super) fn look_elsewhere(&self, request: LookRequest) {
-        let driver = self.drivers.get(&self.demux.group_of(&request.entry)).cloned();
-        let own = self.own_inputs.clone();
-        tokio::spawn(async move {
-            let (reply, answer) = oneshot::channel();
-            let asked = request.clone();
-            let asked = Input::read(reply, move |driver, now| driver.agent.look(&asked, now));
-            if let Some(driver) = driver
-                && driver.send(asked).await.is_ok()
-                && let Ok(look) = answer.await
+    /// Sends what the agent has for other groups. A group with a full queue gets its message later.
+    pub(super) fn send_to_groups(&mut self) {
+        for (group, driver) in &self.drivers {
+            if self.agent.has_message_for(*group)
+                && let Ok(room) = driver.try_reserve()
             {
-                let _ = own.send(Input::Looked { request, look }).await;
+                room.send(Input::FromGroup(self.agent.take_message_for(*group)));
             }
-        });
+        }
     }
 
     /// Moves a presentity. Between groups, the other group commits a copy before this one removes its state.

@@ -1,11 +1,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use facts::Fact;
 use placement::PresentityKey;
 use proto::v1::command::Kind;
 
 use super::*;
-use crate::shard::{Applied, Effect, Outcome, Shard, StoredDocuments};
+use crate::shard::{Applied, Effect, Outcome, Shard};
 
 const ALICE: &str = "alice@lab.test";
 const DAY: u32 = 86_400;
@@ -291,8 +292,14 @@ fn a_deleted_history_is_empty_and_the_state_stays() {
     let mut log = Log::default();
     log.source("portal", "away");
     let delete = |replaces, document: &'static str| {
-        let (name, document) = (StoredDocuments::HISTORY_DELETED.to_owned(), document.into());
-        Kind::SetDocument(v1::SetDocument { presentity: ALICE.to_owned(), name, document, replaces })
+        let (name, document) = (Fact::HistoryDeleted.name().to_owned(), document.into());
+        Kind::SetDocument(v1::SetDocument {
+            presentity: ALICE.to_owned(),
+            name,
+            document,
+            replaces,
+            ..Default::default()
+        })
     };
 
     let deleted = log.apply(delete(0, "first"));

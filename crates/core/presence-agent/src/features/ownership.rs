@@ -15,14 +15,17 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use crate::agent::pending::Waiting;
-use crate::agent::{Agent, Leading, LinkId, Now, Silence};
+use crate::agent::{Leading, LinkId, Silence};
+use crate::config::Config;
+use crate::context::Context;
 use crate::notifier::next_hop::NextHop;
-use crate::shard::{Level, Subscription, SubscriptionId};
+use crate::shard::Capability;
+use crate::shard::{Subscription, SubscriptionId};
 
 #[derive(Debug, Default)]
 pub(crate) struct Ownership {
     /// The dispatchers that this node reaches and their connections.
-    pub reached: BTreeMap<SocketAddr, LinkId>,
+    reached: BTreeMap<SocketAddr, LinkId>,
     reached_since: Instant,
     is_proposed: bool,
     /// The live managers by rank, as the leader last determined them.
@@ -62,11 +65,14 @@ const NEXT_PASS: Duration = Duration::from_secs(5);
 const IDLE: Duration = Duration::from_secs(30);
 
 impl Ownership {
-    pub fn set_reached(&mut self, reached: BTreeMap<SocketAddr, LinkId>, now: Instant) {
+    /// Sets the connected dispatchers. Returns those with a new connection.
+    pub fn set_reached(&mut self, reached: BTreeMap<SocketAddr, LinkId>, now: Instant) -> Vec<SocketAddr> {
         if !self.reached.keys().eq(reached.keys()) {
             self.reached_since = now;
         }
-        self.reached = reached;
+        let before = std::mem::replace(&mut self.reached, reached);
+        let new = self.reached.iter().filter(|(address, link)| before.get(address) != Some(link));
+        new.map(|(address, _)| *address).collect()
     }
 
     pub fn reported(&mut self) {
@@ -99,97 +105,91 @@ impl Ownership {
         let reaching = self.present.iter().filter(|(_, manager)| manager.reached.contains(&next_hop));
         best(&mut reaching.map(|(rank, _)| *rank)).or_else(|| best(&mut self.present.keys().copied()))
     }
-}
 
-impl Agent {
     /// Commits the dispatchers that this node reaches, if they changed.
-    pub(crate) fn propose_reached(&mut self, now: Now) {
-        let ownership = &self.ownership;
-        let is_settled = now.monotonic - ownership.reached_since >= DISPATCHERS_SETTLE;
-        if !self.booted || ownership.is_proposed || !is_settled || self.shard.level() < Level::SECOND {
+    pub fn propose_reached(&mut self, cx: &mut Context<'_>) {
+        let is_settled = cx.now.monotonic - self.reached_since >= DISPATCHERS_SETTLE;
+        if self.is_proposed || !is_settled || !cx.shard.level().has(Capability::Rebalancing) {
             return;
         }
-        let known = self.shard.node(self.config.node);
-        if known.is_some_and(|known| !known.dispatchers.iter().eq(ownership.reached.keys())) {
-            let dispatchers = ownership.reached.keys().map(SocketAddr::to_string).collect();
-            let (node, incarnation) = (self.config.node.0, self.config.incarnation);
-            self.ownership.is_proposed = true;
-            self.propose(Waiting::Reach, Kind::Reach(v1::Reach { node, incarnation, dispatchers }));
-        }
-    }
-
-    /// Returns the id by which dispatchers rank a manager; `None` if the manager is unknown.
-    pub(crate) fn rank_of(&self, node: NodeId, silences: &[Silence]) -> Option<NodeId> {
-        match silences.iter().find(|of| of.node == node) {
-            Some(of) => Some(of.rank),
-            None => (node == self.config.node).then_some(self.config.rank),
+        let known = cx.shard.node(cx.config.node);
+        if known.is_some_and(|known| !known.dispatchers.iter().eq(self.reached.keys())) {
+            let dispatchers = self.reached.keys().map(SocketAddr::to_string).collect();
+            let (node, incarnation) = (cx.config.node.0, cx.config.incarnation);
+            self.is_proposed = true;
+            cx.outbox.propose(Waiting::Reach, Kind::Reach(v1::Reach { node, incarnation, dispatchers }));
         }
     }
 
     /// Runs one step at the leader. `present` are the live managers that may own subscriptions.
-    pub(crate) fn rebalance(
+    pub fn rebalance(
         &mut self,
+        cx: &mut Context<'_>,
         present: &[NodeId],
         Leading { term, silences, .. }: Leading<'_>,
-        now: Now,
     ) {
-        if self.shard.level() < Level::SECOND {
+        if !cx.shard.level().has(Capability::Rebalancing) {
             return;
         }
         let manager = |node: &NodeId| {
-            let reached = self.shard.node(*node)?.dispatchers.clone();
-            Some((self.rank_of(*node, silences)?, Manager { node: *node, reached }))
+            let reached = cx.shard.node(*node)?.dispatchers.clone();
+            Some((rank_of(cx.config, *node, silences)?, Manager { node: *node, reached }))
         };
         let present: BTreeMap<_, _> = present.iter().filter_map(manager).collect();
-        if self.ownership.present != present {
-            self.ownership.present = present;
-            self.ownership.next = Some(now.monotonic + MANAGERS_SETTLE);
-            (self.ownership.after, self.ownership.passes) = (None, 0);
+        if self.present != present {
+            self.present = present;
+            self.next = Some(cx.now.monotonic + MANAGERS_SETTLE);
+            (self.after, self.passes) = (None, 0);
         }
-        if self.ownership.moving > 0 || self.ownership.next.is_none_or(|at| now.monotonic < at) {
+        if self.moving > 0 || self.next.is_none_or(|at| cx.now.monotonic < at) {
             return;
         }
-        for (to, ids) in self.misplaced() {
-            self.ownership.moving += 1;
+        for (to, ids) in self.misplaced(cx) {
+            self.moving += 1;
             let ids = ids.into_iter().map(|id| id.0).collect();
             let moves = v1::MoveSubscriptions { term, to: to.0, ids };
-            self.propose(Waiting::MoveSubscriptions, Kind::MoveSubscriptions(moves));
+            cx.outbox.propose(Waiting::MoveSubscriptions, Kind::MoveSubscriptions(moves));
         }
-        if self.ownership.after.is_none() {
-            let again = std::mem::take(&mut self.ownership.skipped) && self.ownership.passes < PASSES;
-            self.ownership.passes = if again { self.ownership.passes + 1 } else { 0 };
-            self.ownership.next = Some(now.monotonic + if again { NEXT_PASS } else { IDLE });
+        if self.after.is_none() {
+            let again = std::mem::take(&mut self.skipped) && self.passes < PASSES;
+            self.passes = if again { self.passes + 1 } else { 0 };
+            self.next = Some(cx.now.monotonic + if again { NEXT_PASS } else { IDLE });
         }
     }
 
     /// Returns the next subscriptions to move, by their new manager. `after` is `None` at the end of a pass.
-    fn misplaced(&mut self) -> BTreeMap<NodeId, Vec<SubscriptionId>> {
-        let ownership = &self.ownership;
-        let (mut moves, mut found, mut after, mut skipped) = (BTreeMap::new(), 0, None, ownership.skipped);
-        for (checked, (id, held, presentity)) in self.shard.subscriptions_after(ownership.after).enumerate() {
+    fn misplaced(&mut self, cx: &mut Context<'_>) -> BTreeMap<NodeId, Vec<SubscriptionId>> {
+        let (mut moves, mut found, mut after, mut skipped) = (BTreeMap::new(), 0, None, self.skipped);
+        for (checked, (id, held, presentity)) in cx.shard.subscriptions_after(self.after).enumerate() {
             if checked == CHECKED_PER_STEP || found == MOVED_PER_STEP {
-                (self.ownership.after, self.ownership.skipped) = (after, skipped);
+                (self.after, self.skipped) = (after, skipped);
                 return moves;
             }
             after = Some(id);
-            let home =
-                ownership.assigned_manager(held).filter(|home| *home != held.owner && held.ended.is_none());
+            let home = self.assigned_manager(held).filter(|home| *home != held.owner && held.ended.is_none());
             let Some(home) = home else { continue };
             // The new owner would not know whether the watcher has the newest state, and would notify it again.
-            let due = self.shard.due_position_with(held, presentity);
-            let owner = self.shard.node(held.owner);
+            let due = cx.shard.due_position_with(held, presentity);
+            let owner = cx.shard.node(held.owner);
             let is_reached = owner.is_some_and(|owner| {
                 NextHop::of(&held.dialog).is_none_or(|hop| owner.dispatchers.contains(&hop.address))
             });
-            if is_reached && ownership.passes < PASSES && owner.is_some_and(|owner| owner.may_be_due(id, due))
-            {
+            if is_reached && self.passes < PASSES && owner.is_some_and(|owner| owner.may_be_due(id, due)) {
                 skipped = true;
                 continue;
             }
             moves.entry(home).or_insert_with(Vec::new).push(id);
             found += 1;
         }
-        (self.ownership.after, self.ownership.skipped) = (None, skipped);
+        (self.after, self.skipped) = (None, skipped);
         moves
+    }
+}
+
+/// Returns the id by which dispatchers rank a manager; `None` if the manager is unknown.
+pub(crate) fn rank_of(config: &Config, node: NodeId, silences: &[Silence]) -> Option<NodeId> {
+    match silences.iter().find(|of| of.node == node) {
+        Some(of) => Some(of.rank),
+        None => (node == config.node).then_some(config.rank),
     }
 }

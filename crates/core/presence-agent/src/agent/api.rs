@@ -1,8 +1,8 @@
 //! Requests of API clients: changing a source, reading, and inspecting this replica.
 
 use bytes::Bytes;
+use facts::Fact;
 use placement::{NodeId, PresentityKey, Slot};
-use presence::compositor::View;
 use presence::document_summary::summarize;
 use presence::format::message_summary::MessageSummary;
 use presence::package;
@@ -12,31 +12,44 @@ use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 
+use super::context;
 use crate::agent::pending::{AuthorisationPurpose, Waiting};
 use crate::agent::{Agent, Now, Output};
 use crate::api::{
     ApiReply, ApiTicket, Counts, LiveSource, PresentityState, ProgramCredentials, SetDocument, SetSource,
     WatcherState,
 };
+use crate::api::{Cause, Explanation, Owner, Write};
 use crate::auth::{Authorisation, AuthorisationRequest};
+use crate::auth::{Decision, Subject};
+use crate::features::addresses;
+use crate::features::calls::decision::{self, Asker, Question};
+use crate::features::calls::dial;
+use crate::features::calls::feature_code::SOURCE;
+use crate::gate::{Reader, Reason};
 use crate::requests::common::at_most;
-use crate::requests::feature_code::SOURCE;
-use crate::requests::responses::Refusal;
-use crate::shard::{HistoryEntry, Level, Presentity, StoredDocuments};
+use crate::shard::Capability;
+use crate::shard::MAX_PART;
+use crate::shard::{HistoryEntry, Presentity};
+use presence::compositor::Composed;
+use presence::format::pidf::Basic;
+use presence::package::Package;
+use proto::v1::Standing;
 
 impl Agent {
     /// Changes a source. With credentials, only if billing accepts them and they belong to the presentity, which the user may know by
     /// another address.
     pub fn set_source(&mut self, ticket: ApiTicket, mut change: SetSource, now: Now) {
-        if !self.accepts_requests() {
-            return self.reply(ticket, ApiReply::Unavailable);
+        if let Err(refusal) = self.admit_api() {
+            return self.reply(ticket, refusal);
         }
+        change.write.deadline.get_or_insert(now.write_deadline());
         // State under an old name is being moved; the client finds the new key when it repeats the request.
-        if self.shard.level() >= Level::SECOND && change.presentity.renamed().is_some() {
-            return self.reply(ticket, ApiReply::Unavailable);
+        if self.shard.level().has(Capability::NameMigration) && change.presentity.renamed().is_some() {
+            return self.reply(ticket, ApiReply::Unavailable(Cause::Moving));
         }
         if let Err(bound) = self.check_shortage_for_source(&change) {
-            self.note_full(bound);
+            self.outbox.note_full(bound);
             return self.reply(ticket, ApiReply::Short(bound));
         }
         let Some(credentials) = change.credentials.take().filter(|_| !self.config.open) else {
@@ -46,23 +59,26 @@ impl Agent {
         let Some(account) = PresentityKey::of_username(username, realm, Some(&change.presentity)) else {
             return self.reply(ticket, ApiReply::WrongCredentials);
         };
-        let cnonce = self.branches.next();
-        let proof = self.authenticator.digest_of(&credentials, &account.uri(), &cnonce, now);
+        let cnonce = self.outbox.next_branch();
+        let proof = self.authoriser.authenticator.digest_of(&credentials, &account.uri(), &cnonce, now);
         let question = AuthorisationRequest::of_publisher(account.as_str(), proof, realm);
         let change = Box::new(change);
         let purpose = AuthorisationPurpose::Program { ticket, change, credentials };
         self.request_authorisation(purpose, question, now);
     }
 
-    pub(crate) fn apply_program_authorisation(
+    pub(super) fn apply_program_authorisation(
         &mut self,
         ticket: ApiTicket,
         mut change: SetSource,
         credentials: &ProgramCredentials,
         question: &AuthorisationRequest,
         authorisation: &Authorisation,
+        now: Now,
     ) {
-        match self.authenticator.evaluate_for_program(credentials, question, authorisation) {
+        let checked =
+            self.authoriser.authenticator.evaluate_for_program(credentials, question, authorisation);
+        match self.count_attempt(authorisation.account(question), &credentials.source, checked, now) {
             Ok(()) if authorisation.account(question) != change.presentity.as_str() => {
                 self.reply(ticket, ApiReply::Denied("the account is not the presentity's own".into()));
             }
@@ -75,54 +91,220 @@ impl Agent {
                 }
                 self.change(ticket, change);
             }
-            Err(Refusal::WrongCredentials) => self.reply(ticket, ApiReply::WrongCredentials),
-            Err(Refusal::Denied { reason, .. }) => self.reply(ticket, ApiReply::Denied(reason)),
-            Err(_) => self.reply(ticket, ApiReply::Unavailable),
+            Err(refusal) => {
+                let reply = self.refused_password(refusal);
+                self.reply(ticket, reply);
+            }
         }
     }
 
-    /// Sets or removes a document about a presentity or a domain.
-    pub fn set_document(&mut self, ticket: ApiTicket, change: SetDocument) {
-        // Managers of the first release do not know the command.
-        if !self.accepts_requests() || self.shard.level() < Level::SECOND {
-            return self.reply(ticket, ApiReply::Unavailable);
+    /// Sets or removes a document about a presentity or a domain. The document has passed [`Fact::check`].
+    pub fn set_document(&mut self, ticket: ApiTicket, change: SetDocument, now: Now) {
+        let SetDocument { key, fact, mut document, replaces, write } = change;
+        let needed = match fact {
+            _ if document.len() > MAX_PART => Capability::DocumentParts,
+            Fact::List if document.starts_with(b"<") => Capability::NamedLists,
+            _ => Capability::StoredDocuments,
+        };
+        let deletes = document.is_empty() || matches!(fact, Fact::HistoryDeleted | Fact::EndedSessions);
+        match (self.admit_api(), self.status.shortage.filter(|_| !deletes)) {
+            (Err(refusal), _) => return self.reply(ticket, refusal),
+            _ if !self.shard.level().has(needed) => return self.reply(ticket, ApiReply::NeedsLevel(needed)),
+            (_, Some(bound)) => {
+                self.outbox.note_full(bound);
+                return self.reply(ticket, ApiReply::Short(bound));
+            }
+            _ => {}
         }
-        let deletes = change.document.is_empty() || change.name == StoredDocuments::HISTORY_DELETED;
-        if let Some(bound) = self.shortage.filter(|_| !deletes) {
-            self.note_full(bound);
-            return self.reply(ticket, ApiReply::Short(bound));
+
+        let deadline = write.deadline.unwrap_or(now.write_deadline());
+        let id = placement::hash(self.outbox.next_branch().as_bytes()).max(1);
+        let mut commands = Vec::new();
+        while document.len() > MAX_PART {
+            let (offset, part) = ((commands.len() * MAX_PART) as u32, document.split_to(MAX_PART));
+            commands.push(Kind::Upload(v1::Upload { id, offset, part, deadline: deadline.0 }));
         }
-        let SetDocument { key, name, document, replaces } = change;
-        let command = v1::SetDocument { presentity: key.to_string(), name, document, replaces: replaces.0 };
-        self.propose(Waiting::Api(ticket), Kind::SetDocument(command));
+        let mut set = v1::SetDocument {
+            presentity: key.to_string(),
+            name: fact.name().to_owned(),
+            document,
+            replaces: replaces.0,
+            ..v1::SetDocument::default()
+        };
+        if self.shard.level().has(Capability::DocumentRepeats) {
+            (set.repeat_key, set.deadline) = (self.repeat_key(write), deadline.0);
+            set.upload = if commands.is_empty() { 0 } else { id };
+        }
+        commands.push(Kind::SetDocument(set));
+        commands.reverse();
+        self.propose_parts(ticket, commands);
     }
 
-    /// Returns a document about a presentity or a domain, with the position of its last change. Programs cannot read messages.
-    pub fn document(&self, key: &PresentityKey, name: &str) -> Option<(Bytes, Position)> {
-        if StoredDocuments::is_message(name) {
-            return None;
+    /// Proposes the last of the commands. The others follow one by one.
+    pub(super) fn propose_parts(&mut self, ticket: ApiTicket, mut commands: Vec<Kind>) {
+        if let Some(next) = commands.pop() {
+            let waiting =
+                if commands.is_empty() { Waiting::Api(ticket) } else { Waiting::Upload(ticket, commands) };
+            self.outbox.propose(waiting, next);
         }
-        let held = self.shard.presentity(key)?.documents.get(name)?;
-        Some((held.document.clone(), held.changed_at))
+    }
+
+    /// Replies with the present owner of an address.
+    pub fn resolve(&mut self, ticket: ApiTicket, address: PresentityKey, now: Now) {
+        if !self.is_serving() {
+            return self.reply(ticket, self.unavailable());
+        }
+        let question = AuthorisationRequest::of_address(&address);
+        self.request_authorisation(AuthorisationPurpose::Resolve { ticket, address }, question, now);
+    }
+
+    pub(super) fn answer_resolve(
+        &mut self,
+        ticket: ApiTicket,
+        address: &PresentityKey,
+        answer: &Authorisation,
+        now: Now,
+    ) {
+        let main = addresses::resolve(&mut context!(self, now), address, answer);
+        let has_answer = !self.config.open && answer.decision != Decision::Unavailable;
+        let addresses =
+            answer.addresses.iter().chain([address]).filter(|address| **address != main).cloned().collect();
+        let is_denied = answer.decision == Decision::Deny;
+        let is_account = has_answer && !answer.is_unknown && (!is_denied || answer.has_secret());
+        self.reply(ticket, ApiReply::Resolved(Owner { main, addresses, is_account, is_denied }));
+    }
+
+    /// Replies with what a subscription of this user to `presence` would be granted. Both are main addresses.
+    pub fn view(&mut self, ticket: ApiTicket, watcher: &PresentityKey, presentity: &PresentityKey, now: Now) {
+        if let Err(refusal) = self.admit_api() {
+            return self.reply(ticket, refusal);
+        }
+        if !context!(self, now).gate.may_reach(watcher.as_str(), presentity.domain()) {
+            return self.reply(ticket, ApiReply::Viewed(Standing::Rejected, None));
+        }
+        let question = AuthorisationRequest::of_subscription(
+            watcher.as_str(),
+            package::PRESENCE,
+            presentity.as_str(),
+            presentity.domain(),
+        );
+        self.request_authorisation(AuthorisationPurpose::View(ticket), question, now);
+    }
+
+    pub(super) fn answer_view(
+        &mut self,
+        ticket: ApiTicket,
+        question: &AuthorisationRequest,
+        answer: &Authorisation,
+        now: Now,
+    ) {
+        let (cx, Subject { account, presentity, .. }) = (&mut context!(self, now), &question.subject);
+        let reply = match cx.gate.admit(account, presentity, package::presence(), answer) {
+            None => ApiReply::Unavailable(Cause::Billing),
+            Some(Standing::Active) => {
+                let shown = cx.gate.show_with(account, &answer.addresses, presentity, package::presence());
+                ApiReply::Viewed(
+                    Standing::Active,
+                    Some(Box::new(state(PresentityKey::restored(presentity), &shown))),
+                )
+            }
+            Some(standing) => ApiReply::Viewed(standing, None),
+        };
+        self.addresses.note_watcher(cx, question, answer);
+        self.reply(ticket, reply);
+    }
+
+    /// Replies with what happens to a call of a user, given by its main address. `caller`: the URI or number that a trusted peer
+    /// asserted.
+    pub fn decide_call(&mut self, ticket: ApiTicket, called: PresentityKey, caller: String, now: Now) {
+        if !self.is_serving() {
+            return self.reply(ticket, self.unavailable());
+        }
+        let question =
+            Question { called, is_resolved: true, caller, is_message: false, asker: Asker::Api(ticket) };
+        self.decisions.ask(&mut context!(self, now), question);
+        self.finish_input(now);
+    }
+
+    /// Explains why a watcher sees of a presentity what it sees. Billing is not asked: its decision shows in the state of the
+    /// subscriptions. Only the presentity itself (`is_owner`) gets the locations in the document.
+    pub fn explain(
+        &mut self,
+        watcher: &PresentityKey,
+        presentity: &PresentityKey,
+        package: &'static Package,
+        is_owner: bool,
+        now: Now,
+    ) -> Explanation {
+        let cx = &mut context!(self, now);
+        let Reason { decided_by, handling, rules } = cx.gate.explain(watcher.as_str(), presentity.as_str());
+        let shown = match is_owner {
+            true => cx.gate.show(Reader::User(watcher.as_str()), presentity.as_str(), package),
+            false => cx.gate.show_without_location(watcher.as_str(), presentity.as_str(), package),
+        };
+        Explanation {
+            decided_by,
+            rules,
+            handling: handling.as_str(),
+            document: shown.document.clone(),
+            status: shown.status,
+            position: cx
+                .shard
+                .presentity(presentity)
+                .map(|state| state.position_of(package.name))
+                .unwrap_or_default(),
+            subscriptions: self.notifier.explain(cx, watcher, presentity, package),
+        }
+    }
+
+    /// Returns the live watchers of a presentity.
+    pub fn watchers(&mut self, key: &PresentityKey, now: Now) -> Vec<WatcherState> {
+        self.notifier.watchers(&context!(self, now), key)
+    }
+
+    /// Returns a document about a presentity or a domain, with the position of its last change.
+    pub fn document(&self, key: &PresentityKey, fact: Fact) -> Option<(Bytes, Position)> {
+        if fact == Fact::CallRules {
+            return decision::stored_rules(&self.shard, key);
+        }
+        let stored = self.shard.presentity(key)?.documents.get(fact)?;
+        Some((stored.document.clone(), stored.changed_at))
     }
 
     /// Replies once every command committed before is applied at this replica.
     pub fn read(&mut self, ticket: ApiTicket) {
-        match self.accepts_requests() {
-            true => self.propose(Waiting::Api(ticket), Kind::Read(v1::Read {})),
-            false => self.reply(ticket, ApiReply::Unavailable),
+        match self.admit_api() {
+            Ok(()) => self.outbox.propose(Waiting::Api(ticket), Kind::Read(v1::Read {})),
+            Err(refusal) => self.reply(ticket, refusal),
         }
     }
 
+    pub(super) fn admit_api(&mut self) -> Result<(), ApiReply> {
+        if self.accepts_requests() { Ok(()) } else { Err(self.unavailable()) }
+    }
+
+    fn unavailable(&self) -> ApiReply {
+        ApiReply::Unavailable(match self.is_serving() {
+            true => Cause::Overloaded,
+            false if self.maintenance.is_cut_off() => Cause::NoMajority,
+            false => Cause::NotServing,
+        })
+    }
+
+    fn repeat_key(&mut self, write: Write) -> Bytes {
+        let key = write.repeat_key.unwrap_or_else(|| self.keys.tags.own_key(&self.outbox.next_branch()));
+        Bytes::copy_from_slice(&key.0)
+    }
+
     pub(super) fn reply(&mut self, ticket: ApiTicket, reply: ApiReply) {
-        self.outputs.push_back(Output::Reply { ticket, reply });
+        self.outbox.push(Output::Reply { ticket, reply });
     }
 
     fn change(&mut self, ticket: ApiTicket, change: SetSource) {
         let mailbox = change.state.as_ref().and_then(|state| state.voice_messages);
-        if mailbox.is_some() && self.shard.level() < Level::SECOND {
-            // Managers of the first release would take it for a status.
-            return self.reply(ticket, ApiReply::Unavailable);
+        if mailbox.is_some() && !self.shard.level().has(Capability::Packages) {
+            // Managers of level 1 would take it for a status.
+            return self.reply(ticket, ApiReply::NeedsLevel(Capability::Packages));
         }
         let event = if mailbox.is_some() { package::MAILBOX } else { "" };
         let (document, expires) = match change.state {
@@ -135,7 +317,7 @@ impl Agent {
                 let (uri, note) = (change.presentity.uri(), state.note.as_deref());
                 let document = match state.status {
                     Some(status) if change.source == SOURCE && state.contacts.is_empty() => {
-                        self.dialled(&change.presentity, status, note)
+                        dial::dialled(&self.shard, &change.presentity, status, note)
                     }
                     status => Status::document(status, &uri, note, &state.contacts).into(),
                 };
@@ -144,9 +326,8 @@ impl Agent {
             None => (Bytes::new(), 0),
         };
         let presentity = change.presentity.to_string();
-        let name = self.branches.next();
-        let repeat = self.tags.own_key(&name);
-        let repeat_key = Bytes::copy_from_slice(&repeat.0);
+        let (repeat_key, deadline) =
+            (self.repeat_key(change.write), change.write.deadline.unwrap_or_default());
         let source = change.source;
         let command = v1::SetSource {
             presentity,
@@ -157,24 +338,28 @@ impl Agent {
             event: event.to_owned(),
             ..Default::default()
         };
-        self.propose(Waiting::Api(ticket), Kind::SetSource(command));
+        self.outbox.propose_write(
+            Waiting::Api(ticket),
+            Kind::SetSource(command),
+            deadline,
+            self.shard.level(),
+        );
     }
 
+    /// Returns the state of a presentity for a token or a connector.
     pub fn presentity(&mut self, key: &PresentityKey) -> PresentityState {
-        let held = self.shard.presentity(key);
-        let composed = self.documents.composed(key.as_str(), package::presence(), View::Watcher, None, held);
+        let mut gate = self.gate.gate(&self.shard, &self.config, self.shard.stamp());
+        let shown = state(key.clone(), &gate.show(Reader::Operator, key.as_str(), package::presence()));
+        let Some(stored) = self.shard.presentity(key) else {
+            return PresentityState { as_of: self.shard.position(), ..shown };
+        };
         PresentityState {
-            presentity: key.clone(),
-            position: held.map(|held| held.position).unwrap_or_default(),
+            position: stored.position,
             as_of: self.shard.position(),
-            open: composed.basic == presence::format::pidf::Basic::Open,
-            notes: composed.notes.clone(),
-            activities: composed.activities.clone(),
-            status: composed.status,
-            publications: held.map_or(0, |held| held.publications.len()),
-            sources: held.map_or(0, |held| held.sources.len()),
-            bindings: held.map_or(0, |held| held.bindings.len()),
-            document: composed.document.clone(),
+            publications: stored.publications.len(),
+            sources: stored.sources.len(),
+            bindings: stored.bindings.len(),
+            ..shown
         }
     }
 
@@ -206,24 +391,6 @@ impl Agent {
         self.shard.presentity(key).is_some_and(Presentity::has_state)
     }
 
-    /// Returns the live subscriptions. Ended ones are stored for another 64 s and are left out.
-    pub fn watchers(&self, key: &PresentityKey, now: Now) -> Vec<WatcherState> {
-        let watchers = self.shard.presentity(key).into_iter().flat_map(|presentity| &presentity.watchers);
-        let subscriptions = watchers.filter_map(|id| self.shard.subscription(*id));
-        subscriptions
-            .filter(|subscription| subscription.ended.is_none())
-            .map(|subscription| WatcherState {
-                watcher: subscription.dialog.watcher().to_owned(),
-                event: subscription.dialog.event().to_owned(),
-                pending: subscription.is_pending(),
-                seconds_left: subscription.expires_at.seconds_after(now.log),
-                owner: subscription.owner,
-                call_id: subscription.dialog.call_id().to_owned(),
-                tenant: subscription.dialog.tenant().to_owned(),
-            })
-            .collect()
-    }
-
     /// Returns the recorded changes of a presentity, oldest first.
     pub fn history(&self, key: &PresentityKey) -> Vec<HistoryEntry> {
         self.shard.presentity(key).map_or_else(Vec::new, |held| held.history.changes().to_vec())
@@ -252,9 +419,9 @@ impl Agent {
     }
 
     /// Returns the documents with this name of the presentities in a slot.
-    pub fn documents_named(&self, slot: Slot, name: &str) -> Vec<(PresentityKey, Bytes)> {
+    pub fn documents_named(&self, slot: Slot, fact: Fact) -> Vec<(PresentityKey, Bytes)> {
         let named = |(key, held): (&PresentityKey, &Presentity)| {
-            Some((key.clone(), held.documents.get(name)?.document.clone()))
+            Some((key.clone(), held.documents.get(fact)?.document.clone()))
         };
         self.shard.presentities_in(slot).filter_map(named).collect()
     }
@@ -265,6 +432,7 @@ impl Agent {
     }
 
     pub fn counts(&self) -> Counts {
+        let (owned, dirty) = self.notifier.counts();
         Counts {
             presentities: self.shard.presentity_count(),
             publications: self.shard.publication_count(),
@@ -272,9 +440,26 @@ impl Agent {
             bindings: self.shard.binding_count(),
             subscriptions: self.shard.subscription_count(),
             mailboxes: self.shard.users_with_messages().count(),
-            owned: self.deliveries.len(),
-            dirty: self.deliveries.dirty().len(),
+            owned,
+            dirty,
         }
+    }
+}
+
+/// Returns the state that a document shows, without positions and counts.
+fn state(presentity: PresentityKey, shown: &Composed) -> PresentityState {
+    PresentityState {
+        presentity,
+        position: Position::default(),
+        as_of: Position::default(),
+        open: shown.basic == Basic::Open,
+        notes: shown.notes.clone(),
+        activities: shown.activities.clone(),
+        status: shown.status,
+        publications: 0,
+        sources: 0,
+        bindings: 0,
+        document: shown.document.clone(),
     }
 }
 
@@ -302,7 +487,10 @@ mod tests {
 
         assert!(matches!(agent.poll_output(), Some(Output::Metric(MetricEvent::Full(Bound::Pending)))));
         let reply = agent.poll_output();
-        assert!(matches!(reply, Some(Output::Reply { reply: ApiReply::Unavailable, .. })), "{reply:?}");
+        assert!(
+            matches!(reply, Some(Output::Reply { reply: ApiReply::Unavailable(Cause::Overloaded), .. })),
+            "{reply:?}"
+        );
     }
 
     fn change(username: &str, password: &str) -> SetSource {
@@ -315,7 +503,13 @@ mod tests {
             source: text("192.0.2.9:4711"),
         };
         let presentity = PresentityKey::restored("alice@lab.test");
-        SetSource { presentity, source: text("portal"), state: Some(state), credentials: Some(credentials) }
+        SetSource {
+            presentity,
+            source: text("portal"),
+            state: Some(state),
+            credentials: Some(credentials),
+            write: Write::default(),
+        }
     }
 
     /// Returns the output for a change after this authorisation.
@@ -359,7 +553,10 @@ mod tests {
             reply(&outcome("alice", "x", says(Decision::Deny, 403))),
             Some(&ApiReply::Denied(String::new()))
         );
-        assert_eq!(reply(&outcome("alice", "x", Authorisation::unavailable())), Some(&ApiReply::Unavailable));
+        assert_eq!(
+            reply(&outcome("alice", "x", Authorisation::unavailable())),
+            Some(&ApiReply::Unavailable(Cause::Billing))
+        );
     }
 
     #[test]

@@ -1,9 +1,5 @@
 //! The values of API requests to an agent and of its replies.
 
-mod explain;
-mod handlers;
-mod log_in;
-
 use std::fmt;
 
 use bytes::Bytes;
@@ -12,7 +8,13 @@ use presence::position::Position;
 use presence::status::{AltContact, Status};
 
 use crate::bound::Bound;
+use crate::shard::Capability;
 use crate::shard::CommandRefusal;
+use call_rules::Decision;
+use facts::Fact;
+use presence::repeat::RepeatKey;
+use presence::time::Timestamp;
+use proto::v1::Standing;
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +30,14 @@ pub struct ProgramCredentials {
     pub source: String,
 }
 
+/// What the first door fixes for a write; retries at other managers keep it. The agent chooses what is missing.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Write {
+    pub repeat_key: Option<RepeatKey>,
+    /// In the log time of the group.
+    pub deadline: Option<Timestamp>,
+}
+
 /// A change of an API source. Every replica stores its name, so the name must be short.
 #[derive(Clone, Debug)]
 pub struct SetSource {
@@ -37,6 +47,7 @@ pub struct SetSource {
     pub state: Option<SourceState>,
     /// If given, they must be valid for the presentity's account, or the change is refused.
     pub credentials: Option<ProgramCredentials>,
+    pub write: Write,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,11 +67,12 @@ pub struct SourceState {
 #[derive(Clone, Debug)]
 pub struct SetDocument {
     pub key: PresentityKey,
-    pub name: String,
+    pub fact: Fact,
     /// Empty removes it.
     pub document: Bytes,
     /// The position of the document that was read before.
     pub replaces: Position,
+    pub write: Write,
 }
 
 /// HTTP digest credentials to be checked.
@@ -72,6 +84,8 @@ pub struct LogIn {
     pub realm: String,
     /// The address of the client as "address:port".
     pub source: String,
+    /// The credentials were accepted when a session began, so their nonce may be old.
+    pub is_of_session: bool,
 }
 
 /// Why a watcher sees of a presentity what it sees.
@@ -110,12 +124,50 @@ pub enum ApiReply {
     WrongCredentials,
     /// The account may not do this. The text is the reason, if there is one.
     Denied(String),
+    /// The source has tried too many wrong passwords for the account.
+    TooManyAttempts,
+    /// The present owner of an address.
+    Resolved(Owner),
+    /// The state of a watch, and the presentity as the watcher sees it while the watch is active.
+    Viewed(Standing, Option<Box<PresentityState>>),
+    Decided(Decision),
     /// Certainly not stored.
-    Unavailable,
+    Unavailable(Cause),
+    /// Not stored, because the upgrade of the cluster is not finished.
+    NeedsLevel(Capability),
     /// Not stored, because memory or disk is short. Existing state can be changed and removed.
     Short(Bound),
     /// Stored or not: the result of the commit is unknown.
     Unknown,
+}
+
+/// Why a request cannot be served at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Cause {
+    #[error("this manager is starting or stopping")]
+    NotServing,
+    #[error("this manager does not reach a majority of the managers")]
+    NoMajority,
+    #[error("the managers have no leader: is a majority of them running?")]
+    NoLeader,
+    #[error("this manager has too many waiting requests (`limits.pending`)")]
+    Overloaded,
+    #[error("billing does not answer")]
+    Billing,
+    #[error("the state of this presentity is being moved to its present name")]
+    Moving,
+}
+
+/// The user who has an address.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Owner {
+    pub main: PresentityKey,
+    /// The further addresses, as far as billing names them.
+    pub addresses: Vec<PresentityKey>,
+    /// Billing knows an account with the address.
+    pub is_account: bool,
+    /// Billing refuses the account.
+    pub is_denied: bool,
 }
 
 /// The state of a presentity at this replica.

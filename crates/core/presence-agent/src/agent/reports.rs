@@ -7,8 +7,10 @@ use presence::package;
 use proto::v1;
 use sip::{Checked, Message, Method, OwnRequests};
 
+use crate::agent::pending::AuthorisationPurpose;
 use crate::agent::pending::{ClientRequest, Intent};
 use crate::agent::{Agent, Now};
+use crate::auth::AuthorisationRequest;
 use crate::config::Config;
 use crate::requests::common::presentity;
 use crate::requests::register::{RegisterAction, RegisterRequest};
@@ -53,23 +55,48 @@ impl ObservedCall {
 
 impl Agent {
     /// Handles a signed request.
-    pub(crate) fn handle_report(&mut self, client: ClientRequest, checked: &Checked<'_>, now: Now) {
-        let mut intent = match self.parse_report(&client.request, checked) {
+    pub(super) fn handle_report(&mut self, client: ClientRequest, checked: &Checked<'_>, now: Now) {
+        let parsed = self.parse_report(&client.request, checked);
+        let intent = match parsed.and_then(|intent| self.check_shortage(&client, &intent).map(|()| intent)) {
             Ok(intent) => intent,
             Err(refusal) => return self.refuse_stateless(client, &refusal, now),
         };
-        if let Err(refusal) = self.check_shortage(&client, &intent) {
-            return self.refuse_stateless(client, &refusal, now);
+        let address = intent.presentity();
+        match (client.main_address.clone(), &intent) {
+            (Some(main), _) => self.propose_report(client, intent, main, now),
+            // A lamp does not wait for billing. The registration of the phone has corrected the copy of the address.
+            (None, Intent::Observe(_)) => {
+                let main = self.shard.main_address(address.as_str()).unwrap_or(address).clone();
+                self.propose_report(client, intent, main, now);
+            }
+            (None, _) => {
+                let question = AuthorisationRequest::of_address(address);
+                self.request_authorisation(AuthorisationPurpose::Report { client, intent }, question, now);
+            }
         }
-        if let Intent::Observe(call) = &mut intent {
-            call.presentity = self.main_address(call.presentity.clone());
+    }
+
+    /// Continues with the main address of the user.
+    pub(super) fn propose_report(
+        &mut self,
+        client: ClientRequest,
+        mut intent: Intent,
+        main: PresentityKey,
+        now: Now,
+    ) {
+        if main != *intent.presentity() && !self.config.holds(&main) {
+            return self.forward(client, main);
         }
-        if let Intent::Register(register) = &mut intent {
-            register.aor = self.main_address(register.aor.clone());
-        }
-        let account = intent.presentity().to_string();
-        match self.charge(&client, &intent, &account, now) {
-            Ok(()) => self.propose_request(client, intent, &account),
+        let account = main.to_string();
+        intent.set_presentity(&client, main, &self.keys.tags);
+        let is_outdated = matches!(&intent, Intent::Register(register) if self.is_registered_anew(register, client.request.call_id()));
+        let checked = if is_outdated {
+            Err(Refusal::UnknownTransaction)
+        } else {
+            self.charge(&client, &intent, &account, now)
+        };
+        match checked {
+            Ok(()) => self.propose_request(client, intent, &account, now),
             Err(refusal) => self.refuse_stateless(client, &refusal, now),
         }
     }
@@ -85,9 +112,7 @@ impl Agent {
             let mut register = RegisterRequest::parse(request, checked, &self.config)?;
             return match register.flaw.take() {
                 Some(flaw) => Err(flaw),
-                None if self.is_registered_anew(&register, request.call_id()) => {
-                    Err(Refusal::UnknownTransaction)
-                }
+
                 None => Ok(Intent::Register(Box::new(register))),
             };
         }

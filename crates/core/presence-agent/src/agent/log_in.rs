@@ -4,6 +4,7 @@ use placement::PresentityKey;
 
 use crate::agent::pending::AuthorisationPurpose;
 use crate::agent::{Agent, Now};
+use crate::api::Cause;
 use crate::api::{ApiReply, ApiTicket, LogIn};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::requests::responses::Refusal;
@@ -11,10 +12,10 @@ use crate::requests::responses::Refusal;
 impl Agent {
     /// Replies with the main address of the account with these credentials, or with challenges.
     pub fn log_in(&mut self, ticket: ApiTicket, request: LogIn, now: Now) {
-        if !self.accepts_requests() {
-            return self.reply(ticket, ApiReply::Unavailable);
+        if let Err(refusal) = self.admit_api() {
+            return self.reply(ticket, refusal);
         }
-        let claim = match self.authenticator.claim_of_program(&request, now) {
+        let claim = match self.authoriser.authenticator.claim_of_program(&request, now) {
             Ok(claim) => claim,
             Err(Refusal::Challenge(challenges)) => {
                 return self.reply(ticket, ApiReply::Challenge(challenges));
@@ -25,19 +26,35 @@ impl Agent {
         self.request_authorisation(AuthorisationPurpose::LogIn { ticket, request }, question, now);
     }
 
-    pub(crate) fn handle_log_in(
+    pub(super) fn handle_log_in(
         &mut self,
         ticket: ApiTicket,
         request: &LogIn,
         question: &AuthorisationRequest,
         authorisation: &Authorisation,
+        now: Now,
     ) {
-        let reply = match self.authenticator.evaluate_log_in(request, question, authorisation) {
-            Ok(()) => ApiReply::LoggedIn(PresentityKey::restored(authorisation.account(question))),
-            Err(Refusal::WrongCredentials) => ApiReply::WrongCredentials,
-            Err(Refusal::Denied { reason, .. }) => ApiReply::Denied(reason),
-            Err(_) => ApiReply::Unavailable,
+        let account = authorisation.account(question);
+        let checked = match self.authoriser.authenticator.evaluate_log_in(request, question, authorisation) {
+            checked if request.is_of_session => checked,
+            checked => self.count_attempt(account, &request.source, checked, now),
         };
+        let reply = checked.map_or_else(
+            |refusal| self.refused_password(refusal),
+            |()| ApiReply::LoggedIn(PresentityKey::restored(account)),
+        );
         self.reply(ticket, reply);
+    }
+
+    pub(super) fn refused_password(&mut self, refusal: Refusal) -> ApiReply {
+        match refusal {
+            Refusal::WrongCredentials => ApiReply::WrongCredentials,
+            Refusal::Denied { reason, .. } => ApiReply::Denied(reason),
+            Refusal::TooMuch { bound, .. } => {
+                self.outbox.note_full(bound);
+                ApiReply::TooManyAttempts
+            }
+            _ => ApiReply::Unavailable(Cause::Billing),
+        }
     }
 }

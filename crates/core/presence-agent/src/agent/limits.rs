@@ -16,18 +16,21 @@ use crate::agent::{Agent, Now};
 use crate::api::SetSource;
 use crate::auth::{AuthorisationRequest, Proof};
 use crate::bound::Bound;
-use crate::requests::feature_code::SOURCE;
+use crate::features::calls::feature_code::SOURCE;
+use crate::notifier::next_hop::recorded_flow;
+use crate::requests::common::route_uri;
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::RegisterAction;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
+use std::net::SocketAddr;
 
 /// Retry-After in seconds for an address with too many subscriptions, which end only when they expire.
 const AFTER: u32 = 60;
 
 impl Agent {
     /// Refuses a new subscription if its source address has reached its limit.
-    pub(crate) fn check_source_limit(
+    pub(super) fn check_source_limit(
         &self,
         intent: &Intent,
         question: &AuthorisationRequest,
@@ -56,7 +59,7 @@ impl Agent {
     }
 
     /// Counts a request against the rate of its account before it is proposed.
-    pub(crate) fn charge(
+    pub(super) fn charge(
         &mut self,
         client: &ClientRequest,
         intent: &Intent,
@@ -64,34 +67,65 @@ impl Agent {
         now: Now,
     ) -> Result<(), Refusal> {
         // A copy is not charged again.
-        let is_copy = self.pending.is_proposed(client.id.key) || self.is_recorded(intent);
+        let is_copy = self.outbox.pending.is_proposed(client.id.key) || self.is_recorded(intent);
         if self.config.open || is_copy {
             return Ok(());
         }
-        let admitted = self.rates.admit(placement::hash(account.as_bytes()), now.monotonic);
+        let admitted = self.authoriser.rates.admit(placement::hash(account.as_bytes()), now.monotonic);
         admitted.map_err(|TooOften { retry_after }| {
             let after = u32::try_from(retry_after).unwrap_or(u32::MAX);
             Refusal::TooMuch { bound: Bound::RequestsPerAccount, after }
         })
     }
 
+    /// Counts a checked password against the wrong ones that a source may try for an account. Beyond them even the right password
+    /// is refused, except from a phone of the account that is registered: another phone behind its router may have an old password.
+    pub(super) fn count_attempt(
+        &mut self,
+        account: &str,
+        source: &str,
+        checked: Result<(), Refusal>,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        let address = source.parse::<SocketAddr>().ok();
+        let network = address.map(|address| SourceNetwork::of(address.ip()));
+        let key = (placement::hash(account.as_bytes()), network);
+        let attempts = &mut self.authoriser.wrong_passwords;
+        let Err(TooOften { retry_after }) = attempts.admit(key, now.monotonic) else {
+            if checked != Err(Refusal::WrongCredentials) {
+                attempts.refund(key, now.monotonic);
+            }
+            return checked;
+        };
+        let mut bindings =
+            self.shard.presentity_of(account).into_iter().flat_map(|state| state.bindings.iter());
+        let flow = |route: &str| route_uri(route.as_bytes()).and_then(recorded_flow);
+        match bindings.any(|binding| flow(&binding.route).is_some_and(|flow| Some(flow.remote) == address)) {
+            true => checked,
+            false => Err(Refusal::TooMuch {
+                bound: Bound::WrongPasswords,
+                after: u32::try_from(retry_after).unwrap_or(u32::MAX),
+            }),
+        }
+    }
+
     /// Sets which resource of this manager is short, if any.
     pub fn set_shortage(&mut self, bound: Option<Bound>) {
-        self.shortage = bound;
+        self.status.shortage = bound;
     }
 
     /// Refuses a request that adds state while a resource is short.
-    pub(crate) fn check_shortage(&self, client: &ClientRequest, intent: &Intent) -> Result<(), Refusal> {
-        match self.shortage {
+    pub(super) fn check_shortage(&self, client: &ClientRequest, intent: &Intent) -> Result<(), Refusal> {
+        match self.status.shortage {
             Some(bound) if self.is_new(client, intent) => Err(Refusal::Short(bound)),
             _ => Ok(()),
         }
     }
 
     /// The same for a change by a program.
-    pub(crate) fn check_shortage_for_source(&self, change: &SetSource) -> Result<(), Bound> {
+    pub(super) fn check_shortage_for_source(&self, change: &SetSource) -> Result<(), Bound> {
         let is_new = change.state.is_some() && !self.has_source(&change.presentity, &change.source);
-        match self.shortage {
+        match self.status.shortage {
             Some(bound) if is_new => Err(bound),
             _ => Ok(()),
         }
@@ -101,7 +135,7 @@ impl Agent {
     fn is_new(&self, client: &ClientRequest, intent: &Intent) -> bool {
         // A repeat gets the response to the first copy.
         let is_copy = |presentity: &PresentityKey, key: RepeatKey| {
-            self.pending.is_proposed(key) || self.shard.has_applied(presentity, key)
+            self.outbox.pending.is_proposed(key) || self.shard.has_applied(presentity, key)
         };
         let is_new = match intent {
             Intent::Subscribe(subscribe) => {

@@ -1,9 +1,10 @@
 //! The composed documents of presentities, each made once per change and shared by all watchers with the same view.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::Fact;
+use limits::Cache;
 use placement::PresentityKey;
 use presence::compositor::{Composed, Contribution, Origin, View};
 use presence::format::pidf::{Document, DocumentLimits};
@@ -13,25 +14,17 @@ use presence::position::Position;
 use presence::time::Timestamp;
 use sip::Instant;
 
-use crate::notifier::rules::Sight;
-use crate::shard::{Presentity, StoredDocuments};
+use super::rules::Sight;
+use crate::shard::Presentity;
 
-/// Caches documents in two generations: the documents of a presentity in use move to the younger one, and the older one
-/// is dropped as a whole. A document without recent use is composed again.
+/// A document that was not used for one or two [`GENERATION`]s is dropped.
 #[derive(Debug)]
-pub(crate) struct Documents {
-    younger: Generation,
-    older: Generation,
-    /// The maximum number of presentities.
-    capacity: usize,
+pub(super) struct Documents {
+    cache: Cache<PresentityKey, Vec<Cached>>,
     /// Whether colleagues see the other party of a call.
     expose_remote: bool,
-    /// Set when documents were dropped for lack of room, until read.
-    overflowed: bool,
-    next_rotation: Instant,
+    next_generation: Instant,
 }
-
-type Generation = BTreeMap<PresentityKey, Vec<Cached>>;
 
 #[derive(Clone, Debug)]
 struct Cached {
@@ -44,32 +37,23 @@ struct Cached {
 }
 
 /// The most documents of a presentity. Above: the oldest is dropped. Rules can give each watcher another one.
-const VIEWS: usize = 16;
-/// How long a generation is the younger one.
+const MAX_VIEWS: usize = 16;
+/// How long a generation of the cache is the young generation.
 const GENERATION: Duration = Duration::from_secs(15);
 
 impl Documents {
+    /// `capacity`: the most presentities.
     pub fn new(capacity: usize, expose_remote: bool) -> Documents {
-        Documents {
-            younger: BTreeMap::new(),
-            older: BTreeMap::new(),
-            capacity,
-            expose_remote,
-            overflowed: false,
-            next_rotation: Instant::default(),
-        }
+        Documents { cache: Cache::new(capacity), expose_remote, next_generation: Instant::default() }
     }
 
-    pub fn take_overflowed(&mut self) -> bool {
-        std::mem::take(&mut self.overflowed)
-    }
-
-    /// Drops the documents that were not used for one or two generations.
-    pub fn forget_old(&mut self, now: Instant) {
-        if self.next_rotation <= now {
-            self.next_rotation = now + GENERATION;
-            self.rotate();
+    /// Returns whether documents were dropped for lack of room since the last call.
+    pub fn forget_old(&mut self, now: Instant) -> bool {
+        if self.next_generation <= now {
+            self.next_generation = now + GENERATION;
+            self.cache.age();
         }
+        self.cache.take_evictions() > 0
     }
 
     /// Returns the document of a package for this watcher. Only the presentity itself gets its locations; that document
@@ -116,30 +100,25 @@ impl Documents {
         let is_wanted = |cached: &&Cached| {
             (cached.package, cached.view, cached.part.as_ref()) == (package.name, view, part)
         };
-        let known = self.younger.get(key).and_then(|cached| cached.iter().find(is_wanted));
+        let known = self.cache.get(key).and_then(|cached| cached.iter().find(is_wanted));
         if let Some(cached) = known.filter(|cached| cached.position == position) {
             return cached.composed.clone();
         }
-        let (held, older) = self.older.remove_entry(key).unzip();
-        let key = held.unwrap_or_else(|| PresentityKey::restored(key));
-        let older = older.unwrap_or_default();
-        let known = older.iter().find(is_wanted).filter(|cached| cached.position == position);
-        let composed = match known {
-            Some(cached) => cached.composed.clone(),
-            None => Arc::new(compose(view, &key, package, part, Some(presentity))),
-        };
-        if self.younger.len() >= self.capacity / 2 && !self.younger.contains_key(&key) {
-            self.overflowed |= !self.older.is_empty();
-            self.rotate();
-        }
-        let (part, package) = (part.cloned(), package.name);
-        let cached = Cached { package, view, part, position, composed: composed.clone() };
-        let documents = self.younger.entry(key).or_insert(older);
+        let key = PresentityKey::restored(key);
+        let composed = Arc::new(compose(view, &key, package, part, Some(presentity)));
+        let mut documents = self.cache.remove(&key).unwrap_or_default();
         documents.retain(|known| !is_wanted(&known) && (known.part.is_none() || known.position == position));
-        if documents.len() >= VIEWS {
+        if documents.len() >= MAX_VIEWS {
             documents.remove(0);
         }
-        documents.push(cached);
+        documents.push(Cached {
+            package: package.name,
+            view,
+            part: part.cloned(),
+            position,
+            composed: composed.clone(),
+        });
+        self.cache.insert(key, documents);
         composed
     }
 
@@ -155,10 +134,6 @@ impl Documents {
             }
             _ => Relation::Other,
         }
-    }
-
-    fn rotate(&mut self) {
-        self.older = std::mem::take(&mut self.younger);
     }
 }
 
@@ -193,12 +168,9 @@ fn compose(
         let origin = if event == package::PRESENCE { Origin::of_source(name) } else { Origin::Observed };
         (event, Contribution { scope: name, newest, document, origin })
     });
-    let permanent = presentity.documents.get(StoredDocuments::PERMANENT_STATUS).map(|held| {
+    let permanent = presentity.documents.get(Fact::PermanentStatus).map(|held| {
         let (newest, document, origin) = (held.changed_at.0, &*held.document, Origin::Program);
-        (
-            package::PRESENCE,
-            Contribution { scope: StoredDocuments::PERMANENT_STATUS, newest, document, origin },
-        )
+        (package::PRESENCE, Contribution { scope: Fact::PermanentStatus.name(), newest, document, origin })
     });
     let contributions = published.chain(sources).chain(permanent).collect();
     let is_reachable = presentity.is_reachable();
@@ -223,7 +195,7 @@ mod tests {
     }
 
     fn held(documents: &Documents) -> usize {
-        documents.younger.len() + documents.older.len()
+        documents.cache.len()
     }
 
     #[test]
@@ -288,14 +260,15 @@ mod tests {
     #[test]
     fn the_cache_is_limited_and_reports_dropped_documents_once() {
         let mut documents = Documents::new(4, false);
+        documents.forget_old(Instant(0));
         for n in 0..4 {
             shown(&mut documents, &format!("user{n}@lab.test"));
         }
-        assert_eq!((held(&documents), documents.take_overflowed()), (4, false));
+        assert_eq!((held(&documents), documents.forget_old(Instant(0))), (4, false));
 
         shown(&mut documents, "another@lab.test");
 
         assert!(held(&documents) <= 4);
-        assert_eq!((documents.take_overflowed(), documents.take_overflowed()), (true, false));
+        assert_eq!((documents.forget_old(Instant(0)), documents.forget_old(Instant(0))), (true, false));
     }
 }

@@ -10,14 +10,17 @@ use presence::status::{MAX_NOTE, Status};
 use proto::v1;
 use sip::{Checked, Message, Method, Name, Uri};
 
+use super::Calls;
+use crate::agent::Output;
 use crate::agent::pending::ClientRequest;
-use crate::agent::{Agent, Now, Output};
 use crate::config::Config;
-use crate::requests::calls::{OutgoingRequest, OwnVia};
+use crate::context::{Context, Outbox};
+use crate::features::calls::dialogs::{OutgoingRequest, OwnVia};
+use crate::features::calls::feature_code::{FeatureCode, SOURCE};
+use crate::features::calls::sdp;
 use crate::requests::common::{extensions, own_contact};
-use crate::requests::feature_code::{FeatureCode, SOURCE};
 use crate::requests::responses::{self, Refusal};
-use crate::requests::sdp;
+use crate::shard::Shard;
 
 /// A status set by a feature code.
 #[derive(Debug)]
@@ -43,7 +46,7 @@ impl DialRequest {
         if request.method() == Method::Invite && request.contact().map_err(Refusal::Fault)?.is_none() {
             return Err(Refusal::NoContact);
         }
-        let code = feature_code(request, &presentity, &config.feature_code)?;
+        let code = feature_code(request, &presentity, &config.settings.feature_code)?;
         if code.note.as_ref().is_some_and(|note| note.len() > MAX_NOTE) {
             return Err(Refusal::BodyTooLarge);
         }
@@ -93,73 +96,78 @@ fn text(request: &Message) -> Result<String, Refusal> {
     String::from_utf8(request.body().to_vec()).map_err(|_| Refusal::BadBody("the text is not UTF-8".into()))
 }
 
-impl Agent {
-    /// Returns the document of a dialled status. "available" is the default of a presentity, so its document is
-    /// empty and removes the dialled status, unless a meeting or a status chosen through another program must be overridden.
-    pub(crate) fn dialled(&self, presentity: &PresentityKey, status: Status, note: Option<&str>) -> Bytes {
-        let uri = presentity.uri();
-        if status != Status::Available {
-            return Status::document(Some(status), &uri, note, &[]).into();
-        }
-        let held = self.shard.presentity(presentity);
-        let mut names = held.into_iter().flat_map(|held| held.sources.keys());
-        match names.any(|name| name != SOURCE && Origin::of_source(name).ends_with_available()) {
-            true => Status::lifted(&uri).into(),
-            false => Bytes::new(),
-        }
+/// Returns the document of a dialled status. "available" is the default of a presentity, so its document is
+/// empty and removes the dialled status, unless a meeting or a status chosen through another program must be overridden.
+pub(crate) fn dialled(
+    shard: &Shard,
+    presentity: &PresentityKey,
+    status: Status,
+    note: Option<&str>,
+) -> Bytes {
+    let uri = presentity.uri();
+    if status != Status::Available {
+        return Status::document(Some(status), &uri, note, &[]).into();
     }
-
-    pub(crate) fn answer_dial(&mut self, client: ClientRequest, dial: &DialRequest, now: Now) {
-        let request = &client.request;
-        if request.method() == Method::Message {
-            return self.respond_plain(client, 200, now);
-        }
-        let from_tag = request.from().ok().and_then(|from| from.tag()).unwrap_or_default();
-        let slot = Slot::of(&dial.presentity);
-        let to_tag = self.tags.dialog_tag(slot, &client.id, request.call_id(), from_tag);
-        let contact = own_contact(request, &dial.presentity);
-        let session = sdp::answer(&request.body(), now.unix);
-        let bytes = responses::accepted_call(request, &to_tag, &contact, &session);
-        self.calls.answered(request, &to_tag, client.reliable, now.monotonic);
-        self.respond(client, bytes, now);
-    }
-
-    /// Sends the BYE after the ACK of a feature-code call.
-    pub(crate) fn handle_ack(&mut self, ack: &Message, now: Now) {
-        let branch = self.branches.next();
-        let via = OwnVia { sent_by: &self.config.sent_by, branch: &branch };
-        let bye = self.calls.acknowledged(ack, &via, now.monotonic);
-        self.outputs.extend(bye.map(Output::from));
-    }
-
-    /// Accepts a BYE in any call whose To-tag this cluster signed, even if this node does not have the call. A BYE
-    /// does not end a subscription (RFC 5057 section 5).
-    pub(crate) fn handle_bye(&mut self, bye: &Message, checked: &Checked<'_>) -> Result<(), Refusal> {
-        let from_tag = checked.from.tag().unwrap_or_default();
-        let is_call = |tag: &str| {
-            self.tags.verify(tag, bye.call_id(), from_tag) && self.shard.subscription_of(tag).is_none()
-        };
-        if !checked.to.tag().is_some_and(is_call) {
-            return Err(Refusal::UnknownTransaction);
-        }
-        self.calls.ended(bye);
-        Ok(())
-    }
-
-    pub(crate) fn run_calls(&mut self, now: Now) {
-        self.outputs.extend(self.calls.repeats(now.monotonic).into_iter().map(Output::from));
-        while self.calls.is_overdue(now.monotonic) {
-            let branch = self.branches.next();
-            let via = OwnVia { sent_by: &self.config.sent_by, branch: &branch };
-            let bye = self.calls.give_up(&via, now.monotonic);
-            self.outputs.extend(bye.map(Output::from));
-        }
+    let held = shard.presentity(presentity);
+    let mut names = held.into_iter().flat_map(|held| held.sources.keys());
+    match names.any(|name| name != SOURCE && Origin::of_source(name).ends_with_available()) {
+        true => Status::lifted(&uri).into(),
+        false => Bytes::new(),
     }
 }
 
-impl From<OutgoingRequest> for Output {
-    fn from(request: OutgoingRequest) -> Output {
-        Output::Send { next_hop: request.next_hop, bytes: request.bytes }
+/// Writes the 200 to the call of a feature code, and adds the call.
+pub(crate) fn answer_call(
+    cx: &Context<'_>,
+    calls: &mut Calls,
+    client: &ClientRequest,
+    dial: &DialRequest,
+) -> Bytes {
+    let request = &client.request;
+    let from_tag = request.from().ok().and_then(|from| from.tag()).unwrap_or_default();
+    let to_tag = cx.keys.tags.dialog_tag(Slot::of(&dial.presentity), &client.id, request.call_id(), from_tag);
+    let contact = own_contact(request, &dial.presentity);
+    calls.answered(request, &to_tag, client.reliable, cx.now.monotonic);
+    responses::accepted_call(request, &to_tag, &contact, &sdp::answer(&request.body(), cx.now.unix))
+}
+
+/// Sends the BYE after the ACK of a call.
+pub(crate) fn handle_ack(cx: &mut Context<'_>, calls: &mut Calls, ack: &Message) {
+    let via = OwnVia { sent_by: &cx.config.sent_by, branch: &cx.outbox.next_branch() };
+    send(cx.outbox, calls.acknowledged(ack, &via, cx.now.monotonic));
+}
+
+/// Accepts a BYE in any call whose To-tag this cluster signed, even if this node does not have the call. A BYE does not end a
+/// subscription (RFC 5057 section 5).
+pub(crate) fn handle_bye(
+    cx: &Context<'_>,
+    calls: &mut Calls,
+    bye: &Message,
+    checked: &Checked<'_>,
+) -> Result<(), Refusal> {
+    let from_tag = checked.from.tag().unwrap_or_default();
+    let is_call = |tag: &str| {
+        cx.keys.tags.verify(tag, bye.call_id(), from_tag) && cx.shard.subscription_of(tag).is_none()
+    };
+    if !checked.to.tag().is_some_and(is_call) {
+        return Err(Refusal::UnknownTransaction);
+    }
+    calls.ended(bye);
+    Ok(())
+}
+
+pub(crate) fn handle_timeout(cx: &mut Context<'_>, calls: &mut Calls) {
+    let now = cx.now.monotonic;
+    send(cx.outbox, calls.repeats(now));
+    while calls.is_overdue(now) {
+        let via = OwnVia { sent_by: &cx.config.sent_by, branch: &cx.outbox.next_branch() };
+        send(cx.outbox, calls.give_up(&via, now));
+    }
+}
+
+fn send(outbox: &mut Outbox, requests: impl IntoIterator<Item = OutgoingRequest>) {
+    for OutgoingRequest { next_hop, bytes } in requests {
+        outbox.push(Output::Send { next_hop, bytes });
     }
 }
 

@@ -36,6 +36,13 @@ impl Tenants {
         Tenants { tenants, of_domain }
     }
 
+    /// Returns whether accounts to which billing gives the tenant `watcher` may watch those of the tenant `presentity`.
+    pub fn may_watch_named(&self, watcher: &str, presentity: &str) -> bool {
+        let allows =
+            |tenant: &Tenant| tenant.watched_by.contains(watcher) || tenant.watched_by.contains(Tenants::ALL);
+        watcher == presentity || self.tenants.iter().any(|tenant| tenant.name == presentity && allows(tenant))
+    }
+
     /// Returns whether users of the domain `watcher` may watch those of the domain `presentity`. Both are in lower
     /// case.
     pub fn may_watch(&self, watcher: &str, presentity: &str) -> bool {

@@ -1,0 +1,228 @@
+//! The kinds of stored documents. One table has the name, check, limit and rights of each kind, and every door stores through
+//! [`Fact::check`], so no door accepts what another door refuses.
+//!
+//! The names and the stored forms are part of the data format: every later release reads them.
+
+mod checks;
+
+use bytes::Bytes;
+use call_rules::CallRules;
+use placement::PresentityKey;
+
+/// A kind of stored document. A presentity has at most one document of each kind, except messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fact {
+    /// Who may see the presentity (RFC 5025). The rules of a domain apply to watchers that no rule of a user matches.
+    Rules,
+    /// The presentities of the list with this address.
+    List,
+    /// The lists that a user made for itself, derived from [`Fact::ResourceLists`] and [`Fact::RlsServices`].
+    OwnLists,
+    /// The contacts of a user (RFC 4826 section 3).
+    ResourceLists,
+    /// The addresses of a user's own lists (RFC 4826 section 4).
+    RlsServices,
+    /// A status that a user published for all time (RFC 4827).
+    PermanentStatus,
+    /// What happens to the calls of a user.
+    CallRules,
+    /// When a user is in meetings, or where to read that.
+    Calendar,
+    /// A connector that came through the API, under the key [`connector_key`].
+    Connector,
+    /// A copy of billing's answer: the main address of the user who has this further address.
+    AddressOf,
+    /// The history before the position of this document was deleted. The document stays, so that managers that are down delete
+    /// their record later. Its content differs each time.
+    HistoryDeleted,
+    /// The sessions of pages that were ended before their cookies expire, under the key [`sessions_key`].
+    EndedSessions,
+    /// Connectors may show a state of this user, so a new leader reports the user even if no other state is left.
+    Reported,
+    /// A MESSAGE that no phone has accepted yet. Its name is [`message_name`].
+    Message,
+}
+
+/// A row of the table.
+struct Kind {
+    fact: Fact,
+    name: &'static str,
+    /// The most bytes. The check has the limits in the user's units, which are reached first.
+    max_bytes: usize,
+    /// The lowest level at which a change alters what watchers see.
+    shown_from_level: Option<u32>,
+    /// `None`: only Vedette itself reads and writes the document. Otherwise also its owner and the tokens for its owner.
+    check: Option<Check>,
+}
+
+/// Returns the form to store, or why the document is refused.
+type Check = fn(Bytes, &Owner<'_>) -> Result<Bytes, String>;
+
+/// The presentity or domain that a document is about.
+#[derive(Clone, Copy, Debug)]
+pub struct Owner<'a> {
+    pub key: &'a PresentityKey,
+    /// The further addresses of the user.
+    pub addresses: &'a [PresentityKey],
+}
+
+/// Why a document is not stored.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum BadFact {
+    #[error("{0:?} is not a document that a presentity has; use one of {names}", names = Fact::public_names())]
+    Unknown(String),
+    #[error("the document has {size} bytes; the limit is {max}")]
+    TooLarge { size: usize, max: usize },
+    #[error("{0}")]
+    Invalid(String),
+}
+
+const SMALL: usize = 60_000;
+/// Room for 2,000 addresses with names.
+const LARGE: usize = 512 * 1024;
+
+const fn public(fact: Fact, name: &'static str, max_bytes: usize, check: Check) -> Kind {
+    Kind { fact, name, max_bytes, shown_from_level: None, check: Some(check) }
+}
+
+const fn internal(fact: Fact, name: &'static str) -> Kind {
+    Kind { fact, name, max_bytes: SMALL, shown_from_level: None, check: None }
+}
+
+const fn shown_from(level: u32, kind: Kind) -> Kind {
+    Kind { shown_from_level: Some(level), ..kind }
+}
+
+/// In the order of [`Fact`].
+const KINDS: [Kind; 14] = [
+    shown_from(2, public(Fact::Rules, "pres-rules", LARGE, checks::rules)),
+    public(Fact::List, "list", LARGE, checks::list),
+    public(Fact::OwnLists, "own-lists", LARGE, checks::own_lists),
+    // Rules may refer to these lists.
+    shown_from(3, public(Fact::ResourceLists, "resource-lists", LARGE, checks::xcap)),
+    public(Fact::RlsServices, "rls-services", LARGE, checks::xcap),
+    shown_from(2, public(Fact::PermanentStatus, "pidf-manipulation", SMALL, checks::permanent_status)),
+    shown_from(3, public(Fact::CallRules, "call-rules", CallRules::MAX_BYTES, checks::call_rules)),
+    public(Fact::Calendar, "calendar", SMALL, checks::calendar),
+    internal(Fact::Connector, "connector"),
+    internal(Fact::AddressOf, "address-of"),
+    internal(Fact::HistoryDeleted, "history-deleted"),
+    internal(Fact::EndedSessions, "ended-sessions"),
+    internal(Fact::Reported, "reported"),
+    internal(Fact::Message, "message:"),
+];
+
+const CONNECTOR_KEY: &str = "connector:";
+
+impl Fact {
+    /// The most bytes of any document.
+    pub const MAX_BYTES: usize = LARGE;
+
+    pub fn all() -> impl Iterator<Item = Fact> {
+        KINDS.iter().map(|kind| kind.fact)
+    }
+
+    /// Returns the kind of a stored document; `None` if a newer release has stored the document.
+    pub fn of_stored(name: &str) -> Option<Fact> {
+        let is_message = name.starts_with(Fact::Message.name());
+        Fact::all().find(|fact| fact.name() == name).or(is_message.then_some(Fact::Message))
+    }
+
+    /// Returns the kind that a client names. Internal kinds are unknown to clients.
+    pub fn of_public(name: &str) -> Result<Fact, BadFact> {
+        let fact = Fact::of_stored(name).filter(|fact| fact.is_public());
+        fact.ok_or_else(|| BadFact::Unknown(name.to_owned()))
+    }
+
+    pub const fn name(self) -> &'static str {
+        self.kind().name
+    }
+
+    pub const fn max_bytes(self) -> usize {
+        self.kind().max_bytes
+    }
+
+    /// Returns whether the owner and the tokens for the owner may read and write the document.
+    pub fn is_public(self) -> bool {
+        self.kind().check.is_some()
+    }
+
+    /// Returns whether a change alters what watchers see, in a group of this level.
+    pub fn is_shown_at(self, level: u32) -> bool {
+        self.kind().shown_from_level.is_some_and(|from| from <= level)
+    }
+
+    /// Checks the document of a client, and returns the form to store. An empty document removes the stored one.
+    pub fn check(self, document: Bytes, owner: &Owner<'_>) -> Result<Bytes, BadFact> {
+        let check = self.kind().check.ok_or_else(|| BadFact::Unknown(self.name().to_owned()))?;
+        match document.len() {
+            0 => Ok(document),
+            size if size > self.max_bytes() => Err(BadFact::TooLarge { size, max: self.max_bytes() }),
+            _ => check(document, owner).map_err(BadFact::Invalid),
+        }
+    }
+
+    const fn kind(self) -> &'static Kind {
+        &KINDS[self as usize]
+    }
+
+    fn public_names() -> String {
+        Fact::all().filter(|fact| fact.is_public()).map(Fact::name).collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// Returns the name of the message that the request with this repeat key brings.
+pub fn message_name(repeat_key: [u8; 16]) -> String {
+    format!("{}{:032x}", Fact::Message.name(), u128::from_be_bytes(repeat_key))
+}
+
+/// Returns the key of the connector with this name. No address has the key, because the key has no domain.
+pub fn connector_key(name: &str) -> PresentityKey {
+    PresentityKey::restored(&format!("{CONNECTOR_KEY}{name}"))
+}
+
+/// Returns the name of the connector with this key.
+pub fn connector_name(key: &PresentityKey) -> Option<&str> {
+    key.as_str().strip_prefix(CONNECTOR_KEY)
+}
+
+/// Returns the key under which the end of this session is stored: one of 256.
+pub fn sessions_key(session: u128) -> PresentityKey {
+    PresentityKey::restored(&format!("sessions:{:02x}", session as u8))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(fact: Fact, document: &str) -> Result<Bytes, BadFact> {
+        let [key, number] = ["alice@lab.test", "201@lab.test"].map(PresentityKey::restored);
+        fact.check(document.to_owned().into(), &Owner { key: &key, addresses: &[number] })
+    }
+
+    #[test]
+    fn each_kind_is_in_its_row_and_is_found_by_its_name() {
+        for (row, fact) in Fact::all().enumerate() {
+            assert_eq!((fact as usize, Fact::of_stored(fact.name())), (row, Some(fact)));
+        }
+        assert_eq!(Fact::of_stored(&message_name([7; 16])), Some(Fact::Message));
+    }
+
+    #[test]
+    fn a_client_neither_names_nor_removes_an_internal_document() {
+        for fact in Fact::all().filter(|fact| !fact.is_public()) {
+            assert!(Fact::of_public(fact.name()).is_err() && check(fact, "").is_err(), "{fact:?}");
+        }
+    }
+
+    #[test]
+    fn a_forward_to_any_address_of_the_owner_is_refused() {
+        let forward =
+            |to| check(Fact::CallRules, &format!(r#"{{"forward":{{"default":{{"always":"{to}"}}}}}}"#));
+
+        assert!(forward("202").is_ok());
+        for own in ["sip:alice@lab.test", "201"] {
+            assert!(forward(own).unwrap_err().to_string().contains("the call would come back"), "{own}");
+        }
+    }
+}

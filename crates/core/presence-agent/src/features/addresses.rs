@@ -1,0 +1,127 @@
+//! Users with several addresses: a number, a name, and perhaps an address in another domain. Billing knows who owns each.
+//!
+//! The state of a user is stored under the main address. The log has a copy of billing's answer for each further address that a
+//! group has met. Rules find the addresses of a watcher there, and calls find their user there while billing does not answer.
+//! Each new answer corrects the copy, and a report of changed accounts causes new questions.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use facts::Fact;
+use placement::PresentityKey;
+use proto::v1;
+use proto::v1::command::Kind;
+
+use crate::agent::pending::{AuthorisationPurpose, Waiting};
+use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
+use crate::context::Context;
+use crate::shard::Capability;
+
+/// The addresses about which billing is still to be asked.
+#[derive(Debug, Default)]
+pub(crate) struct Addresses {
+    unverified: BTreeSet<PresentityKey>,
+}
+
+/// Questions of one step; there are ten steps a second.
+const QUESTIONS_PER_STEP: usize = 32;
+
+impl Addresses {
+    /// Asks billing for the owners of these addresses, a few at a time.
+    pub fn verify(&mut self, cx: &Context<'_>, addresses: impl IntoIterator<Item = PresentityKey>) {
+        if !cx.config.open {
+            let room = cx.config.limits.verdicts.saturating_sub(self.unverified.len());
+            self.unverified.extend(addresses.into_iter().take(room));
+        }
+    }
+
+    pub fn handle_invalidated(&mut self, cx: &Context<'_>, invalidated: &Invalidated) {
+        let Invalidated::Accounts(accounts) = invalidated else {
+            return self.verify(cx, cx.shard.all_further_addresses().cloned());
+        };
+        for account in accounts {
+            let copied = cx.shard.main_address(account.as_str()).map(|_| account);
+            self.verify(cx, copied.into_iter().chain(cx.shard.further_addresses(account.as_str())).cloned());
+        }
+    }
+
+    pub fn tick(&mut self, cx: &mut Context<'_>) {
+        for address in std::iter::from_fn(|| self.unverified.pop_first()).take(QUESTIONS_PER_STEP) {
+            let question = AuthorisationRequest::of_address(&address);
+            cx.outbox.authorise(AuthorisationPurpose::Address(address), question);
+        }
+    }
+
+    /// Handles the answer to a question of [`Self::tick`].
+    pub fn handle_answer(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
+        match answer.decision {
+            Decision::Unavailable => self.verify(cx, [address]),
+            _ => drop(resolve(cx, &address, answer)),
+        }
+    }
+
+    /// Copies the addresses of an identified watcher, so that rules that name any of them apply to the watcher.
+    pub fn note_watcher(
+        &mut self,
+        cx: &mut Context<'_>,
+        question: &AuthorisationRequest,
+        answer: &Authorisation,
+    ) {
+        if matches!(answer.decision, Decision::Deny | Decision::Unavailable) {
+            return;
+        }
+        let main = answer.account(question);
+        let sent =
+            [&question.subject.account].into_iter().chain(answer.owns_watcher.then_some(&question.watcher));
+        let sent =
+            sent.filter(|name| *name != main && !name.is_empty()).map(|name| PresentityKey::restored(name));
+        let named: Vec<_> = sent.chain(answer.addresses.iter().cloned()).collect();
+        named.iter().for_each(|address| copy(cx, address, main));
+        // Billing need not name all addresses, so an address that it left out may still belong to the user.
+        self.verify(cx, cx.shard.further_addresses(main).filter(|known| !named.contains(known)).cloned());
+    }
+}
+
+/// Returns the main address of the present owner of `address`, given billing's answer about it as a presentity. Without an answer
+/// the copy counts.
+pub(crate) fn resolve(
+    cx: &mut Context<'_>,
+    address: &PresentityKey,
+    answer: &Authorisation,
+) -> PresentityKey {
+    let names_owner = match answer.decision {
+        _ if cx.config.open => false,
+        Decision::Unavailable => false,
+        // A denial need not name the user.
+        Decision::Deny => answer.presentity.is_some() || answer.is_unknown || answer.unknown_presentity,
+        Decision::Allow | Decision::Verify | Decision::Pending => true,
+    };
+    // Level 1 keeps the state under each address.
+    if !names_owner || !cx.shard.level().has(Capability::StoredDocuments) {
+        return cx.shard.main_address(address.as_str()).unwrap_or(address).clone();
+    }
+    let main = answer.presentity.as_ref().unwrap_or(address);
+    copy(cx, address, main.as_str());
+    main.clone()
+}
+
+/// Stores the main address of the owner of `address`, or removes the copy if that is the main address.
+fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
+    let copied = cx.shard.main_address(address.as_str()).unwrap_or(address);
+    if copied.as_str() == main || !cx.shard.level().has(Capability::StoredDocuments) {
+        return;
+    }
+    let stored = cx.shard.presentity(address).and_then(|state| state.documents.get(Fact::AddressOf));
+    let set = v1::SetDocument {
+        presentity: address.to_string(),
+        name: Fact::AddressOf.name().to_owned(),
+        document: if main == address.as_str() {
+            Bytes::new()
+        } else {
+            Bytes::copy_from_slice(main.as_bytes())
+        },
+        replaces: stored.map_or(0, |stored| stored.changed_at.0),
+        ..v1::SetDocument::default()
+    };
+    cx.outbox.propose(Waiting::Nothing, Kind::SetDocument(set));
+}

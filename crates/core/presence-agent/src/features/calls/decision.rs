@@ -1,0 +1,351 @@
+//! Decides what happens to a call or a message, by the status and the rules of the called user.
+//!
+//! Any manager answers from its replica, without a log entry. Billing names the owner of the called address and says whether the
+//! caller may watch that user, but the caller waits, so a late answer of billing is not awaited.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use call_rules::{Call, CallRules, Decision, KeyForwards, Target};
+use facts::Fact;
+use placement::PresentityKey;
+use presence::compositor::Origin;
+use presence::document_summary::summarize;
+use presence::format::feature_event::{Forward, ForwardKind};
+use presence::package;
+use presence::position::Position;
+use presence::status::Status;
+use presence::time::Timestamp;
+use proto::v1::Standing;
+use sip::{Instant, Message, ResponseWriter};
+
+use crate::agent::pending::AuthorisationPurpose;
+use crate::agent::{LinkId, Output};
+use crate::api::{ApiReply, ApiTicket};
+use crate::auth::{Authorisation, AuthorisationRequest};
+use crate::context::Context;
+use crate::features::addresses;
+use crate::gate::Reader;
+use crate::shard::{Presentity, Shard};
+
+/// The questions about calls that wait for billing, by their deadlines.
+#[derive(Debug, Default)]
+pub(crate) struct Decisions {
+    waiting: BTreeMap<QuestionId, Question>,
+    count: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct QuestionId(Instant, u64);
+
+#[derive(Debug)]
+pub(crate) struct Question {
+    pub called: PresentityKey,
+    /// `called` is a main address of this group.
+    pub is_resolved: bool,
+    /// The URI or number that a trusted peer asserted.
+    pub caller: String,
+    pub is_message: bool,
+    pub asker: Asker,
+}
+
+#[derive(Debug)]
+pub(crate) enum Asker {
+    Dispatcher { link: LinkId, request: Message, to_tag: String },
+    Api(ApiTicket),
+}
+
+/// How long a question waits for billing. A dispatcher lets the call ring after 100 ms.
+const DISPATCHER_WAITS: Duration = Duration::from_millis(50);
+const API_WAITS: Duration = Duration::from_secs(1);
+/// The reason of a refusal for a caller who may not see the status: that for a user without a phone.
+const UNAVAILABLE: &str = "Temporarily Unavailable";
+/// The time from one ring to the next, and that of a call without a number of rings, in seconds.
+const RING: u32 = 5;
+const UNANSWERED: u32 = 20;
+
+impl Decisions {
+    pub fn ask(&mut self, cx: &mut Context<'_>, question: Question) {
+        let patience = if matches!(question.asker, Asker::Api(_)) { API_WAITS } else { DISPATCHER_WAITS };
+        self.count += 1;
+        self.proceed(cx, QuestionId(cx.now.monotonic + patience, self.count), question);
+    }
+
+    /// Handles billing's answer about the called address or, once that is resolved, about the caller.
+    pub fn handle_answer(&mut self, cx: &mut Context<'_>, id: QuestionId, answer: &Authorisation) {
+        let Some(mut question) = self.waiting.remove(&id) else { return };
+        if question.is_resolved {
+            return question.answer(cx, answer);
+        }
+        (question.called, question.is_resolved) = (addresses::resolve(cx, &question.called, answer), true);
+        match question.asker {
+            Asker::Dispatcher { link, request, .. } if !cx.config.holds(&question.called) => {
+                cx.outbox.push(Output::Forward { link, request, main: question.called });
+            }
+            _ => self.proceed(cx, id, question),
+        }
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.waiting.keys().next().map(|QuestionId(deadline, _)| *deadline)
+    }
+
+    pub fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        while let Some(&id) = self.waiting.keys().next().filter(|id| id.0 <= cx.now.monotonic) {
+            self.handle_answer(cx, id, &Authorisation::unavailable());
+        }
+    }
+
+    fn proceed(&mut self, cx: &mut Context<'_>, id: QuestionId, question: Question) {
+        let Question { called, caller, is_message, .. } = &question;
+        let for_billing = match user_of(caller, called) {
+            _ if !question.is_resolved => AuthorisationRequest::of_address(called),
+            Some(user) if *is_message || refuses_now(cx, called, caller) => {
+                AuthorisationRequest::of_subscription(
+                    user.as_str(),
+                    package::PRESENCE,
+                    called.as_str(),
+                    called.domain(),
+                )
+            }
+            _ => return question.answer(cx, &Authorisation::allowed()),
+        };
+        self.waiting.insert(id, question);
+        cx.outbox.authorise(AuthorisationPurpose::Call(id), for_billing);
+    }
+}
+
+impl Question {
+    /// `billing`: the answer about the caller as a watcher.
+    fn answer(self, cx: &mut Context<'_>, billing: &Authorisation) {
+        let Question { called, caller, is_message, asker, .. } = self;
+        let user = user_of(&caller, &called);
+        let user = billing.identity.as_ref().or(user.as_ref()).map_or("", PresentityKey::as_str);
+        // Billing has no say about a caller without an account.
+        let outsider = Authorisation::allowed();
+        let billing = if billing.is_unknown { &outsider } else { billing };
+        let standing = cx.gate.admit(user, called.as_str(), package::presence(), billing);
+        let decision = decide(cx, &called, &caller, (standing == Some(Standing::Active)).then_some(user));
+        let is_blocked = is_message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
+        cx.outbox.push(match asker {
+            Asker::Api(ticket) => Output::Reply { ticket, reply: ApiReply::Decided(decision) },
+            Asker::Dispatcher { link, request, to_tag } if is_blocked => {
+                Output::Respond { link, bytes: ResponseWriter::new(&request, 403).to_tag(&to_tag).finish() }
+            }
+            Asker::Dispatcher { link, request, to_tag } => {
+                Output::Respond { link, bytes: response(&request, &called, decision, &to_tag) }
+            }
+        });
+    }
+}
+
+/// Returns whether the user refuses calls and messages of this caller at present.
+pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: &str) -> bool {
+    matches!(decide(cx, called, caller, None), Decision::Refuse { .. })
+}
+
+/// Returns the reason with which the user refuses a message, if the user does and the sender may see that.
+pub(crate) fn visible_refusal(cx: &mut Context<'_>, called: &PresentityKey, sender: &str) -> Option<String> {
+    match decide(cx, called, sender, Some(sender)) {
+        Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
+        _ => None,
+    }
+}
+
+/// Returns the call rules of a user as clients read them, and the position of the stored document.
+pub(crate) fn stored_rules(shard: &Shard, user: &PresentityKey) -> Option<(Bytes, Position)> {
+    let stored = shard.presentity(user)?.documents.get(Fact::CallRules)?;
+    Some((stored.document.clone(), stored.changed_at))
+}
+
+/// `watcher`: the main address of the caller, if the caller may watch the called user. The reason of a refusal has no more than
+/// the view of that watcher.
+fn decide(cx: &mut Context<'_>, called: &PresentityKey, caller: &str, watcher: Option<&str>) -> Decision {
+    let rules = stored_rules(cx.shard, called)
+        .map_or(Ok(CallRules::default()), |(rules, _)| CallRules::parse(&rules));
+    let rules = rules.unwrap_or_else(|_| {
+        cx.outbox.push(Output::Unreadable(called.clone(), Fact::CallRules));
+        CallRules::default()
+    });
+    let status = status_for_calls(cx, called);
+    let view = watcher.filter(|watcher| cx.gate.shows_activities(watcher, called.as_str()));
+    let view = view.map(|watcher| cx.gate.show(Reader::User(watcher), called.as_str(), package::presence()));
+    let note = view.as_ref().and_then(|view| view.notes.first()).map(String::as_str);
+    let now = Timestamp(cx.now.unix.saturating_mul(1_000));
+    match rules.decide(&Call { caller, status, now }, note, key_forwards(cx.shard, called)) {
+        Decision::Refuse { .. } if view.is_none() => Decision::Refuse { reason: UNAVAILABLE.to_owned() },
+        decision => decision,
+    }
+}
+
+/// Returns the address of a caller. A number is a user of the called domain.
+fn user_of(caller: &str, called: &PresentityKey) -> Option<PresentityKey> {
+    let in_domain = || PresentityKey::read(&format!("{caller}@{}", called.domain())).ok();
+    let read = || if caller.contains('@') { PresentityKey::read(caller).ok() } else { in_domain() };
+    PresentityKey::of_uri_in(caller, called.domain()).or_else(read).filter(|key| !key.is_domain())
+}
+
+/// Returns the forwards that were set with the keys of a phone (`feature_keys.rs`).
+fn key_forwards(shard: &Shard, called: &PresentityKey) -> KeyForwards {
+    let mut keys = KeyForwards::default();
+    let sources = shard.presentity(called).into_iter().flat_map(|held| held.sources.values());
+    let documents =
+        sources.filter(|source| source.event == package::FEATURE_KEYS).map(|source| &source.document);
+    for Forward { kind, to, rings, .. } in
+        documents.filter_map(|held| Forward::parse(held)).filter(|one| one.is_active)
+    {
+        let target = to.parse::<Target>().ok().filter(|to| to.uri(called.domain()) != called.uri());
+        match kind {
+            ForwardKind::Always => keys.always = target,
+            ForwardKind::Busy => keys.busy = target,
+            ForwardKind::NoAnswer => {
+                let seconds =
+                    rings.trim().parse::<u32>().map_or(UNANSWERED, |rings| rings.clamp(1, 20) * RING);
+                keys.no_answer = target.map(|target| (target, seconds));
+            }
+        }
+    }
+    keys
+}
+
+/// Writes the answer to the OPTIONS of a dispatcher, as the call would be answered (RFC 3261 section 11.2).
+fn response(request: &Message, called: &PresentityKey, decision: Decision, to_tag: &str) -> Bytes {
+    let uri = |target: &Target| target.uri(called.domain());
+    match decision {
+        Decision::Refuse { reason } => {
+            ResponseWriter::new(request, 480).to_tag(to_tag).reason(&reason).finish()
+        }
+        Decision::Forward(target) => {
+            let contact = format!("<{}>", uri(&target));
+            ResponseWriter::new(request, 302).to_tag(to_tag).header("Contact", contact).finish()
+        }
+        // The reasons of RFC 5806 section 4.2.
+        Decision::Ring { if_busy, if_unanswered } => {
+            let mut response = ResponseWriter::new(request, 200).to_tag(to_tag);
+            if let Some(target) = if_busy {
+                response = response.header("Contact", format_args!("<{}>;reason=user-busy", uri(&target)));
+            }
+            if let Some((target, seconds)) = if_unanswered {
+                let contact = format!("<{}>;reason=no-answer;after={seconds}", uri(&target));
+                response = response.header("Contact", contact);
+            }
+            response.finish()
+        }
+    }
+}
+
+/// Returns the status that decides. A call is no status with forwards of its own.
+fn status_for_calls(cx: &mut Context<'_>, called: &PresentityKey) -> Status {
+    let Some(held) = cx.shard.presentity(called) else { return Status::Available };
+    let package = package::presence();
+    let shown = cx.gate.show(Reader::Operator, called.as_str(), package);
+    match shown.status {
+        Status::DoNotDisturb | Status::Custom | Status::Chat | Status::Away => shown.status,
+        _ => chosen(held).unwrap_or(Status::Available),
+    }
+}
+
+/// Returns the status that the person chose last.
+fn chosen(held: &Presentity) -> Option<Status> {
+    let choices = held
+        .sources
+        .iter()
+        .filter(|(name, source)| source.event.is_empty() && Origin::of_source(name) == Origin::Person);
+    let (_, last) = choices.max_by_key(|(_, source)| source.documented_at)?;
+    summarize(&last.document).status
+}
+
+#[cfg(test)]
+mod tests {
+    use presence::format::feature_event::FeatureChange;
+    use presence::position::Position;
+
+    use super::*;
+    use crate::agent::testing::{Manager, config, now};
+    use crate::api::{ApiReply, ApiTicket, SetDocument, SetSource, SourceState};
+
+    const TICKET: ApiTicket = ApiTicket(7);
+
+    /// Returns a manager where alice has this status and these rules.
+    fn manager(status: Status, rules: &str) -> Manager {
+        let mut manager = Manager::start(config(true), None);
+        let (key, note) = (PresentityKey::restored("alice@lab.test"), Some("till 3".to_owned()));
+        let state = Some(SourceState { status: Some(status), note, ..SourceState::default() });
+        let (presentity, source) = (key.clone(), "portal".to_owned());
+        manager.agent.set_source(
+            TICKET,
+            SetSource { presentity, source, state, credentials: None, write: Default::default() },
+            now(),
+        );
+        let (fact, document) = (Fact::CallRules, Bytes::copy_from_slice(rules.as_bytes()));
+        manager.agent.set_document(
+            TICKET,
+            SetDocument { key, fact, document, replaces: Position(0), write: Default::default() },
+            now(),
+        );
+        manager.perform();
+        assert!(matches!(manager.replied, Some(ApiReply::Done(_))));
+        manager
+    }
+
+    #[test]
+    fn the_status_of_the_person_decides_with_their_rules() {
+        let decide = |status, rules| {
+            let alice = PresentityKey::restored("alice@lab.test");
+            manager(status, rules).decide(&alice, "sip:100@lab.test")
+        };
+        let target = |text: &str| text.parse::<Target>().unwrap();
+        let rules = r#"{"forward": {"away": {"always": "200"}, "default": {"busy": "201"}}}"#;
+
+        assert_eq!(decide(Status::Away, rules), Decision::Forward(target("200")));
+        let rings = Decision::Ring { if_busy: Some(target("201")), if_unanswered: None };
+        assert_eq!(decide(Status::Available, rules), rings);
+        let refused = decide(Status::DoNotDisturb, "{}");
+        assert!(matches!(&refused, Decision::Refuse { reason } if reason.contains("till 3")), "{refused:?}");
+    }
+
+    #[test]
+    fn forwards_set_with_the_keys_of_a_phone_apply_where_the_rules_have_none() {
+        let alice = PresentityKey::restored("alice@lab.test");
+        let mut manager =
+            manager(Status::Available, r#"{"ring_through": "100", "forward": {"default": {"busy": "201"}}}"#);
+        let mut press = |kind, is_active, to: &str, rings: &str| {
+            let key = Forward { kind, is_active, to: to.into(), rings: rings.into() };
+            manager.with_context(|cx| {
+                let request = cx.keys.tags.own_key(&format!("{key:?}"));
+                super::super::feature_keys::propose_feature_change(
+                    cx,
+                    &alice,
+                    &FeatureChange::Forward(key),
+                    request,
+                );
+            });
+            ["sip:300@lab.test", "sip:100@lab.test"].map(|caller| manager.decide(&alice, caller))
+        };
+        let target = |text: &str| text.parse::<Target>().unwrap();
+        let ring = |if_unanswered| Decision::Ring { if_busy: Some(target("201")), if_unanswered };
+        let rings_through = Decision::Ring { if_busy: None, if_unanswered: None };
+
+        press(ForwardKind::Busy, true, "202", "");
+        let decisions = press(ForwardKind::NoAnswer, true, "203", "3");
+        assert_eq!(decisions, [ring(Some((target("203"), 15))), rings_through.clone()]);
+        assert_eq!(
+            press(ForwardKind::Always, true, "204", ""),
+            [Decision::Forward(target("204")), rings_through]
+        );
+        assert_eq!(press(ForwardKind::Always, false, "204", "")[0], ring(Some((target("203"), 15))));
+        // A person's own number would call in a circle.
+        assert_eq!(press(ForwardKind::Always, true, "alice", "")[0], ring(Some((target("203"), 15))));
+    }
+
+    #[test]
+    fn only_a_signed_question_is_answered_as_a_call() {
+        let rules = r#"{"forward": {"default": {"always": "200", "busy": "201"}}}"#;
+        let mut manager = manager(Status::Available, rules);
+
+        assert_eq!(manager.request("OPTIONS sip:alice@lab.test", "", ""), 200);
+        assert_eq!(manager.request("OPTIONS sip:alice@lab.test", "Vedette-Signature: 00\r\n", ""), 503);
+        assert_eq!(manager.header("Contact"), "");
+    }
+}

@@ -1,0 +1,11 @@
+//! Calls: what happens to a call of a user, and the feature codes and keys with which phones set a status or a forward.
+
+pub(crate) mod decision;
+pub(crate) mod dial;
+mod dialogs;
+pub mod feature_code;
+pub(crate) mod feature_keys;
+mod sdp;
+
+pub(crate) use dialogs::Calls;
+pub(crate) use sdp::CONTENT_TYPE as SDP;

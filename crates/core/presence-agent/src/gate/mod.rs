@@ -1,0 +1,282 @@
+//! The gate: this reader, this presentity, this package give a view or a refusal.
+//!
+//! Composing is private to this module, so every way out of the state passes [`Gate::show`]: NOTIFYs, lists, refusals of calls,
+//! the API, streams and connectors. The decision joins four sources in this order: the tenants, the package, billing, and the
+//! rules of the presentity or of its domain.
+
+mod documents;
+mod rules;
+mod tenants;
+
+use std::sync::Arc;
+
+use facts::Fact;
+use placement::PresentityKey;
+use presence::compositor::{Composed, View};
+use presence::package::Package;
+use presence::policy::Handling;
+use presence::time::Timestamp;
+use proto::v1::Standing;
+use sip::Instant;
+
+use crate::auth::{Authorisation, Decision};
+use crate::config::Config;
+use crate::mutants::{Mutant, broken};
+use crate::shard::Shard;
+use documents::Documents;
+use rules::{Permit, Rules, Sight};
+
+pub use tenants::{Tenant, Tenants};
+
+/// Who reads the state of a presentity.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Reader<'a> {
+    /// A user, by its main address.
+    User(&'a str),
+    /// A token or a connector whose scope includes the presentity. It sees everything but locations.
+    Operator,
+}
+
+/// The gate at one moment.
+pub(crate) struct Gate<'a> {
+    caches: &'a mut Caches,
+    shard: &'a Shard,
+    config: &'a Config,
+    now: Timestamp,
+}
+
+/// What the gate keeps between inputs: parsed rules and composed documents.
+#[derive(Debug)]
+pub(crate) struct Caches {
+    rules: Rules,
+    documents: Documents,
+}
+
+/// Why a watcher sees what it sees.
+pub(crate) struct Reason {
+    pub decided_by: &'static str,
+    pub handling: Handling,
+    /// The ids of the rules that matched.
+    pub rules: Vec<String>,
+}
+
+impl Caches {
+    pub fn new(config: &Config) -> Caches {
+        let documents = Documents::new(config.limits.documents, config.settings.expose_remote);
+        Caches { rules: Rules::default(), documents }
+    }
+
+    pub fn gate<'a>(&'a mut self, shard: &'a Shard, config: &'a Config, now: Timestamp) -> Gate<'a> {
+        Gate { caches: self, shard, config, now }
+    }
+
+    /// Drops the documents that were not used lately. Returns whether documents were dropped for lack of room since the last call.
+    pub fn forget_old(&mut self, now: Instant) -> bool {
+        self.documents.forget_old(now)
+    }
+
+    /// Returns the stored documents that could not be parsed since the last call.
+    pub fn take_unreadable(&mut self) -> impl Iterator<Item = (PresentityKey, Fact)> + use<> {
+        self.rules.take_unreadable().into_iter().map(|key| (key, Fact::Rules))
+    }
+}
+
+impl Gate<'_> {
+    /// Returns whether the tenants let a watcher watch the users of a domain.
+    pub fn may_reach(&self, watcher: &str, domain: &str) -> bool {
+        self.config.tenants.may_watch(domain_of(watcher), domain)
+    }
+
+    /// Returns the state of a watch after an answer of billing; `None` if billing did not answer. Both names are main addresses.
+    pub fn admit(
+        &mut self,
+        watcher: &str,
+        presentity: &str,
+        package: &Package,
+        billing: &Authorisation,
+    ) -> Option<Standing> {
+        let standing = self.billing_standing(billing)?;
+        Some(self.decide(watcher, &billing.addresses, presentity, package, standing))
+    }
+
+    /// Returns what billing's answer alone grants; `None` if billing did not answer.
+    pub fn billing_standing(&self, billing: &Authorisation) -> Option<Standing> {
+        match billing.decision {
+            Decision::Unavailable => None,
+            Decision::Deny => Some(Standing::Rejected),
+            _ if self.is_other_tenant(billing) => Some(Standing::Rejected),
+            Decision::Pending => Some(Standing::Pending),
+            Decision::Allow | Decision::Verify => Some(Standing::Active),
+        }
+    }
+
+    /// Returns the state of a watch to which billing gave the state `billing`.
+    pub fn standing(
+        &mut self,
+        watcher: &str,
+        presentity: &str,
+        package: &Package,
+        billing: Standing,
+    ) -> Standing {
+        self.decide(watcher, &[], presentity, package, billing)
+    }
+
+    /// Returns whether a rule of the presentity or of its domain matches the watcher.
+    pub fn has_rule_for(&mut self, watcher: &str, presentity: &str) -> bool {
+        self.permit(watcher, &[], presentity).is_some()
+    }
+
+    /// Returns whether a rule refuses the watcher. `addresses` as in billing's answer.
+    pub fn is_blocked_by_rules(
+        &mut self,
+        watcher: &str,
+        addresses: &[PresentityKey],
+        presentity: &str,
+    ) -> bool {
+        self.permit(watcher, addresses, presentity).is_some_and(|permit| permit.handling == Handling::Block)
+    }
+
+    /// Returns whether the rules let the watcher see the status of the presentity beyond its availability.
+    pub fn shows_activities(&mut self, watcher: &str, presentity: &str) -> bool {
+        match rules::sight(self.permit(watcher, &[], presentity).as_ref()) {
+            Sight::Everything => true,
+            Sight::Part(part) => part.shows_activities(),
+            Sight::Nothing => false,
+        }
+    }
+
+    /// Returns the document that a reader gets. The caller has checked that billing lets a user watch; a watcher whom the gate
+    /// refuses gets the document of a presentity that is offline.
+    pub fn show(&mut self, reader: Reader<'_>, presentity: &str, package: &'static Package) -> Arc<Composed> {
+        match reader {
+            Reader::User(watcher) => self.show_with(watcher, &[], presentity, package),
+            Reader::Operator => self.caches.documents.composed(
+                presentity,
+                package,
+                View::Watcher,
+                None,
+                self.shard.presentity_of(presentity),
+            ),
+        }
+    }
+
+    /// Does the same for a watcher with further addresses that may not be in the log yet.
+    pub fn show_with(
+        &mut self,
+        watcher: &str,
+        addresses: &[PresentityKey],
+        presentity: &str,
+        package: &'static Package,
+    ) -> Arc<Composed> {
+        let permit = self.permit(watcher, addresses, presentity);
+        let sight = match self.may_ask(watcher, presentity, package) {
+            _ if broken(Mutant::RulesIgnored) => Sight::Everything,
+            true => rules::sight(permit.as_ref()),
+            false => Sight::Nothing,
+        };
+        self.caches.documents.shown_to(
+            watcher,
+            presentity,
+            package,
+            self.shard.presentity_of(presentity),
+            sight,
+            self.now,
+        )
+    }
+
+    /// Returns what a watcher gets, without the locations that the watcher may see, for a third party.
+    pub fn show_without_location(
+        &mut self,
+        watcher: &str,
+        presentity: &str,
+        package: &'static Package,
+    ) -> Arc<Composed> {
+        let permit = self.permit(watcher, &[], presentity);
+        let state = self.shard.presentity_of(presentity);
+        match rules::sight(permit.as_ref()) {
+            _ if watcher == presentity => self.show(Reader::Operator, presentity, package),
+            Sight::Part(part) if part.shows_location() && self.may_ask(watcher, presentity, package) => {
+                self.caches.documents.composed(presentity, package, View::Watcher, Some(part), state)
+            }
+            _ => self.show(Reader::User(watcher), presentity, package),
+        }
+    }
+
+    pub fn explain(&mut self, watcher: &str, presentity: &str) -> Reason {
+        let permit = self.permit(watcher, &[], presentity);
+        let (decided_by, handling) = match &permit {
+            _ if watcher == presentity => ("self", Handling::Allow),
+            _ if !self.may_reach(watcher, domain_of(presentity)) => ("tenant", Handling::Block),
+            Some(permit) if permit.is_default => ("default-rule", permit.handling),
+            Some(permit) => ("rule", permit.handling),
+            None => ("no-rule", Handling::Allow),
+        };
+        Reason { decided_by, handling, rules: permit.map_or_else(Vec::new, |permit| permit.rules) }
+    }
+
+    /// Returns the presentities and domains with a rule whose validity began or ended.
+    pub fn take_due_rules(&mut self) -> Vec<PresentityKey> {
+        self.caches.rules.take_due(self.now)
+    }
+
+    /// Returns whether the rules of a presentity depend on its sphere, and the sphere has changed.
+    pub fn has_new_sphere(&mut self, key: &PresentityKey) -> bool {
+        self.caches.rules.has_new_sphere(key, self.shard.presentity(key))
+    }
+
+    /// Returns whether the tenants and the package let a watcher watch a presentity.
+    fn may_ask(&self, watcher: &str, presentity: &str, package: &Package) -> bool {
+        let is_private = package.is_private && watcher != presentity && !self.config.open;
+        !is_private && self.may_reach(watcher, domain_of(presentity))
+    }
+
+    /// Returns whether billing assigns the watcher and the presentity to different tenants, and that separates them.
+    fn is_other_tenant(&self, billing: &Authorisation) -> bool {
+        let (own, other) = (&billing.tenant, &billing.presentity_tenant);
+        let separates = self.config.settings.separate_tenants.unwrap_or(self.shard.is_strict());
+        separates && !own.is_empty() && !other.is_empty() && !self.config.tenants.may_watch_named(own, other)
+    }
+
+    /// `addresses`: further addresses of the watcher that may not be in the log yet.
+    fn decide(
+        &mut self,
+        watcher: &str,
+        addresses: &[PresentityKey],
+        presentity: &str,
+        package: &Package,
+        billing: Standing,
+    ) -> Standing {
+        if billing == Standing::Rejected || !self.may_ask(watcher, presentity, package) {
+            return Standing::Rejected;
+        }
+        self.permit(watcher, addresses, presentity).map_or(billing, |permit| permit.standing(billing))
+    }
+
+    fn permit(&mut self, watcher: &str, addresses: &[PresentityKey], presentity: &str) -> Option<Permit> {
+        let state = self.shard.presentity_of(presentity);
+        if watcher == presentity || !self.shard.may_have_rules(state) {
+            return None;
+        }
+        let further = addresses.iter().chain(self.shard.further_addresses(watcher));
+        let further: Vec<_> = further.map(PresentityKey::as_str).collect();
+        let watcher = rules::Watcher {
+            address: watcher,
+            further_addresses: &further,
+            confirms_unlisted: self
+                .config
+                .settings
+                .confirm_unlisted_watchers
+                .unwrap_or(self.shard.is_strict()),
+        };
+        self.caches.rules.permit(
+            self.shard,
+            &watcher,
+            (&PresentityKey::restored(presentity), state),
+            self.now,
+        )
+    }
+}
+
+fn domain_of(address: &str) -> &str {
+    address.rsplit_once('@').map_or("", |(_, domain)| domain)
+}

@@ -1,0 +1,195 @@
+//! What the rules of a presentity let each watcher see (RFC 4745, RFC 5025).
+//!
+//! Billing decides first whether an account may watch at all. Then the presentity's rules decide; if none of them matches,
+//! those of its domain; if none matches there either, the watcher sees everything. Rules are replicated documents, and each
+//! owner of subscriptions evaluates them itself. Only whether a watcher is active, pending or rejected is decided in the log.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use facts::Fact;
+use limits::Cache;
+use placement::PresentityKey;
+use presence::policy::{self, Handling, Permissions, Ruleset};
+use presence::position::Position;
+use presence::time::Timestamp;
+use proto::v1::Standing;
+
+use super::documents;
+use crate::shard::{Presentity, Shard, StoredDocument};
+
+/// The parsed rules of presentities and domains.
+#[derive(Debug)]
+pub(super) struct Rules {
+    parsed: Cache<PresentityKey, Parsed>,
+    /// When the validity of a rule begins or ends.
+    deadlines: BTreeSet<(Timestamp, PresentityKey)>,
+    /// The owners of rules that could not be parsed, until they are reported.
+    unreadable: Vec<PresentityKey>,
+}
+
+#[derive(Clone, Debug)]
+struct Parsed {
+    changed_at: Position,
+    /// `None` if the document cannot be parsed.
+    rules: Option<Arc<Ruleset>>,
+    /// The presentity's sphere when its rules were last applied.
+    sphere: Option<String>,
+}
+
+/// A watcher whom the rules decide about.
+pub(super) struct Watcher<'a> {
+    pub address: &'a str,
+    pub further_addresses: &'a [&'a str],
+    /// The value of the setting `confirm_unlisted_watchers`.
+    pub confirms_unlisted: bool,
+}
+
+/// The decision of the rules about one watcher.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Permit {
+    pub handling: Handling,
+    pub shows: Permissions,
+    /// The ids of the rules that matched.
+    pub rules: Vec<String>,
+    /// These are the rules of the domain.
+    pub is_default: bool,
+}
+
+/// What a watcher may see of a presentity.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Sight<'p> {
+    Everything,
+    Part(&'p Permissions),
+    /// The presentity appears offline.
+    Nothing,
+}
+
+/// The most parsed documents that are cached.
+const MAX_PARSED: usize = 10_000;
+
+impl Default for Rules {
+    fn default() -> Rules {
+        Rules { parsed: Cache::new(MAX_PARSED), deadlines: BTreeSet::new(), unreadable: Vec::new() }
+    }
+}
+
+impl Permit {
+    /// Combines the rules with billing's decision. If that left the decision to the presentity, only a rule of its own grants
+    /// the subscription.
+    pub fn standing(&self, billing: Standing) -> Standing {
+        match self.handling {
+            Handling::Block => Standing::Rejected,
+            Handling::Confirm => Standing::Pending,
+            _ if billing == Standing::Pending && self.is_default => Standing::Pending,
+            Handling::PoliteBlock | Handling::Allow => Standing::Active,
+        }
+    }
+}
+
+/// Returns what a watcher sees; without a permit everything, because no rule matches.
+pub(super) fn sight(permit: Option<&Permit>) -> Sight<'_> {
+    let Some(Permit { handling, shows, .. }) = permit else { return Sight::Everything };
+    match handling {
+        Handling::Allow if shows.is_everything() && !shows.shows_location() => Sight::Everything,
+        Handling::Allow => Sight::Part(shows),
+        Handling::Block | Handling::Confirm | Handling::PoliteBlock => Sight::Nothing,
+    }
+}
+
+impl Rules {
+    /// Returns the decision about a watcher, or `None` if no rule matches.
+    pub fn permit(
+        &mut self,
+        shard: &Shard,
+        watcher: &Watcher<'_>,
+        presentity: (&PresentityKey, Option<&Presentity>),
+        now: Timestamp,
+    ) -> Option<Permit> {
+        let (key, state) = presentity;
+        let own = state.and_then(|state| state.documents.get(Fact::Rules));
+        let own = own.and_then(|document| self.decide(key, document, watcher, presentity, now));
+        own.or_else(|| {
+            let domain = PresentityKey::of_domain(key.domain());
+            let document = shard.presentity(&domain)?.documents.get(Fact::Rules)?;
+            self.decide(&domain, document, watcher, presentity, now)
+        })
+    }
+
+    /// Evaluates the rules of `key` for a watcher of `presentity`.
+    fn decide(
+        &mut self,
+        key: &PresentityKey,
+        document: &StoredDocument,
+        watcher: &Watcher<'_>,
+        presentity: (&PresentityKey, Option<&Presentity>),
+        now: Timestamp,
+    ) -> Option<Permit> {
+        let is_default = key.is_domain();
+        let Some(rules) = self.parsed(key, document, now) else {
+            // The rules may block this watcher. The subscription stays, so that it recovers when the rules are stored again.
+            let (handling, shows) = (Handling::PoliteBlock, Permissions::default());
+            return Some(Permit { handling, shows, rules: Vec::new(), is_default: true });
+        };
+        if let Some(at) = rules.next_change(now) {
+            self.deadlines.insert((at, key.clone()));
+        }
+        let sphere = rules.depends_on_sphere().then(|| sphere(presentity)).flatten();
+        let Watcher { address, further_addresses, confirms_unlisted: _ } = *watcher;
+        let verdict =
+            rules.decide(&policy::Watcher { address, further_addresses, sphere: sphere.as_deref(), now })?;
+        let rules = verdict.rules.into_iter().map(str::to_owned).collect();
+        Some(Permit { handling: verdict.handling, shows: verdict.shows, rules, is_default })
+    }
+
+    fn parsed(
+        &mut self,
+        key: &PresentityKey,
+        document: &StoredDocument,
+        now: Timestamp,
+    ) -> Option<Arc<Ruleset>> {
+        if let Some(known) = self.parsed.get(key) {
+            if known.changed_at == document.changed_at {
+                return known.rules.clone();
+            }
+            if let Some(at) = known.rules.as_ref().and_then(|replaced| replaced.next_change(now)) {
+                self.deadlines.remove(&(at, key.clone()));
+            }
+        }
+        let rules = Ruleset::parse(&document.document).ok().map(Arc::new);
+        self.unreadable.extend(rules.is_none().then(|| key.clone()));
+        self.parsed.insert(
+            key.clone(),
+            Parsed { changed_at: document.changed_at, rules: rules.clone(), sphere: None },
+        );
+        rules
+    }
+
+    pub fn take_unreadable(&mut self) -> Vec<PresentityKey> {
+        std::mem::take(&mut self.unreadable)
+    }
+
+    /// Returns the presentities and domains with a rule whose validity began or ended.
+    pub fn take_due(&mut self, now: Timestamp) -> Vec<PresentityKey> {
+        let mut due = Vec::new();
+        while self.deadlines.first().is_some_and(|(at, _)| *at <= now) {
+            due.extend(self.deadlines.pop_first().map(|(_, key)| key));
+        }
+        due
+    }
+
+    /// Returns whether the presentity's sphere differs from the one for which its rules were applied.
+    pub fn has_new_sphere(&mut self, key: &PresentityKey, presentity: Option<&Presentity>) -> bool {
+        let known = self
+            .parsed
+            .get(key)
+            .filter(|known| known.rules.as_deref().is_some_and(Ruleset::depends_on_sphere));
+        let Some(known) = known else { return false };
+        let sphere = sphere((key, presentity));
+        std::mem::replace(&mut known.sphere, sphere.clone()) != sphere
+    }
+}
+
+fn sphere((key, presentity): (&PresentityKey, Option<&Presentity>)) -> Option<String> {
+    documents::sphere(key, presentity?)
+}

@@ -1,0 +1,121 @@
+//! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
+//! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
+
+use presence::position::Position;
+use proto::v1::command::Kind;
+use proto::v1::{self, Standing};
+
+use super::Notifier;
+use crate::agent::pending::{AuthorisationPurpose, Waiting};
+use crate::agent::{MetricEvent, Output};
+use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
+use crate::context::Context;
+use crate::notifier::next_hop::recorded_flow;
+use crate::requests::common::route_uri;
+use crate::shard::SubscriptionId;
+
+impl Notifier {
+    /// Handles a report of billing about changed accounts.
+    pub fn handle_invalidated(&mut self, cx: &mut Context<'_>, invalidated: &Invalidated) {
+        self.rechecks.report(invalidated, cx.now.monotonic);
+        if let Invalidated::Accounts(accounts) = invalidated {
+            let of_accounts = accounts.iter().flat_map(|account| cx.shard.subscriptions_of(account.as_str()));
+            of_accounts.for_each(|id| self.rechecks.add(id));
+        }
+        self.request_rechecks(cx);
+    }
+
+    /// Requests authorisations for the subscriptions that are due.
+    pub fn request_rechecks(&mut self, cx: &mut Context<'_>) {
+        let deliveries = &self.deliveries;
+        // Before the Boot is in the log, this node does not know what it owns.
+        if !cx.shard.has_booted(cx.config.node, cx.config.incarnation) {
+            return;
+        }
+        for id in self.rechecks.take_due(deliveries.len(), |from| deliveries.ids_from(from), cx.now.monotonic)
+        {
+            self.recheck(cx, id);
+        }
+    }
+
+    /// Schedules a recheck of a subscription that is new to this node or was refreshed, if its account changed
+    /// lately: the node that took the request may not have received that change.
+    pub fn schedule_recheck(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        if let Some(held) = cx.shard.subscription(id) {
+            self.rechecks.schedule(id, held.dialog.watcher(), cx.now.monotonic);
+        }
+    }
+
+    fn recheck(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let held = cx.shard.subscription(id);
+        let Some(held) = held.filter(|held| held.owner == cx.config.node && held.ended.is_none()) else {
+            return;
+        };
+        let (dialog, epoch) = (&held.dialog, held.epoch);
+        if !cx.gate.may_reach(dialog.watcher(), held.presentity().domain()) {
+            return self.propose_subscription_state(cx, id, epoch, Standing::Rejected);
+        }
+        let (watcher, realm) = (dialog.watcher(), held.presentity());
+        let presentity = if dialog.entries().is_empty() { dialog.presentity() } else { watcher };
+        let question =
+            AuthorisationRequest::of_subscription(watcher, dialog.event(), presentity, realm.domain());
+        let flow = dialog.route_set().next().and_then(|route| route_uri(route.as_bytes()));
+        let flow = flow.and_then(recorded_flow);
+        let source = flow.map(|flow| flow.remote.to_string()).unwrap_or_default();
+        cx.outbox.authorise(AuthorisationPurpose::Recheck { id, epoch, source }, question);
+    }
+
+    /// Handles the answer to a reauthorisation.
+    pub fn handle_recheck(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        epoch: u32,
+        authorisation: &Authorisation,
+    ) {
+        let Some(billing) = cx.gate.billing_standing(authorisation) else {
+            self.rechecks.pause(cx.now.monotonic);
+            return self.rechecks.add(id);
+        };
+        let held = cx.shard.subscription(id).filter(|held| held.ended.is_none());
+        let Some(held) = held else { return };
+        if held.epoch != epoch {
+            // The subscription moved meanwhile; authorise it again in its new epoch.
+            return self.rechecks.add(id);
+        }
+        let (watcher, presentity) = (held.dialog.watcher(), held.dialog.presentity());
+        let standing = match billing {
+            _ if self.lists.has(id) => billing,
+            _ => cx.gate.standing(watcher, presentity, held.dialog.package(), billing),
+        };
+        if held.standing() != standing {
+            return self.propose_subscription_state(cx, id, epoch, standing);
+        }
+        self.recheck_list(cx, id);
+    }
+
+    /// Handles a committed change of the subscription's state. Billing may have reported another change since, so a
+    /// recheck is scheduled.
+    pub fn handle_state_set(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        self.own(cx, id, Position::default());
+        let held = cx.shard.subscription(id);
+        if held.is_some_and(|held| held.owner == cx.config.node && held.ended.is_some()) {
+            cx.outbox.push(Output::Metric(MetricEvent::Rejected));
+            // The final NOTIFY ignores a Retry-After of the watcher, because the record expires in 64 s.
+            self.deliveries.clear_failures(id);
+        }
+        self.wake(cx, id);
+        self.schedule_recheck(cx, id);
+    }
+
+    pub fn propose_subscription_state(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        epoch: u32,
+        standing: Standing,
+    ) {
+        let judge = v1::Judge { id: id.0, epoch, standing: standing.into() };
+        cx.outbox.propose(Waiting::SetSubscriptionState(id), Kind::Judge(judge));
+    }
+}

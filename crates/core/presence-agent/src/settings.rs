@@ -1,0 +1,67 @@
+//! The settings of `[manager]` that decide how the agent serves phones.
+
+use sip::digest::Algorithm;
+
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The digest algorithms to offer, one header each in this order. RFC 8760 wants the strongest first, but some
+    /// clients (SIPp 3.6 among them) read only the first header and support only MD5.
+    pub algorithms: Vec<Algorithm>,
+    /// Prefixes of User-Agent values that are offered MD5 alone: these clients fail if any challenge has an
+    /// algorithm they do not support.
+    pub md5_only: Vec<String>,
+    /// Whether P-Asserted-Identity (RFC 3325) is trusted. Enable it only behind dispatchers or proxies that remove
+    /// the header from untrusted peers.
+    pub trust_asserted_identity: bool,
+    /// Whether a digest with a used `nc` is challenged again (RFC 7616 section 3.4). Real phones repeat it.
+    pub check_nc: bool,
+    /// Whether a NOTIFY without a response ends the subscription (RFC 6665 section 4.2.2). Otherwise it is retried
+    /// at growing intervals, so that one lost datagram does not turn a busy lamp off.
+    pub end_on_timeout: bool,
+    /// Whether watchers of the same domain see the other party of a call.
+    pub expose_remote: bool,
+    /// The prefix of a dialled status, such as `*48`; empty disables feature codes.
+    pub feature_code: String,
+    pub subscribe: Expires,
+    pub publish: Expires,
+    pub register: Expires,
+    /// Whether a watcher waits for approval if a client stored the presentity's rules and no rule matches. `None`: only in a
+    /// cluster that was founded at level 3 or later.
+    pub confirm_unlisted_watchers: Option<bool>,
+    /// Whether accounts to which billing gives different tenants are refused each other's presence. `None`: as above.
+    pub separate_tenants: Option<bool>,
+}
+
+/// Granted lifetimes in seconds. A shorter one than `min` is refused with 423, a longer one than `max` is
+/// shortened.
+#[derive(Clone, Copy, Debug)]
+pub struct Expires {
+    pub min: u32,
+    pub default: u32,
+    pub max: u32,
+}
+
+impl Settings {
+    pub fn for_tests() -> Settings {
+        Settings {
+            algorithms: vec![Algorithm::Md5],
+            md5_only: Vec::new(),
+            trust_asserted_identity: false,
+            check_nc: false,
+            end_on_timeout: false,
+            expose_remote: false,
+            feature_code: String::new(),
+            subscribe: Expires::default(),
+            publish: Expires::default(),
+            register: Expires::default(),
+            confirm_unlisted_watchers: None,
+            separate_tenants: None,
+        }
+    }
+}
+
+impl Default for Expires {
+    fn default() -> Expires {
+        Expires { min: 30, default: 3600, max: 86_400 }
+    }
+}

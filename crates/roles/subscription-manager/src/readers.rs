@@ -1,0 +1,215 @@
+//! The gRPC service `Readers`: who the people behind pages and user tokens are, and what they may see.
+//!
+//! No manager stores a session. Its cookie carries the digest with which the user logged in, encrypted, and billing is asked about
+//! that digest again, so the session ends with the account or the password. The log has only the sessions that were ended early.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use facts::Fact;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use placement::PresentityKey;
+use presence_agent::api::{ApiReply, LogIn};
+use prost::Message as _;
+use proto::v1::readers_server::Readers;
+use proto::v1::{self, Standing};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use sip::Secret;
+use tonic::{Request, Response, Status};
+
+use crate::api_link::{ApiLink, WriteId, failure};
+use crate::codec;
+
+/// The most presentities of one `View`, and how many of them wait for billing at a time.
+const MAX_VIEWS: usize = 2_000;
+const VIEWS_AT_ONCE: usize = 32;
+/// The most ended sessions under one of the 256 keys. Above: those that expire first are dropped.
+const MAX_ENDED: usize = 1_000;
+
+type Answer<T> = Result<Response<T>, Status>;
+
+impl ApiLink {
+    pub(crate) async fn begin_session(&self, request: v1::LogInRequest) -> Result<v1::LogInResponse, Status> {
+        let mut response = v1::LogInResponse::default();
+        match self.check_credentials(request.clone(), false).await? {
+            ApiReply::Challenge(challenges) => response.challenges = challenges,
+            ApiReply::LoggedIn(account) => {
+                (response.account, response.proof) =
+                    (account.uri(), seal(&self.api()?.session_key, request.encode_to_vec()));
+            }
+            reply => return Err(failure(reply)),
+        }
+        Ok(response)
+    }
+
+    async fn check_credentials(
+        &self,
+        request: v1::LogInRequest,
+        is_of_session: bool,
+    ) -> Result<ApiReply, Status> {
+        let (api, v1::LogInRequest { authorization, method, realm, source }) = (self.api()?, request);
+        if !api.domains.contains(&realm) {
+            return Err(Status::invalid_argument(format!("the domain {realm:?} is not served here")));
+        }
+        let group = api.demux.group_of(&PresentityKey::of_domain(&realm));
+        let request = LogIn { authorization, method, realm, source, is_of_session };
+        self.submit(group, |agent, ticket, now| agent.log_in(ticket, request, now)).await
+    }
+
+    async fn view_of(&self, watcher: &PresentityKey, presentity: String) -> Result<v1::View, Status> {
+        let Ok(key) = codec::presentity(&presentity, &self.api()?.domains) else {
+            return Ok(view(Standing::Rejected, None));
+        };
+        let ((main, group), watcher) = (self.kept(key).await?, watcher.clone());
+        match self.submit(group, move |agent, ticket, now| agent.view(ticket, &watcher, &main, now)).await? {
+            ApiReply::Viewed(standing, state) => Ok(view(standing, state.map(|state| codec::state(*state)))),
+            reply => Err(failure(reply)),
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl Readers for ApiLink {
+    async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ResolveResponse> {
+        let address = codec::presentity(&request.get_ref().address, &self.api()?.domains);
+        let owner = ApiLink::resolve(self, address.map_err(Status::invalid_argument)?).await?;
+        Ok(Response::new(v1::ResolveResponse {
+            main: owner.main.uri(),
+            is_account: owner.is_account,
+            is_denied: owner.is_denied,
+        }))
+    }
+
+    async fn view(&self, request: Request<v1::ViewRequest>) -> Answer<v1::ViewResponse> {
+        let v1::ViewRequest { watcher, presentities } = request.into_inner();
+        if presentities.len() > MAX_VIEWS {
+            return Err(Status::invalid_argument(format!(
+                "the request has {} presentities; the limit is {MAX_VIEWS}",
+                presentities.len()
+            )));
+        }
+        let (watcher, _) = self.key(&watcher).await?;
+        let views = stream::iter(presentities).map(|presentity| self.view_of(&watcher, presentity));
+        Ok(Response::new(v1::ViewResponse { views: views.buffered(VIEWS_AT_ONCE).try_collect().await? }))
+    }
+
+    async fn check_session(
+        &self,
+        request: Request<v1::CheckSessionRequest>,
+    ) -> Answer<v1::CheckSessionResponse> {
+        let (api, v1::CheckSessionRequest { id, proof }) = (self.api()?, request.into_inner());
+        let (id, has_ended) =
+            (session_id(&id)?, || Status::unauthenticated("the session has ended; log in again"));
+        let key = facts::sessions_key(id);
+        let (ended, _) = self.document(api.demux.group_of(&key), key, Fact::EndedSessions).await?;
+        if ended_sessions(&ended).contains_key(&id) {
+            return Err(has_ended());
+        }
+        if proof.is_empty() {
+            return Ok(Response::new(v1::CheckSessionResponse::default()));
+        }
+        let credentials =
+            unseal(&api.session_key, &proof).and_then(|plain| v1::LogInRequest::decode(&*plain).ok());
+        let credentials = credentials
+            .filter(|credentials| api.domains.contains(&credentials.realm))
+            .ok_or_else(has_ended)?;
+        match self.check_credentials(credentials, true).await? {
+            ApiReply::LoggedIn(account) => {
+                Ok(Response::new(v1::CheckSessionResponse { account: account.uri() }))
+            }
+            reply @ ApiReply::Unavailable(_) => Err(failure(reply)),
+            _ => Err(has_ended()),
+        }
+    }
+
+    async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
+        let (api, id) = (self.api()?, session_id(&request.get_ref().id)?);
+        let (key, now) = (facts::sessions_key(id), api.system.log_now() / 1_000);
+        let add = |stored: &Bytes, _| {
+            let mut ended: Vec<_> = ended_sessions(stored)
+                .into_iter()
+                .filter(|(known, expires)| *known != id && *expires > now)
+                .collect();
+            ended.sort_unstable_by_key(|(_, expires)| std::cmp::Reverse(*expires));
+            ended.truncate(MAX_ENDED - 1);
+            ended.push((id, request.get_ref().expires));
+            let sessions = ended
+                .into_iter()
+                .map(|(id, expires)| v1::EndSessionRequest { id: id.to_be_bytes().to_vec().into(), expires });
+            Ok(v1::EndedSessions { sessions: sessions.collect() }.encode_to_vec().into())
+        };
+        self.change_document(api.demux.group_of(&key), &key, Fact::EndedSessions, WriteId::of(&request), add)
+            .await?;
+        Ok(Response::new(v1::EndSessionResponse {}))
+    }
+}
+
+fn view(standing: Standing, state: Option<v1::PresentityState>) -> v1::View {
+    let subscription_state = match standing {
+        Standing::Active => "active",
+        Standing::Pending => "pending",
+        Standing::Rejected | Standing::Unspecified => "rejected",
+    };
+    v1::View { subscription_state: subscription_state.to_owned(), state }
+}
+
+fn session_id(bytes: &[u8]) -> Result<u128, Status> {
+    bytes
+        .try_into()
+        .map(u128::from_be_bytes)
+        .map_err(|_| Status::invalid_argument("the id of a session has 16 bytes"))
+}
+
+/// Returns the ended sessions in a stored document, each with the expiry of its cookie.
+fn ended_sessions(stored: &[u8]) -> BTreeMap<u128, u64> {
+    let sessions = v1::EndedSessions::decode(stored).unwrap_or_default().sessions;
+    sessions
+        .into_iter()
+        .filter_map(|session| Some((session_id(&session.id).ok()?, session.expires)))
+        .collect()
+}
+
+/// Encrypts with the first secret. The nonce is a signature of the text, so different texts have different nonces.
+fn seal(secret: &Secret, mut text: Vec<u8>) -> Bytes {
+    let nonce = *secret.sign(&[b"nonce", &text]).first_chunk().expect("a signature is longer than a nonce");
+    let key = keys(secret).next().expect("a secret has a key");
+    key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut text)
+        .expect("the text is short");
+    [&nonce[..], &text].concat().into()
+}
+
+/// Decrypts with any accepted secret.
+fn unseal(secret: &Secret, sealed: &[u8]) -> Option<Vec<u8>> {
+    let (nonce, text) = sealed.split_first_chunk::<NONCE_LEN>()?;
+    keys(secret).find_map(|key| {
+        Some(
+            key.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut text.to_vec())
+                .ok()?
+                .to_vec(),
+        )
+    })
+}
+
+fn keys(secret: &Secret) -> impl Iterator<Item = LessSafeKey> {
+    secret
+        .keys()
+        .filter_map(|key| UnboundKey::new(&CHACHA20_POLY1305, &key.sign(&[b"key"])).ok())
+        .map(LessSafeKey::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proof_hides_the_digest_and_opens_only_unchanged_and_with_an_accepted_secret() {
+        let (old, text) = (Secret::new("the old secret"), b"response=0123456789abcdef".to_vec());
+
+        let sealed = seal(&old, text.clone());
+
+        assert!(!sealed.windows(8).any(|part| part == b"01234567"));
+        assert_eq!(unseal(&Secret::new("the new secret").accepting(["the old secret"]), &sealed), Some(text));
+        assert_eq!(unseal(&Secret::new("the new secret"), &sealed), None);
+        assert_eq!(unseal(&old, &sealed[..sealed.len() - 1]), None);
+    }
+}

@@ -1,0 +1,144 @@
+//! The cache of limited size that every role uses for what peers can make it remember.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::ops::RangeBounds;
+
+/// A map that keeps the entries that were written or used last.
+///
+/// It has two generations. Entries are written to the young generation; a full young generation replaces the old one, whose
+/// entries are dropped. So each operation costs a lookup, and a flood of new keys evicts only entries that were not used
+/// during the flood.
+#[derive(Clone, Debug)]
+pub struct Cache<K, V> {
+    young: BTreeMap<K, V>,
+    old: BTreeMap<K, V>,
+    generation_size: usize,
+    evictions: u64,
+}
+
+impl<K: Ord, V> Cache<K, V> {
+    /// Creates a cache of at most `capacity` entries, and at least two.
+    pub fn new(capacity: usize) -> Cache<K, V> {
+        let generation_size = (capacity / 2).max(1);
+        Cache { young: BTreeMap::new(), old: BTreeMap::new(), generation_size, evictions: 0 }
+    }
+
+    /// Returns an entry without counting that as a use.
+    pub fn peek<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        self.young.get(key).or_else(|| self.old.get(key))
+    }
+
+    /// Returns an entry, and moves the entry to the young generation.
+    pub fn get<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        if let Some((key, value)) = self.old.remove_entry(key) {
+            self.insert(key, value);
+        }
+        self.young.get_mut(key)
+    }
+
+    pub fn insert(&mut self, key: K, value: V) {
+        self.old.remove(&key);
+        if self.young.len() >= self.generation_size && !self.young.contains_key(&key) {
+            self.evictions += u64::from(!self.old.is_empty());
+            self.age();
+        }
+        self.young.insert(key, value);
+    }
+
+    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
+        self.young.remove(key).or_else(|| self.old.remove(key))
+    }
+
+    /// Returns the entries with keys in a range, in no particular order.
+    pub fn range(&self, keys: impl RangeBounds<K> + Clone) -> impl Iterator<Item = (&K, &V)> {
+        self.young.range(keys.clone()).chain(self.old.range(keys))
+    }
+
+    pub fn remove_range(&mut self, keys: impl RangeBounds<K> + Clone) {
+        for generation in [&mut self.young, &mut self.old] {
+            generation.extract_if(keys.clone(), |_, _| true).for_each(drop);
+        }
+    }
+
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.young.values_mut().chain(self.old.values_mut())
+    }
+
+    /// Drops the entries that were not used since the last call.
+    pub fn age(&mut self) {
+        self.old = std::mem::take(&mut self.young);
+    }
+
+    pub fn clear(&mut self) {
+        self.young.clear();
+        self.old.clear();
+    }
+
+    pub fn len(&self) -> usize {
+        self.young.len() + self.old.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns how often entries were dropped for lack of room since the last call.
+    pub fn take_evictions(&mut self) -> u64 {
+        std::mem::take(&mut self.evictions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_keys_evicts_only_entries_that_are_not_used() {
+        let mut cache = Cache::new(100);
+        cache.insert(-1, "used");
+
+        for key in 0..10_000 {
+            cache.insert(key, "flood");
+            assert!(cache.get(&-1).is_some() && cache.len() <= 100);
+        }
+
+        assert_eq!(cache.peek(&0), None);
+        assert!(cache.take_evictions() > 0);
+        assert_eq!(cache.take_evictions(), 0);
+    }
+
+    #[test]
+    fn a_key_has_one_value_in_both_generations() {
+        let mut cache = Cache::new(10);
+        (1..=3).for_each(|key| cache.insert(key, "old"));
+        cache.age();
+
+        cache.insert(1, "new");
+        cache.remove(&1);
+        cache.remove_range(2..3);
+
+        assert_eq!(cache.range(..).collect::<Vec<_>>(), [(&3, &"old")]);
+    }
+
+    #[test]
+    fn ageing_twice_drops_an_unused_entry_and_is_no_eviction() {
+        let mut cache = Cache::new(10);
+        cache.insert(1, ());
+
+        cache.age();
+        cache.age();
+
+        assert!(cache.is_empty());
+        assert_eq!(cache.take_evictions(), 0);
+    }
+}

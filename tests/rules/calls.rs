@@ -1,0 +1,1 @@
+//! Calls: the decision, the one status, and the keys of phones.
