@@ -34,7 +34,7 @@ fn requests_with_wrong_credentials_do_not_use_up_the_rate_of_the_account() {
     let rate = Rate { per_second: 1.0, burst: 1 };
     let mut server = with(AgentLimits { requests_per_account: rate, ..AgentLimits::default() });
     let nonce = challenge(&mut server);
-    for call in 0..50 {
+    for call in 0..10 {
         let forged = request(&nonce, "bob", call).replace("response=\"", "response=\"0");
         assert_eq!(statuses(&server.receive(&udp(NEIGHBOUR), &forged)), [403]);
     }

@@ -65,7 +65,7 @@ fn a_message_is_kept_until_a_phone_has_accepted_it() {
     assert!(text(&first[0]).contains("Date: Thu, 01 Jan 1970 00:16:40 GMT"), "{}", text(&first[0]));
     assert_eq!(text(&lost[0]), text(&first[0]), "a retransmission");
     assert_eq!(header(&repeated[0], Name::CallId), "m1");
-    assert!(cseq(&repeated[0]) > cseq(&first[0]));
+    assert_eq!(cseq(&repeated[0]), cseq(&first[0]), "the phone recognises a repeat");
     assert_eq!((header(&second[0], Name::CallId), &*body(&second[0])), ("m2", "or tea?"));
     assert!(register(&mut server, "r2").is_empty(), "both were accepted");
 }
@@ -145,8 +145,6 @@ fn only_authenticated_senders_leave_messages_and_not_for_those_who_do_not_want_t
     assert_eq!(statuses(&server.receive(&udp(PHONE), &message)), [401]);
     let of_eve = message.replace("<sip:bob@", "<sip:eve@");
     assert_eq!(statuses(&logged_in(&mut server, PHONE, "bob", &of_eve)), [403], "From is another user");
-    let typing = message.replace("text/plain", "application/im-iscomposing+xml");
-    assert_eq!(statuses(&server.receive(&udp(PHONE), &typing)), [480]);
 
     let calls = r#"{"time_zone": "UTC", "do_not_disturb": {"in_every_status": true, "hours": "0:00-24:00"}}"#;
     server.store("alice@lab.test", "call-rules", calls);
@@ -177,4 +175,111 @@ fn messages_for_a_user_are_limited() {
     assert_eq!(leave(&mut server, "one-more", "hi"), [480]);
     let long = request("MESSAGE", "bob", "sip:alice@lab.test", "long", "", &"x".repeat(10_000));
     assert_eq!(statuses(&server.receive(&udp(PHONE), &long)), [413]);
+}
+
+/// Sends a MESSAGE of bob with these headers. Returns the status and the messages to alice's phones.
+fn send(server: &mut Server, call: &str, headers: &str, text: &str) -> (Vec<u16>, Vec<Message>) {
+    let sent = logged_in(
+        server,
+        PHONE,
+        "bob",
+        &request("MESSAGE", "bob", "sip:alice@lab.test", call, headers, text),
+    );
+    (statuses(&sent), messages(sent))
+}
+
+#[test]
+fn a_kept_message_has_the_headers_of_its_body() {
+    let mut server = Server::with_digest();
+    send(
+        &mut server,
+        "m1",
+        "c: text/plain\ne: deflate\nContent-Language: de\nSubject: Lunch\nExpires: 600\n",
+        "xyz",
+    );
+
+    let delivered = text(&register(&mut server, "r1")[0]);
+
+    for line in ["Content-Encoding: deflate", "Content-Language: de", "Subject: Lunch", "Expires: 600"] {
+        assert!(delivered.contains(&format!("\r\n{line}\r\n")), "{line}: {delivered}");
+    }
+}
+
+#[test]
+fn a_message_is_not_delivered_after_its_expires() {
+    let mut server = Server::with_digest();
+    send(&mut server, "m1", "Content-Type: text/plain\nExpires: 60\n", "the taxi is here");
+    leave(&mut server, "m2", "call me");
+
+    server.advance(61_000);
+    let mut sent = register(&mut server, "r1");
+    sent.extend(messages(server.advance(100)));
+
+    assert_eq!(sent.iter().map(body).collect::<Vec<_>>(), ["call me"]);
+}
+
+#[test]
+fn a_message_that_a_phone_fails_on_delays_no_other_one() {
+    let mut server = Server::with_digest();
+    leave(&mut server, "m1", "indigestible");
+    leave(&mut server, "m2", "lunch?");
+    let first = register(&mut server, "r1");
+
+    server.receive_response(&udp(DESK), &first[0], 500);
+
+    assert_eq!(body(&messages(server.advance(100))[0]), "lunch?");
+}
+
+#[test]
+fn typing_notices_and_receipts_reach_online_phones_and_are_never_kept() {
+    let cpim = "From: <sip:bob@lab.test>\r\n\r\nContent-type: message/imdn+xml\r\n\r\n<imdn/>";
+    let transient = [
+        ("application/im-iscomposing+xml", "<isComposing/>"),
+        ("message/imdn+xml", "<imdn/>"),
+        ("Message/CPIM", cpim),
+    ];
+    for (content_type, content) in transient {
+        let (mut server, headers) = (Server::with_digest(), format!("Content-Type: {content_type}\n"));
+
+        assert_eq!(send(&mut server, "m1", &headers, content).0, [480], "{content_type}");
+        assert!(register(&mut server, "r1").is_empty());
+        let (status, relayed) = send(&mut server, "m2", &headers, content);
+
+        assert_eq!((status, body(&relayed[0])), (vec![202], content.to_owned()));
+        server.receive_response(&udp(DESK), &relayed[0], 415);
+        assert!(register(&mut server, "r2").is_empty());
+    }
+}
+
+#[test]
+fn a_repeat_of_a_message_that_was_delivered_is_not_kept_again() {
+    let mut server = Server::with_digest();
+    let message =
+        request("MESSAGE", "bob", "sip:alice@lab.test", "m", "Content-Type: text/plain\n", "transfer 100");
+    server.receive_report(&message, SECRET);
+    let delivered = register(&mut server, "r1");
+    server.receive_response(&udp(DESK), &delivered[0], 200);
+
+    // The transaction has ended, as at another manager.
+    server.advance(33_000);
+    let repeated = server.receive_report(&message, SECRET);
+
+    assert_eq!(statuses(&repeated), [202]);
+    assert!(messages(server.advance(100)).is_empty());
+}
+
+#[test]
+fn an_accepted_message_is_not_sent_again_while_its_removal_fails() {
+    let mut server = Server::with_digest();
+    leave(&mut server, "m1", "lunch?");
+    let delivered = register(&mut server, "r1");
+
+    server.log_paused = true;
+    server.receive_response(&udp(DESK), &delivered[0], 200);
+    server.fail_commands();
+    let again: Vec<_> = (0..3).flat_map(|_| messages(server.advance(41_000))).collect();
+    server.log_paused = false;
+    server.commit_all();
+
+    assert!(again.is_empty() && register(&mut server, "r2").is_empty(), "{again:?}");
 }

@@ -10,8 +10,10 @@ use presence::status::{AltContact, Status};
 use crate::bound::Bound;
 use crate::shard::Capability;
 use crate::shard::CommandRefusal;
+use crate::shard::HistoryEntry;
 use call_rules::Decision;
 use facts::Fact;
+use presence::package::Package;
 use presence::repeat::RepeatKey;
 use presence::time::Timestamp;
 use proto::v1::Standing;
@@ -19,6 +21,46 @@ use proto::v1::Standing;
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ApiTicket(pub u64);
+
+/// A request of the API. Addresses are main addresses of this group, except that of `Resolve`.
+#[derive(Clone, Debug)]
+pub enum ApiRequest {
+    SetSource(SetSource),
+    SetDocument(SetDocument),
+    /// Done once every command committed before is applied at this replica.
+    CatchUp,
+    LogIn(LogIn),
+    /// The present owner of an address.
+    Resolve(PresentityKey),
+    /// What a subscription of this user to `presence` would be granted.
+    View {
+        watcher: PresentityKey,
+        presentity: PresentityKey,
+    },
+    /// What happens to a call. `caller`: the URI or number that a trusted peer asserted.
+    Decide {
+        called: PresentityKey,
+        caller: String,
+    },
+    /// Why a watcher sees what it sees. Only the presentity itself (`is_owner`) gets the locations in the document.
+    Explain {
+        watcher: PresentityKey,
+        presentity: PresentityKey,
+        package: &'static Package,
+        is_owner: bool,
+    },
+    /// The state for a token.
+    State(PresentityKey),
+    /// Whether there is any state besides watchers.
+    HasState(PresentityKey),
+    Sources(PresentityKey),
+    Watchers(PresentityKey),
+    /// The recorded changes, oldest first.
+    History(PresentityKey),
+    Document(PresentityKey, Fact),
+    /// Answered also while the agent does not serve.
+    Counts,
+}
 
 /// The user name and password of an account.
 #[derive(Clone)]
@@ -131,6 +173,15 @@ pub enum ApiReply {
     /// The state of a watch, and the presentity as the watcher sees it while the watch is active.
     Viewed(Standing, Option<Box<PresentityState>>),
     Decided(Decision),
+    Explained(Explanation),
+    State(PresentityState),
+    HasState(bool),
+    Sources(Vec<LiveSource>),
+    Watchers(Vec<WatcherState>),
+    History(Vec<HistoryEntry>),
+    /// With the position of its last change; empty and 0 if there is no document.
+    Document(Bytes, Position),
+    Counts(Counts),
     /// Certainly not stored.
     Unavailable(Cause),
     /// Not stored, because the upgrade of the cluster is not finished.

@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `agent` | the core: transactions, the path of a request to the log and back, periodic work |
+//! | [`driver`] | the loop around the agent, for the manager and for tests |
 //! | `requests`, [`auth`] | SIP requests and answers of billing as values |
 //! | [`shard`] | the replicated state |
 //! | `gate` | what a reader may see; the only way to a composed document |
@@ -19,6 +20,7 @@ pub mod auth;
 mod bound;
 pub mod config;
 mod context;
+pub mod driver;
 mod features;
 mod gate;
 pub mod jobs;

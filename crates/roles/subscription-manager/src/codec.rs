@@ -33,17 +33,22 @@ pub fn refused(code: tonic::Code, error: String, hint: &'static str) -> tonic::S
 /// The reason why a request is invalid, and what would be valid.
 pub type Invalid = String;
 
+/// The errors name no served domain, because those belong to other customers too.
 pub fn presentity(text: &str, domains: &[String]) -> Result<PresentityKey, Invalid> {
-    let example = domains.first().map_or("", String::as_str);
+    let example = if let [only] = domains { only } else { "example.com" };
     let key = PresentityKey::read(text).map_err(|bad| bad.in_domain(example).to_string())?;
-    if !domains.iter().any(|domain| domain == key.domain()) {
-        return Err(format!(
-            "the domain {:?} is not served here; use one of {}",
-            key.domain(),
-            domains.join(", ")
-        ));
+    if domains.iter().any(|domain| domain == key.domain()) {
+        Ok(key)
+    } else {
+        Err(not_served(key.domain(), domains))
     }
-    Ok(key)
+}
+
+fn not_served(domain: &str, domains: &[String]) -> Invalid {
+    match domains {
+        [only] => format!("the domain {domain:?} is not served here; use {only}"),
+        _ => format!("the domain {domain:?} is not served here; check its spelling, or add it to `domains`"),
+    }
 }
 
 /// Parses the address of a presentity, or a domain as `@example.com`.
@@ -51,7 +56,7 @@ pub fn owner(text: &str, domains: &[String]) -> Result<PresentityKey, Invalid> {
     let Some(domain) = text.strip_prefix('@') else { return presentity(text, domains) };
     match domains.iter().find(|served| served.eq_ignore_ascii_case(domain)) {
         Some(served) => Ok(PresentityKey::of_domain(served)),
-        None => Err(format!("the domain {domain:?} is not served here; use one of {}", domains.join(", "))),
+        None => Err(not_served(domain, domains)),
     }
 }
 

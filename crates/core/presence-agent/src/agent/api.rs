@@ -15,6 +15,7 @@ use proto::v1::command::Kind;
 use super::context;
 use crate::agent::pending::{AuthorisationPurpose, Waiting};
 use crate::agent::{Agent, Now, Output};
+use crate::api::ApiRequest;
 use crate::api::{
     ApiReply, ApiTicket, Counts, LiveSource, PresentityState, ProgramCredentials, SetDocument, SetSource,
     WatcherState,
@@ -37,6 +38,34 @@ use presence::package::Package;
 use proto::v1::Standing;
 
 impl Agent {
+    /// Handles a request of the API. [`Output::Reply`] has the reply. While the agent does not serve, its state may be incomplete.
+    pub fn handle_api(&mut self, ticket: ApiTicket, request: ApiRequest, now: Now) {
+        let reply = match request {
+            ApiRequest::Counts => ApiReply::Counts(self.counts()),
+            _ if !self.is_serving() => self.unavailable(),
+            ApiRequest::SetSource(change) => return self.set_source(ticket, change, now),
+            ApiRequest::SetDocument(change) => return self.set_document(ticket, change, now),
+            ApiRequest::CatchUp => return self.read(ticket),
+            ApiRequest::LogIn(request) => return self.log_in(ticket, request, now),
+            ApiRequest::Resolve(address) => return self.resolve(ticket, address, now),
+            ApiRequest::View { watcher, presentity } => return self.view(ticket, &watcher, &presentity, now),
+            ApiRequest::Decide { called, caller } => return self.decide_call(ticket, called, caller, now),
+            ApiRequest::Explain { watcher, presentity, package, is_owner } => {
+                ApiReply::Explained(self.explain(&watcher, &presentity, package, is_owner, now))
+            }
+            ApiRequest::State(key) => ApiReply::State(self.presentity(&key)),
+            ApiRequest::HasState(key) => ApiReply::HasState(self.holds(&key)),
+            ApiRequest::Sources(key) => ApiReply::Sources(self.sources(&key, now)),
+            ApiRequest::Watchers(key) => ApiReply::Watchers(self.watchers(&key, now)),
+            ApiRequest::History(key) => ApiReply::History(self.history(&key)),
+            ApiRequest::Document(key, fact) => {
+                let (document, position) = self.document(&key, fact).unwrap_or_default();
+                ApiReply::Document(document, position)
+            }
+        };
+        self.reply(ticket, reply);
+    }
+
     /// Changes a source. With credentials, only if billing accepts them and they belong to the presentity, which the user may know by
     /// another address.
     pub fn set_source(&mut self, ticket: ApiTicket, mut change: SetSource, now: Now) {
@@ -117,6 +146,9 @@ impl Agent {
             _ => {}
         }
 
+        if fact == Fact::Rules {
+            self.addresses.note_rules(&context!(self, now), &key, &document);
+        }
         let deadline = write.deadline.unwrap_or(now.write_deadline());
         let id = placement::hash(self.outbox.next_branch().as_bytes()).max(1);
         let mut commands = Vec::new();

@@ -260,6 +260,10 @@ impl Agent {
                     self.outbox.tick_now();
                 }
             }
+            Waiting::Import(from, fingerprint) => {
+                let copied = (outcome == Some(Outcome::Done)).then_some(fingerprint);
+                self.outbox.push(Output::Imported { from, copied });
+            }
             Waiting::Reach => self.ownership.reported(),
             Waiting::MoveSubscriptions => self.ownership.moved(),
             Waiting::Job(command) => self.jobs.handle_result(&mut context!(self, now), command, outcome),

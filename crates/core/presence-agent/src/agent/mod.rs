@@ -35,9 +35,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use facts::Fact;
-use placement::{NodeId, PresentityKey};
+use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::time::Timestamp;
+use proto::v1;
+use proto::v1::command::Kind;
 use sip::transaction::ServerTransactions;
 use sip::{Instant, Message};
 
@@ -58,6 +60,7 @@ use crate::notifier::disposition::Disposition;
 use crate::shard::{BadSnapshot, HistoryEntry, Shard, ShardSnapshot};
 use authorisation::Authoriser;
 use maintenance::Maintenance;
+use pending::Waiting;
 
 pub use tracing::{TraceStep, Traced};
 
@@ -211,6 +214,11 @@ pub enum Output {
     Move {
         from: PresentityKey,
         to: PresentityKey,
+    },
+    /// The result of [`Input::Import`](crate::driver::Input::Import): the fingerprint of the copy if it was committed.
+    Imported {
+        from: PresentityKey,
+        copied: Option<u64>,
     },
     /// The state of a presentity changed: send it to API followers.
     Changed(PresentityKey),
@@ -378,6 +386,16 @@ impl Agent {
             self.config.level = level;
             self.propose_boot(0);
         }
+    }
+
+    pub(crate) fn group_of(&self, key: &PresentityKey) -> GroupId {
+        self.config.slots.group_of(Slot::of(key))
+    }
+
+    /// Takes over a presentity that another group stored under an old name.
+    pub(crate) fn import(&mut self, moves: v1::MovePresentity, fingerprint: u64) {
+        let from = PresentityKey::restored(&moves.from);
+        self.outbox.propose(Waiting::Import(from, fingerprint), Kind::MovePresentity(moves));
     }
 
     /// Returns the index of the last log entry applied or restored.

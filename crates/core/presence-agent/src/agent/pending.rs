@@ -63,6 +63,8 @@ pub(crate) enum Waiting {
     Reach,
     MoveSubscriptions,
     Job(JobCommand),
+    /// The copy of a presentity of another group, with its fingerprint.
+    Import(PresentityKey, u64),
     /// The result has no consequence.
     Nothing,
     EndSubscription(SubscriptionId),

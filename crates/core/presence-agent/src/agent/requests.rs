@@ -286,11 +286,9 @@ impl Agent {
             && message.is_transient
         {
             let (cx, user) = (&mut context!(self, now), &message.presentity);
-            // The answer does not show whether the user is online.
-            if !decision::refuses_now(cx, user, account) {
-                self.jobs.mailboxes().relay(cx, user, &message.kept);
-            }
-            return self.respond_plain(client, 202, now);
+            let is_wanted = message.sees_recipient && !decision::refuses_now(cx, user, account);
+            let is_sent = is_wanted && self.jobs.mailboxes().relay(cx, user, &message.kept);
+            return self.respond_plain(client, if is_sent { 202 } else { 480 }, now);
         }
         if let Intent::Subscribe(subscribe) = &mut intent {
             self.recorded_watcher(subscribe, account).clone_into(&mut subscribe.watcher);

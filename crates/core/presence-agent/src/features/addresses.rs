@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
+use presence::policy::Ruleset;
 use proto::v1;
 use proto::v1::command::Kind;
 
@@ -28,11 +29,23 @@ const QUESTIONS_PER_STEP: usize = 32;
 
 impl Addresses {
     /// Asks billing for the owners of these addresses, a few at a time.
-    pub fn verify(&mut self, cx: &Context<'_>, addresses: impl IntoIterator<Item = PresentityKey>) {
+    fn verify(&mut self, cx: &Context<'_>, addresses: impl IntoIterator<Item = PresentityKey>) {
         if !cx.config.open {
             let room = cx.config.limits.verdicts.saturating_sub(self.unverified.len());
             self.unverified.extend(addresses.into_iter().take(room));
         }
+    }
+
+    /// Asks for the owners of the addresses that new rules name and the stored rules do not. Billing need not name the further
+    /// addresses of a watcher.
+    pub fn note_rules(&mut self, cx: &Context<'_>, owner: &PresentityKey, rules: &[u8]) {
+        let stored = cx.shard.presentity(owner).and_then(|state| state.documents.get(Fact::Rules));
+        let [old, new] = [stored.map_or(&[][..], |stored| &stored.document), rules]
+            .map(|rules| Ruleset::parse(rules).unwrap_or_default());
+        let known: BTreeSet<_> = old.named_watchers().collect();
+        let added = new.named_watchers().filter(|uri| !known.contains(uri));
+        let added = added.filter_map(|uri| PresentityKey::of_uri_in(uri, owner.domain()));
+        self.verify(cx, added.filter(|address| cx.config.serves(address.domain())));
     }
 
     pub fn handle_invalidated(&mut self, cx: &Context<'_>, invalidated: &Invalidated) {

@@ -97,9 +97,11 @@ impl Mailboxes {
         }
     }
 
-    /// Sends a message that is not kept to the phones of a user.
-    pub fn relay(&mut self, cx: &mut Context<'_>, user: &PresentityKey, message: &v1::KeptMessage) {
+    /// Sends a message that is not kept to the phones of a user. Returns whether it was sent to a phone.
+    pub fn relay(&mut self, cx: &mut Context<'_>, user: &PresentityKey, message: &v1::KeptMessage) -> bool {
+        let before = self.clients.len();
         self.send(cx, user, message, None);
+        self.clients.len() > before
     }
 
     /// A new phone may take messages that the others refused.

@@ -136,6 +136,11 @@ impl Gate<'_> {
         self.permit(watcher, addresses, presentity).is_some_and(|permit| permit.handling == Handling::Block)
     }
 
+    /// Returns whether the rules let the watcher see more than a presentity that is offline.
+    pub fn shows_anything(&mut self, watcher: &str, presentity: &str) -> bool {
+        rules::sight(self.permit(watcher, &[], presentity).as_ref()) != Sight::Nothing
+    }
+
     /// Returns whether the rules let the watcher see the status of the presentity beyond its availability.
     pub fn shows_activities(&mut self, watcher: &str, presentity: &str) -> bool {
         match rules::sight(self.permit(watcher, &[], presentity).as_ref()) {

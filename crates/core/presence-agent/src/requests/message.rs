@@ -19,6 +19,8 @@ pub(crate) struct MessageRequest {
     pub kept: v1::KeptMessage,
     /// It is of no use later, so it goes to the phones that are online and is never kept.
     pub is_transient: bool,
+    /// The sender may see whether the recipient is online. Set after the authorisation.
+    pub sees_recipient: bool,
 }
 
 /// The longest text that is kept, in bytes. RFC 3428 section 8 allows 1300 over UDP; encrypted ones are longer.
@@ -52,7 +54,7 @@ impl MessageRequest {
             expires: expires.unwrap_or(0),
         };
         let is_transient = expires == Some(0) || is_transient(content_type, &kept.body);
-        Ok(MessageRequest { presentity, kept, is_transient })
+        Ok(MessageRequest { presentity, kept, is_transient, sees_recipient: false })
     }
 
     pub fn command(&self, client: &ClientRequest) -> v1::SetDocument {
