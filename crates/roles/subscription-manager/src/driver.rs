@@ -474,6 +474,7 @@ impl Driver {
                 }
                 Output::Job(JobOutput::ConnectorChanged(key)) => self.connector_changed(&key),
                 Output::Traced(step) => self.tracer.note(step),
+                Output::Imported { .. } => {}
                 Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
                 Output::Metric(MetricEvent::ChangeNotified(delay)) => {
                     self.meters.publish_to_notify.record(delay)
