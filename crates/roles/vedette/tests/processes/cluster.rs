@@ -249,11 +249,11 @@ impl Cluster {
         command
     }
 
-    fn data(&self, manager: Number) -> PathBuf {
+    pub fn data(&self, manager: Number) -> PathBuf {
         self.folder.path().join(format!("manager-{manager}"))
     }
 
-    fn start_manager(&mut self, manager: Number) {
+    pub fn start_manager(&mut self, manager: Number) {
         let config = self.manager_config(manager);
         self.launch(&format!("manager-{manager}"), "manager", &config);
     }

@@ -1,5 +1,8 @@
 //! The record of presence changes when managers lose their disks.
 
+use std::fs;
+use std::path::Path;
+
 use proto::v1::presence_client::PresenceClient;
 use proto::v1::{Change, HistoryRequest};
 use tonic::transport::Endpoint;
@@ -8,6 +11,7 @@ use crate::cluster::{Cluster, until};
 
 /// More than a manager has in memory.
 const CHANGES: usize = 40;
+const NOTE: &str = "At the clinic";
 
 #[test]
 fn replacing_all_managers_one_by_one_loses_no_change_and_restores_no_deleted_one() {
@@ -33,6 +37,35 @@ fn replacing_all_managers_one_by_one_loses_no_change_and_restores_no_deleted_one
         until("the new manager to have the record", has_all);
         assert_eq!(recorded(&cluster, manager, "alice").len(), CHANGES / 2);
         assert_eq!(recorded(&cluster, manager, "bob"), []);
+    }
+}
+
+#[test]
+fn a_deleted_history_is_in_no_file_also_of_managers_that_were_down_or_crashed_before_they_removed_it() {
+    let mut cluster = Cluster::start();
+    for note in [NOTE, "Lunch"] {
+        let done = cluster.ctl(&["publish", "alice@vedette.test", "away", "--note", note]);
+        assert!(done["position"].is_string(), "{done}");
+    }
+    until("the note to be in the files", || (1..=3).all(|manager| has_note(&cluster.data(manager))));
+    let leader = cluster.leader();
+    let (down, crashed) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    cluster.kill(down);
+
+    until("the deletion", || cluster.ctl(&["history", "alice@vedette.test", "--delete"])["deleted"] == true);
+    cluster.kill(crashed);
+    until("the note to leave the leader's files", || !has_note(&cluster.data(leader)));
+    cluster.start_manager(crashed);
+    cluster.start_manager(down);
+
+    until("the note to leave all files", || (1..=3).all(|manager| !has_note(&cluster.data(manager))));
+    until("the present status", || cluster.ctl(&["get", "alice@vedette.test"]).to_string().contains("Lunch"));
+}
+
+fn has_note(path: &Path) -> bool {
+    match fs::read_dir(path) {
+        Ok(files) => files.flatten().any(|file| !file.path().ends_with("reserve") && has_note(&file.path())),
+        Err(_) => fs::read(path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(NOTE)),
     }
 }
 
