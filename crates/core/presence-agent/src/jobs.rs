@@ -1,18 +1,53 @@
-//! The jobs that run at the leader of a group.
+//! The scheduler of the jobs at the leader of a group.
+//!
+//! A job derives its duties from the replicated state, so the next leader continues them. The scheduler makes a job *visit* a
+//! presentity: when the scan at the begin of a leadership finds the presentity, when the presentity changes, and at the time
+//! that the last visit returned. A visit compares the state with what it should be, so an additional visit does no harm, and a
+//! lost command is proposed again by the next visit.
+//!
+//! Jobs run only while this node leads and has the lease. They pause without the lease, and forget their local state when the term ends. Kept
+//! messages and the name migration follow the same term and lease, but wait for responses and so keep their own order of work.
 
+mod calendars;
+mod reports;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use calendar::{Meeting, UserCalendar};
 use facts::Fact;
-use placement::PresentityKey;
+use placement::{PresentityKey, Slot};
 use presence::position::Position;
+use proto::v1::command::Kind;
 use sip::{Instant, Message};
 
 use crate::agent::Output;
+use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
-use crate::shard::{Effect, Outcome, Presentity};
+use crate::shard::{Capability, Effect, Outcome, Presentity};
+use calendars::Calendars;
+use reports::Reports;
+
+pub use reports::{Report, Room};
 
 pub(crate) struct Jobs {
+    /// The term in which this node leads.
+    term: Option<u64>,
+    /// The next slot of the scan.
+    unscanned: Option<Slot>,
+    visits: BTreeMap<(JobName, PresentityKey), Instant>,
+    due: BTreeSet<(Instant, JobName, PresentityKey)>,
+    /// No step begins before this time.
+    next_step: Instant,
+    /// Commands of visits without an outcome.
+    proposed: usize,
+    calendars: Calendars,
+    reports: Reports,
     mailboxes: Mailboxes,
     name_migration: NameMigration,
 }
@@ -20,46 +55,133 @@ pub(crate) struct Jobs {
 /// What the shell does for a job.
 #[derive(Debug)]
 pub enum JobOutput {
-    /// The stored calendar of a user changed.
-    CalendarChanged(PresentityKey),
+    /// The jobs begin in this term, or end. The shell drops all reports that it has not delivered.
+    Term(Option<u64>),
+    /// Reads the URL of a calendar, and answers with [`JobInput::CalendarRead`].
+    ReadCalendar { user: PresentityKey, calendar: Box<UserCalendar> },
     /// A stored connector changed; see [`facts::connector_key`].
     ConnectorChanged(PresentityKey),
+    /// Delivers a state, but only while this node leads in the present term and has the lease.
+    Report { connector: String, report: Report },
+    /// The number of states that wait for room at a connector, for operators.
+    Waiting { connector: String, states: usize },
 }
 
-/// What the shell tells a job.
+/// What the shell passes to a job.
 #[derive(Debug)]
-pub enum JobInput {}
+pub enum JobInput {
+    /// The meetings at the URL of a calendar; `None` if it could not be read.
+    CalendarRead {
+        user: PresentityKey,
+        url: String,
+        meetings: Option<Vec<Meeting>>,
+    },
+    /// Adds or replaces a connector until the end of the term. It reports these domains, or all if there are none.
+    SetConnector {
+        name: String,
+        domains: Vec<String>,
+    },
+    RemoveConnector(String),
+    /// Sets how many further reports a connector takes; at first none.
+    Room {
+        connector: String,
+        room: Room,
+    },
+}
 
 /// A command of a job that waits for the log.
 #[derive(Debug)]
 pub(crate) enum JobCommand {
+    /// The command of a visit.
+    Visit,
     /// A presentity is moved or an old name retired.
     Rename,
     /// The kept message with this position is removed.
     RemoveMessage(PresentityKey, Position),
 }
 
+/// A job needs a name in [`JOBS`], a field in [`Jobs`], and its reset in `Jobs::follow`.
+pub(crate) trait Job {
+    /// Handles a presentity of the scan. Returns whether it needs a visit.
+    fn found(&mut self, key: &PresentityKey, presentity: &Presentity, cx: &Context<'_>) -> bool;
+
+    /// Handles a change of the status, or of a stored document. Returns whether the presentity needs a visit.
+    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) -> bool;
+
+    fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum JobName {
+    Calendars,
+    Reports,
+}
+
+/// What follows a visit.
+pub(crate) enum Next {
+    /// A command, and a visit after its change or after [`RETRY`].
+    Propose(Kind),
+    VisitAfter(Duration),
+    Nothing,
+}
+
+const JOBS: [JobName; 2] = [JobName::Calendars, JobName::Reports];
+const RETRY: Duration = Duration::from_secs(2);
+/// A step scans until the end of the slot in which it has read this many presentities, and makes this many visits.
+const SCANNED: usize = 2_000;
+const VISITS: usize = 256;
+/// The time for other work after a step that did not finish, and the interval at which a missing lease is checked.
+const PAUSE: Duration = Duration::from_millis(5);
+const LEASE_CHECK: Duration = Duration::from_millis(50);
+/// At this number of commands without an outcome the visits wait, so that requests find room in the log's queue.
+const MAX_PROPOSED: usize = 256;
+
 impl Jobs {
     pub fn new(config: &Config) -> Jobs {
-        Jobs { mailboxes: Mailboxes::new(config), name_migration: NameMigration::default() }
+        Jobs {
+            term: None,
+            unscanned: None,
+            visits: BTreeMap::new(),
+            due: BTreeSet::new(),
+            next_step: Instant(0),
+            proposed: 0,
+            calendars: Calendars::default(),
+            reports: Reports::default(),
+            mailboxes: Mailboxes::new(config),
+            name_migration: NameMigration::default(),
+        }
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.mailboxes.poll_timeout()
+        self.next_work().into_iter().chain(self.mailboxes.poll_timeout()).min()
     }
 
     pub fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.mailboxes.handle_timeout(cx);
+        // A former leader has the lease of a follower, so a step needs the present term, which `tick` gets.
+        if self.is_due(cx.now.monotonic) {
+            cx.outbox.tick_now();
+        }
     }
 
-    /// Does the periodic work. `term` is given while this node leads and has booted; `is_busy` while it takes over subscriptions.
+    /// Does the work that is due. `term` is given while this node leads and has booted; `is_busy` while it takes over subscriptions.
     pub fn tick(&mut self, cx: &mut Context<'_>, term: Option<u64>, is_busy: bool) {
-        match term {
-            Some(_) if is_busy => {}
-            Some(_) => self.name_migration.step(cx),
-            None => self.name_migration.restart(),
-        }
+        self.follow(cx, term);
         self.mailboxes.tick(cx, term.is_some());
+        let now = cx.now.monotonic;
+        match term {
+            Some(_) if !cx.now.has_lease() => self.next_step = now + LEASE_CHECK,
+            Some(term) => {
+                if self.is_due(now) {
+                    self.step(cx, term);
+                }
+                if !is_busy {
+                    self.name_migration.step(cx);
+                }
+            }
+            None => {}
+        }
+        self.reports.show_waiting(cx);
     }
 
     /// Handles a snapshot that replaced the state.
@@ -73,26 +195,41 @@ impl Jobs {
                 if key.renamed().is_some() && cx.shard.presentity(key).is_some_and(Presentity::has_state) {
                     self.name_migration.restart();
                 }
+                self.changed(key, None, cx);
             }
             Effect::Registered(user) => self.mailboxes.handle_new_phone(cx, user),
             Effect::DocumentChanged(user, Fact::Message) => self.mailboxes.handle_change(cx, user),
-            Effect::DocumentChanged(key, Fact::Calendar) => {
-                cx.outbox.push(Output::Job(JobOutput::CalendarChanged(key.clone())))
-            }
             Effect::DocumentChanged(key, Fact::Connector) => {
-                cx.outbox.push(Output::Job(JobOutput::ConnectorChanged(key.clone())))
+                cx.outbox.push(Output::Job(JobOutput::ConnectorChanged(key.clone())));
             }
+            Effect::DocumentChanged(key, fact) => self.changed(key, Some(*fact), cx),
             _ => {}
         }
     }
 
-    pub fn handle_input(&mut self, _: &mut Context<'_>, input: JobInput) {
-        match input {}
+    pub fn handle_input(&mut self, cx: &mut Context<'_>, input: JobInput) {
+        match input {
+            JobInput::CalendarRead { user, url, meetings } => {
+                self.calendars.handle_read(&user, &url, meetings, cx.now.monotonic);
+                self.schedule(JobName::Calendars, user, self.term.and(Some(cx.now.monotonic)));
+            }
+            _ if self.term.is_none() => {}
+            JobInput::SetConnector { name, domains } => {
+                self.reports.set_connector(name, domains);
+                self.unscanned = Slot::new(0);
+            }
+            JobInput::RemoveConnector(name) => {
+                self.reports.remove_connector(&name);
+                self.unscanned = Slot::new(0);
+            }
+            JobInput::Room { connector, room } => self.reports.set_room(&connector, room),
+        }
     }
 
     /// Handles the result of a command; `None` if the command was not committed, or possibly not.
     pub fn handle_result(&mut self, cx: &mut Context<'_>, command: JobCommand, outcome: Option<Outcome>) {
         match command {
+            JobCommand::Visit => self.proposed -= 1,
             JobCommand::Rename => {
                 self.name_migration.move_ended();
                 if outcome.is_some() {
@@ -101,7 +238,7 @@ impl Jobs {
                 }
             }
             JobCommand::RemoveMessage(user, message) => {
-                self.mailboxes.handle_removal(&user, message, outcome.is_some())
+                self.mailboxes.handle_removal(&user, message, outcome.is_some());
             }
         }
     }
@@ -118,5 +255,103 @@ impl Jobs {
 
     pub fn mailboxes(&mut self) -> &mut Mailboxes {
         &mut self.mailboxes
+    }
+
+    /// Ends the jobs of the previous term, and begins the scan of a new term.
+    fn follow(&mut self, cx: &mut Context<'_>, term: Option<u64>) {
+        if std::mem::replace(&mut self.term, term) != term {
+            (self.visits, self.due, self.reports) = Default::default();
+            self.calendars.forget_users();
+            self.name_migration.restart();
+            self.unscanned = term.and(Slot::new(0));
+            cx.outbox.push(Output::Job(JobOutput::Term(term)));
+        }
+    }
+
+    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) {
+        for name in JOBS {
+            if self.term.is_some() && self.job(name).changed(key, document, cx) {
+                self.schedule(name, key.clone(), Some(cx.now.monotonic));
+            }
+        }
+    }
+
+    fn next_work(&self) -> Option<Instant> {
+        let at_once = (self.unscanned.is_some() || self.reports.can_send()).then_some(Instant(0));
+        let visit = self.due.first().filter(|_| self.proposed < MAX_PROPOSED).map(|(at, ..)| *at);
+        at_once.or(visit).map(|at| at.max(self.next_step))
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        self.next_work().is_some_and(|at| at <= now)
+    }
+
+    fn step(&mut self, cx: &mut Context<'_>, term: u64) {
+        let now = cx.now.monotonic;
+        self.scan(cx);
+        for _ in 0..VISITS {
+            let due = self.due.first().filter(|(at, ..)| *at <= now && self.proposed < MAX_PROPOSED);
+            let Some((_, name, key)) = due.cloned() else { break };
+            self.visit(name, key, term, cx);
+        }
+        self.reports.send(cx);
+        if self.is_due(now) {
+            self.next_step = now + PAUSE;
+        }
+    }
+
+    fn scan(&mut self, cx: &Context<'_>) {
+        let mut read = 0;
+        while let Some(slot) = self.unscanned.filter(|_| read < SCANNED) {
+            for (key, presentity) in cx.shard.presentities_in(slot) {
+                read += 1;
+                for name in JOBS {
+                    if self.job(name).found(key, presentity, cx) {
+                        self.schedule(name, key.clone(), Some(cx.now.monotonic));
+                    }
+                }
+            }
+            self.unscanned = slot.next();
+            if self.unscanned.is_none() {
+                self.reports.scan_ended();
+            }
+        }
+    }
+
+    fn visit(&mut self, name: JobName, key: PresentityKey, term: u64, cx: &mut Context<'_>) {
+        let after = match self.job(name).visit(&key, cx) {
+            Next::Propose(mut command) => {
+                // The command may wait for a leader for 32 s, and must not replace what the next leader has set by then.
+                if let Kind::SetSource(source) = &mut command
+                    && cx.shard.level().has(Capability::Deadlines)
+                {
+                    source.term = term;
+                }
+                self.proposed += 1;
+                cx.outbox.propose(Waiting::Job(JobCommand::Visit), command);
+                Some(RETRY)
+            }
+            Next::VisitAfter(after) => Some(after),
+            Next::Nothing => None,
+        };
+        self.schedule(name, key, after.map(|after| cx.now.monotonic + after));
+    }
+
+    /// Replaces the next visit of a presentity.
+    fn schedule(&mut self, name: JobName, key: PresentityKey, at: Option<Instant>) {
+        if let Some(before) = self.visits.remove(&(name, key.clone())) {
+            self.due.remove(&(before, name, key.clone()));
+        }
+        if let Some(at) = at {
+            self.visits.insert((name, key.clone()), at);
+            self.due.insert((at, name, key));
+        }
+    }
+
+    fn job(&mut self, name: JobName) -> &mut dyn Job {
+        match name {
+            JobName::Calendars => &mut self.calendars,
+            JobName::Reports => &mut self.reports,
+        }
     }
 }

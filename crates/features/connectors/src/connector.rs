@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp as Date;
-use placement::PresentityKey;
 use tokio::sync::watch;
 
 use crate::LIMITS;
@@ -15,7 +14,6 @@ use crate::guard::Client;
 use crate::http_service::HttpService;
 use crate::reply;
 use crate::settings::{BadSettings, Flaw, Settings, Target};
-use crate::state::State;
 use crate::webhook::Webhook;
 
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -30,6 +28,7 @@ const MAX_PRESENTITIES: usize = 10_000_000;
 pub struct Connector {
     rules: DeliveryRules,
     domains: Vec<String>,
+    is_tenants: bool,
     client: Client,
     service: Arc<Service>,
     descriptions: Option<watch::Sender<Description>>,
@@ -52,6 +51,7 @@ impl Connector {
         Ok(Connector {
             rules,
             domains: settings.domains.iter().map(|domain| normalized(domain)).collect(),
+            is_tenants: false,
             client,
             service: Arc::new(service),
             descriptions: None,
@@ -67,14 +67,23 @@ impl Connector {
         &self.rules.origin
     }
 
-    /// Returns whether the presentity of this state is in the domains of the connector.
-    pub fn is_for(&self, state: &State) -> bool {
-        state.key().is_some_and(|key| self.reports(&key))
+    /// Returns the domains whose presentities are reported, [`normalized`]; all domains if it is empty.
+    pub fn domains(&self) -> &[String] {
+        &self.domains
     }
 
-    /// Returns whether a presentity is in the domains of the connector.
-    pub fn reports(&self, presentity: &PresentityKey) -> bool {
-        self.domains.is_empty() || self.domains.iter().any(|own| own == presentity.domain())
+    /// Returns the number of requests that may be in progress at a time.
+    pub fn connections(&self) -> usize {
+        self.rules.connections
+    }
+
+    pub(crate) fn of_tenant(self) -> Connector {
+        Connector { is_tenants: true, ..self }
+    }
+
+    /// Returns the name in metrics. These need no log-in, so the connectors of tenants share a label that no connector can have.
+    pub(crate) fn label(&self) -> &str {
+        if self.is_tenants { "(tenants)" } else { self.name() }
     }
 
     pub(crate) fn rules(&self) -> &DeliveryRules {

@@ -80,8 +80,10 @@ impl Connectors {
     /// networks for connectors whose URL the operator knows.
     pub fn stored(&self, stored: &StoredConnector) -> Result<Connector, BadConnectors> {
         let clients = self.clients.as_ref().ok_or(BadConnectors::NoCa)?;
-        let client = if stored.by_operator() { &clients.operators } else { &clients.tenants };
-        Ok(Connector::new(stored.settings()?, client.clone())?)
+        Ok(match stored.by_operator() {
+            true => Connector::new(stored.settings()?, clients.operators.clone())?,
+            false => Connector::new(stored.settings()?, clients.tenants.clone())?.of_tenant(),
+        })
     }
 
     /// Returns the client for the calendars of users; `None` if this system trusts no CA.
@@ -106,6 +108,19 @@ impl std::fmt::Debug for Clients {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::stored::Author;
+
+    #[test]
+    fn metrics_name_the_connectors_of_operators_and_not_those_of_tenants() {
+        let connectors = Connectors::new(Vec::new(), Vec::new(), Vec::new(), None).unwrap();
+        let sent = br#"{"kind": "http", "url": "https://a.test"}"#;
+        let domains = ["acme.test".to_owned()];
+        for (author, label) in [(Author::Operator, "acme-crm"), (Author::Tenant(&domains), "(tenants)")] {
+            let stored = StoredConnector::new("acme-crm", sent, None, author).unwrap();
+
+            assert_eq!(connectors.stored(&stored).unwrap().label(), label);
+        }
+    }
 
     #[test]
     fn each_connector_has_its_own_name() {

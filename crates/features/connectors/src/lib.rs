@@ -1,7 +1,7 @@
 //! Reports presence to other systems: signed webhooks, Microsoft Graph, and any HTTP service by a template.
 //!
 //! A node runs a [`Connector`] with [`run`] and sends it the newest state of each presentity for which this node is
-//! responsible. After a takeover the next node sends the last states again, with the same ids.
+//! responsible, and whether it has the lease. After a takeover the next node sends the last states again, with the same ids.
 //!
 //! | file | what | |
 //! |---|---|---|

@@ -7,7 +7,7 @@ use crate::deliveries::{Counts, Description};
 
 metric_list! {
     counter STATES = "vedette_connector_states_total"
-        "States for other systems, by `connector` and `outcome`: delivered, renewed (sent again before the other system forgets it), replaced (by a newer state, before it was sent), own (reported by the other system itself), failed (will be repeated), rejected (dropped), not_renewed (delivered, but not renewed, because too many are).";
+        "States for other systems, by `connector` (`(tenants)` for all that tenants have set) and `outcome`: delivered, renewed (sent again before the other system forgets it), replaced (by a newer state, before it was sent), own (reported by the other system itself), failed (will be repeated), rejected (dropped), not_renewed (delivered, but not renewed, because too many are).";
     gauge PRESENTITIES = "vedette_connector_presentities"
         "Presentities that a connector remembers, by `connector` and `phase`: waiting (for a delivery), in_progress, renewed (delivered, and sent again from time to time).";
     gauge UNAVAILABLE = "vedette_connector_unavailable"

@@ -1,7 +1,10 @@
 //! Runs a connector: receives states, sends requests, and waits.
 
+use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
@@ -9,7 +12,7 @@ use sip::Instant;
 use tls::LogLimit;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant as Clock, sleep_until};
+use tokio::time::{Instant as Clock, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
@@ -18,27 +21,36 @@ use crate::deliveries::{Deliveries, Delivery, DeliveryResult, Full};
 use crate::metrics::Published;
 use crate::state::State;
 
+/// The interval at which a suspended delivery checks the lease.
+const LEASE_CHECK: Duration = Duration::from_millis(50);
+
 /// By connector and reason.
 static REFUSALS: LogLimit<(String, String)> = LogLimit::new();
 
 /// Delivers states until `shutdown` is cancelled. No request is in progress afterwards, so another node can continue.
 ///
-/// While too many presentities wait, no state is received, so that the sender of `states` notices the limit.
-pub async fn run(connector: Connector, mut states: mpsc::Receiver<State>, shutdown: CancellationToken) {
+/// While too many presentities wait, no state is received, so that the sender of `states` notices the limit. No request
+/// begins or continues unless `has_lease` returns true: another node may be reporting newer states.
+pub async fn run(
+    connector: Connector,
+    mut states: mpsc::Receiver<State>,
+    has_lease: impl Fn() -> bool + Clone + Send + Sync + 'static,
+    shutdown: CancellationToken,
+) {
     let (start, began) = (Clock::now(), unix_milliseconds());
     // Descriptions contain such times, so they begin in 1970. The clock may be set meanwhile.
     let now = || Instant(began + u64::try_from(start.elapsed().as_millis()).unwrap_or_default());
     let connector = Arc::new(connector);
     let mut deliveries = Deliveries::new(connector.rules().clone());
     let mut requests = JoinSet::new();
-    let mut published = Published::new(connector.name());
-    let (mut refused, mut is_open, mut is_available) = (None, true, true);
+    let mut published = Published::new(connector.label());
+    let (mut next, mut is_open, mut is_available) = (None, true, true);
     loop {
-        if let Some(state) = refused.take() {
-            refused = deliveries.handle_state(state, now()).err().map(|Full(state)| *state);
+        if let Some(state) = next.take() {
+            next = deliveries.handle_state(state, now()).err().map(|Full(state)| *state);
         }
         while let Some(delivery) = deliveries.poll_due(now()) {
-            requests.spawn(deliver(connector.clone(), delivery));
+            requests.spawn(with_lease(has_lease.clone(), deliver(connector.clone(), delivery)));
         }
         let description = deliveries.describe(now());
         published.update(deliveries.counts(), &description);
@@ -60,17 +72,30 @@ pub async fn run(connector: Connector, mut states: mpsc::Receiver<State>, shutdo
             Some(Ok((delivery, result))) = requests.join_next() => {
                 deliveries.handle_result(&delivery, result, now());
             }
-            state = states.recv(), if is_open && refused.is_none() => match state {
-                Some(state) if connector.is_for(&state) => {
-                    refused = deliveries.handle_state(state, now()).err().map(|Full(state)| *state);
-                }
-                Some(_) => {}
+            state = states.recv(), if is_open && next.is_none() => match state {
+                Some(state) => next = Some(state),
                 None => is_open = false,
             },
             () = sleep_until(timeout.unwrap_or(start)), if timeout.is_some() => {}
         }
     }
     requests.shutdown().await;
+}
+
+/// Suspends `work` while there is no lease. A delivery has several steps (DNS, connection, login), and the process may have been
+/// paused between two of them, so the lease is checked at each wake-up.
+async fn with_lease<T>(has_lease: impl Fn() -> bool, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    loop {
+        let step = poll_fn(|context| match has_lease() {
+            true => work.as_mut().poll(context).map(Some),
+            false => Poll::Ready(None),
+        });
+        match step.await {
+            Some(result) => return result,
+            None => sleep(LEASE_CHECK).await,
+        }
+    }
 }
 
 fn unix_milliseconds() -> u64 {

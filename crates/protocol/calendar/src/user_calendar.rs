@@ -1,5 +1,7 @@
 //! The calendar of a user, as it is stored and as the API shows it.
 
+use std::ops::Range;
+
 use jiff::Timestamp as Date;
 use presence::format::pidf::STORED_DOCUMENT_BYTES;
 use presence::status::Status;
@@ -87,6 +89,13 @@ impl UserCalendar {
         let title = summary.filter(|_| self.shows_titles).unwrap_or_default();
         let title = title.chars().take(TITLE).collect();
         Meeting { from: from.date(), until: until.date(), title, away: kind == Kind::Away }
+    }
+}
+
+impl Meeting {
+    pub fn span(&self) -> Range<Timestamp> {
+        let time = |date: Date| Timestamp(u64::try_from(date.as_millisecond()).unwrap_or(0));
+        time(self.from)..time(self.until)
     }
 }
 

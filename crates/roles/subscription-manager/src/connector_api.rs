@@ -18,16 +18,16 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::api_link::{ApiLink, WriteId};
 use crate::codec::refused;
+use crate::job_link::Delivered;
 use crate::known_connectors::{Known, KnownConnectors};
 use crate::metrics::FULL;
-use crate::reports::Delivered;
 
 #[tonic::async_trait]
 impl Connectors for ApiLink {
     async fn list(&self, request: Request<ListConnectorsRequest>) -> Result<Response<ConnectorList>, Status> {
         let rights = request.into_inner().rights.unwrap_or_default();
         let (api, mut delivered) = (self.api()?, BTreeMap::new());
-        let groups = api.drivers.keys().map(|group| self.ask(*group, |driver| driver.reports.delivered()));
+        let groups = api.drivers.keys().map(|group| self.ask(*group, |driver| driver.jobs.delivered()));
         for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
             add(delivered.entry(name).or_default(), of_group);
         }
@@ -43,9 +43,9 @@ impl Connectors for ApiLink {
             return Err(refused(Code::FailedPrecondition, error, "choose another name, or remove it there"));
         }
         let _turn = api.connectors.changes.lock().await;
-        self.change_connector(&name, write, |held, _| {
-            let before = StoredConnector::read(held);
-            if !held.is_empty() && !before.as_ref().is_some_and(|before| opens(&rights, before)) {
+        self.change_connector(&name, write, |stored, _| {
+            let before = StoredConnector::read(stored);
+            if !stored.is_empty() && !before.as_ref().is_some_and(|before| opens(&rights, before)) {
                 let error = format!("the name {name:?} is taken");
                 return Err(refused(Code::FailedPrecondition, error, "choose another one"));
             }
@@ -67,9 +67,9 @@ impl Connectors for ApiLink {
         let write = WriteId::of(&request);
         let RemoveConnectorRequest { rights, name } = request.into_inner();
         let (api, rights) = (self.api()?, rights.unwrap_or_default());
-        self.change_connector(&name, write, |held, _| {
-            if StoredConnector::read(held)
-                .map_or(rights.is_operator && !held.is_empty(), |held| opens(&rights, &held))
+        self.change_connector(&name, write, |stored, _| {
+            if StoredConnector::read(stored)
+                .map_or(rights.is_operator && !stored.is_empty(), |stored| opens(&rights, &stored))
             {
                 return Ok(Bytes::new());
             }
@@ -139,7 +139,7 @@ fn checked(
 }
 
 /// Returns the domain, or all domains, for which there are too many connectors to add this one.
-fn full(stored: &BTreeMap<String, Known>, new: &Settings, most: usize) -> Option<String> {
+fn full(stored: &BTreeMap<String, Known>, new: &Settings, max: usize) -> Option<String> {
     let others = || {
         let others = stored.iter().filter(|(name, _)| **name != new.name);
         others.filter_map(|(_, known)| known.stored.as_ref()?.settings().ok())
@@ -149,9 +149,9 @@ fn full(stored: &BTreeMap<String, Known>, new: &Settings, most: usize) -> Option
     };
     if new.domains.is_empty() {
         let count = others().filter(|other| other.domains.is_empty()).count();
-        return (count >= most).then(|| "all domains".to_owned());
+        return (count >= max).then(|| "all domains".to_owned());
     }
-    let is_full = |domain: &String| others().filter(|other| domains(other).contains(domain)).count() >= most;
+    let is_full = |domain: &String| others().filter(|other| domains(other).contains(domain)).count() >= max;
     domains(new).into_iter().find(is_full)
 }
 

@@ -11,8 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::bail;
 use bytes::Bytes;
 use cluster::{CaptureReply, Event, Group, GroupEvents};
-use connectors::guard::Client;
-use futures_util::future::OptionFuture;
+use facts::Fact;
+use history::Recorder;
 use metrics::counter;
 use placement::{Directory, GroupId, NodeId, PresentityKey, rendezvous};
 use presence::time::Timestamp;
@@ -21,6 +21,7 @@ use presence_agent::auth::Authorisation;
 use presence_agent::shard::Shard;
 use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, MetricEvent, Now, Output, Silence, Ticket};
 use sip::Instant;
+use tls::LogLimit;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -28,56 +29,45 @@ use tracing::error;
 
 pub use self::input::Input;
 use crate::auth_link::{self, AuthLink};
-use crate::calendars::{self, Calendars};
 use crate::config::Config;
 use crate::demux::Demux;
 use crate::followers::{Followers, TooMany};
+use crate::job_link::JobLink;
 use crate::known_connectors::KnownConnectors;
-use crate::metrics::UNREADABLE;
 use crate::metrics::{
-    ASKED_AGAIN, DIVERGED, FULL, Gauges, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED,
+    ASKED_AGAIN, DIVERGED, FULL, Gauges, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED, UNREADABLE,
 };
 use crate::record_writer::RecordWriter;
 use crate::refusals;
-use crate::reports::{self, Reports};
 use crate::sip_link::Links;
 use crate::spans::Tracer;
-use facts::Fact;
-use history::Recorder;
-use presence_agent::jobs::JobOutput;
-use tls::LogLimit;
 
 pub struct Driver {
     pub agent: Agent,
-    pub tracer: Tracer,
-    pub group: Group,
-    pub events: GroupEvents,
-    pub directory: watch::Receiver<Arc<Directory>>,
-    pub inputs: mpsc::Receiver<Input>,
+    tracer: Tracer,
+    group: Group,
+    events: GroupEvents,
+    directory: watch::Receiver<Arc<Directory>>,
+    inputs: mpsc::Receiver<Input>,
     /// For answers of billing, which arrive as inputs.
-    pub own_inputs: mpsc::Sender<Input>,
+    own_inputs: mpsc::Sender<Input>,
     /// The drivers of all groups.
-    pub drivers: HashMap<GroupId, mpsc::Sender<Input>>,
-    pub links: Links,
+    drivers: HashMap<GroupId, mpsc::Sender<Input>>,
+    links: Links,
     /// The connected dispatchers.
-    pub reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
+    reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
     /// The resource that is short, if any.
-    pub shortage: watch::Receiver<Option<Bound>>,
+    shortage: watch::Receiver<Option<Bound>>,
     /// `None` if authorisation is disabled.
-    pub auth: Option<AuthLink>,
-    pub demux: Demux,
+    auth: Option<AuthLink>,
+    demux: Demux,
     pub followers: Followers,
-    pub reports: Reports,
-    pub calendars: Calendars,
-    /// When an unfinished search of the slots continues.
-    pub scan_at: Option<tokio::time::Instant>,
-    pub record: RecordWriter,
-    /// Reads the calendars of users, if this system can.
-    pub calendar_client: Option<Client>,
-    pub clock: Clock,
-    pub replies: Replies,
-    pub meters: Meters,
-    pub gauges: Gauges,
+    pub jobs: JobLink,
+    record: RecordWriter,
+    clock: Clock,
+    replies: Replies,
+    meters: Meters,
+    gauges: Gauges,
 }
 
 /// What all drivers of a manager share.
@@ -117,10 +107,8 @@ pub struct Replies {
 const RECORD_SYNC: Duration = Duration::from_secs(60);
 /// How long a shutdown waits for pending requests, and for deleted histories to leave the files.
 const DRAIN: Duration = Duration::from_secs(3);
-/// The most inputs handled before the outputs are performed, so that log events are not delayed.
+/// The number of inputs that are handled before the outputs are performed, so that log events are not delayed.
 const BATCH: usize = 64;
-/// How long a search of the slots runs at a time, and then pauses for other work.
-const SCAN_STEP: Duration = Duration::from_millis(2);
 
 impl Driver {
     pub fn new(
@@ -140,6 +128,7 @@ impl Driver {
         Driver {
             agent,
             tracer: Tracer::new(config.traces.clone(), id),
+            jobs: JobLink::new(group.clone(), connectors),
             group,
             events,
             directory,
@@ -152,11 +141,7 @@ impl Driver {
             auth,
             demux,
             followers: Followers::new(config.limits.followers),
-            reports: Reports::new(connectors),
-            calendars: Calendars::default(),
-            scan_at: None,
             record: RecordWriter::new(recorder, id),
-            calendar_client: config.connectors.calendars().cloned(),
             clock,
             replies: Replies::default(),
             meters: Meters::registered(),
@@ -174,8 +159,9 @@ impl Driver {
         self.follow_directory();
         loop {
             self.perform();
-            self.read_connectors();
-            self.report();
+            for input in self.jobs.inputs(&self.agent) {
+                self.agent.handle_job(input, self.now());
+            }
             if self.agent.is_stopped() {
                 self.demux.set_serving(group, false);
                 bail!("group {group} stopped at this manager; the log has the reason");
@@ -209,8 +195,6 @@ impl Driver {
                     let bound = *self.shortage.borrow_and_update();
                     self.agent.set_shortage(bound);
                 }
-                () = self.reports.connectors_changed() => self.follow_leadership(),
-                Some(()) = OptionFuture::from(self.scan_at.map(tokio::time::sleep_until)) => self.scan(),
                 _ = shows.tick() => self.show_counts(),
                 () = tokio::time::sleep(deadline) => {}
             }
@@ -227,7 +211,7 @@ impl Driver {
         }
     }
 
-    pub(crate) fn now(&self) -> Now {
+    fn now(&self) -> Now {
         self.clock.now(&self.group, self.agent.applied())
     }
 
@@ -304,7 +288,7 @@ impl Driver {
             self.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
             self.record.restore(index, deleted);
         }
-        self.reports.forget_stored();
+        self.jobs.forget_stored();
         self.update_all_followers();
     }
 
@@ -366,11 +350,6 @@ impl Driver {
                 self.agent.handle_authorisation(ticket, authorisation, now)
             }
             Input::Invalidated(invalidated) => self.agent.handle_invalidated(&invalidated, now),
-            Input::CalendarRead { user, url, meetings } => {
-                self.calendars.read(&user, &url, meetings, calendars::now());
-                self.follow_calendars();
-            }
-            Input::MeetingNotSet { user, shown } => self.calendars.not_set(&user, shown, calendars::now()),
             Input::ExportResult { from, copied } => self.agent.handle_export_result(&from, copied),
             Input::Question(question) => question(self, now),
         }
@@ -396,36 +375,12 @@ impl Driver {
         }
     }
 
-    fn follow_leadership(&mut self) {
-        let leads = self.group.is_leader() && self.agent.has_booted();
-        self.reports.follow(leads);
-        self.calendars.set_leading(leads);
-        self.scan();
-    }
-
-    /// Searches further slots for what a new leader needs: calendars, and recent changes for connectors.
-    fn scan(&mut self) {
-        let (started, agent) = (std::time::Instant::now(), &self.agent);
-        let since = Timestamp(self.now().log.0.saturating_sub(reports::RECENT.as_millis() as u64));
-        let stored = |slot| agent.documents_named(slot, Fact::Calendar);
-        let recent = |slot, with_registered| agent.changed_since(slot, since, with_registered);
-        self.scan_at = None;
-        while self.calendars.scan(calendars::now(), stored) || self.reports.scan(recent) {
-            if started.elapsed() >= SCAN_STEP {
-                self.scan_at = Some(tokio::time::Instant::now() + SCAN_STEP);
-                break;
-            }
-        }
-        self.follow_calendars();
-    }
-
     /// Hands everything applied to the record.
     pub fn report_record(&mut self) {
         self.record.report(self.agent.applied());
     }
 
     fn show_counts(&mut self) {
-        self.follow_leadership();
         self.report_record();
         self.record.set_time(self.now().log.0);
         self.followers.drop_disconnected();
@@ -458,21 +413,15 @@ impl Driver {
                         let state = self.agent.presentity(&key);
                         self.followers.update(state);
                     }
-                    self.reports.changed(&key);
                 }
                 Output::Forward { link, request, main } => self.forward(link, request, main),
                 Output::Unreadable(key, fact) => unreadable(&key, fact),
-                Output::Job(JobOutput::CalendarChanged(key)) => {
-                    let stored = self.agent.document(&key, Fact::Calendar);
-                    self.calendars.set(&key, &stored.unwrap_or_default().0, calendars::now());
-                    self.follow_calendars();
-                }
+                Output::Job(output) => self.jobs.perform(output, &self.agent, &self.own_inputs),
                 Output::Recorded(key, entry) => self.record.add(&key, &entry),
                 Output::HistoryDeleted(key, position) => {
                     self.record.delete(&key, position);
                     self.group.erase(position.entry());
                 }
-                Output::Job(JobOutput::ConnectorChanged(key)) => self.connector_changed(&key),
                 Output::Traced(step) => self.tracer.note(step),
                 Output::Imported { .. } => {}
                 Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),

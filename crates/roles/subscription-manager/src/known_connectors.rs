@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use connectors::guard::Client;
 use connectors::{Connector, Connectors, Settings, StoredConnector};
 use placement::GroupId;
 use tokio::sync::{Mutex, watch};
@@ -88,6 +89,11 @@ impl KnownConnectors {
     /// Returns the connectors of the settings file.
     pub fn in_file(&self) -> impl Iterator<Item = (&Settings, &Connector)> {
         self.in_file.iter()
+    }
+
+    /// Returns the client for the calendars of users; `None` if this system trusts no CA.
+    pub fn calendar_client(&self) -> Option<Client> {
+        self.in_file.calendars().cloned()
     }
 
     pub fn is_in_file(&self, name: &str) -> bool {

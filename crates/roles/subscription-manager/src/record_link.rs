@@ -16,7 +16,7 @@ use tonic::{Code, Request, Response, Status};
 use crate::api_link::{ApiLink, WriteId};
 use crate::codec::{self, refused};
 use crate::driver::Driver;
-use crate::record_reader::{MOST_CHANGES, RecordReader};
+use crate::record_reader::{MAX_CHANGES, RecordReader};
 use crate::record_writer::change;
 
 /// The changes of an answer without a limit.
@@ -40,15 +40,15 @@ impl ApiLink {
     pub(crate) async fn read_history(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
         let span = codec::span(request.from, request.to);
         let after = codec::position(&request.after).map_err(Status::invalid_argument)?.unwrap_or_default();
-        let limit = if request.limit == 0 { LATEST } else { MOST_CHANGES.min(request.limit as usize) };
+        let limit = if request.limit == 0 { LATEST } else { MAX_CHANGES.min(request.limit as usize) };
         let (key, group) = self.key(&request.presentity).await?;
         // It may just have been deleted at another manager.
         self.catch_up(group).await?;
         let asked = key.clone();
-        let held = self.read(group, move |driver, _| driver.agent.history(&asked)).await?;
-        let has_all = held.len() >= limit && request.to == 0
-            || held.first().is_some_and(|first| first.position <= after || first.at.0 < span.from);
-        let mut changes: Vec<_> = held.iter().map(|entry| change(&key, entry, group.0)).collect();
+        let in_memory = self.read(group, move |driver, _| driver.agent.history(&asked)).await?;
+        let has_all = in_memory.len() >= limit && request.to == 0
+            || in_memory.first().is_some_and(|first| first.position <= after || first.at.0 < span.from);
+        let mut changes: Vec<_> = in_memory.iter().map(|entry| change(&key, entry, group.0)).collect();
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
         if let Some(record) = self.api()?.record.as_ref().filter(|_| !has_all) {

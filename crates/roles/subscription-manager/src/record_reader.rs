@@ -9,7 +9,7 @@ use tonic::Status;
 use tracing::warn;
 
 /// The most changes in the answer about one presentity.
-pub const MOST_CHANGES: usize = 10_000;
+pub const MAX_CHANGES: usize = 10_000;
 /// Exports and transfers at a time.
 const READERS: usize = 4;
 /// Pieces that wait for the reader, and the changes of each.

@@ -81,13 +81,14 @@ impl Table {
 
     /// Returns the internal address of the dispatcher at a connection, for logs; empty before its first request.
     fn dispatcher_at(&self, link: LinkId) -> String {
-        let found = self.by_dispatcher.iter().find(|(_, held)| **held == link);
+        let found = self.by_dispatcher.iter().find(|(_, known)| **known == link);
         found.map(|(address, _)| address.to_string()).unwrap_or_default()
     }
 
     /// Returns a dispatcher with this listener, always the same one, so that messages stay in order.
     fn holder_of(&self, listener: SocketAddr) -> Option<LinkId> {
-        let holds = |open: &Open| open.listeners.as_ref().is_some_and(|held| held.contains(&listener));
+        let holds =
+            |open: &Open| open.listeners.as_ref().is_some_and(|listeners| listeners.contains(&listener));
         let holders = self.queues.iter().filter(|(_, open)| holds(open));
         holders.map(|(link, _)| *link).min()
     }
@@ -96,7 +97,7 @@ impl Table {
         if let Some(open) = self.queues.remove(&link) {
             open.closed.cancel();
         }
-        self.by_dispatcher.retain(|_, held| *held != link);
+        self.by_dispatcher.retain(|_, known| *known != link);
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::io::Write;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -63,6 +64,7 @@ fn client(authority: &Authority, hosts: Hosts) -> Client {
 /// A running connector.
 struct Running {
     states: mpsc::Sender<State>,
+    has_lease: Arc<AtomicBool>,
     shutdown: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -74,8 +76,11 @@ impl Running {
         let connector = Connector::new(settings, client(&Authority::new(), Hosts::default())).unwrap();
         let (states, received) = mpsc::channel(1);
         let shutdown = CancellationToken::new();
-        let task = tokio::spawn(run(connector, received, shutdown.clone()));
-        Running { states, shutdown, task }
+        let has_lease = Arc::new(AtomicBool::new(true));
+        let lease = has_lease.clone();
+        let lease = move || lease.load(Ordering::SeqCst);
+        let task = tokio::spawn(run(connector, received, lease, shutdown.clone()));
+        Running { states, has_lease, shutdown, task }
     }
 
     async fn send(&self, state: State) {

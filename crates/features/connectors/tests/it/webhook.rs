@@ -1,6 +1,8 @@
 //! Webhooks and requests by a template.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use connectors::{Connector, State};
 use presence::status::Status;
@@ -69,13 +71,12 @@ async fn a_repeat_has_the_same_id_and_a_newer_state_another() {
 }
 
 #[tokio::test]
-async fn states_of_other_domains_and_those_of_the_receiver_are_not_sent() {
+async fn states_of_the_receiver_are_not_sent() {
     let mut server = Server::start().await;
-    let connector = webhook(&server, "domains = [\"LAB.test\"]");
+    let connector = webhook(&server, "");
 
-    let elsewhere = State { presentity: "sip:alice@other.test".into(), ..state("", Status::Away, 1) };
     let own = State { origin: Some("helpdesk".into()), ..state("bob", Status::Away, 2) };
-    for state in [elsewhere, own, state("carol", Status::Away, 3)] {
+    for state in [own, state("carol", Status::Away, 3)] {
         connector.send(state).await;
     }
 
@@ -101,6 +102,28 @@ async fn at_the_limit_the_sender_waits_and_no_state_is_lost() {
 
     first.answer(204);
     for expected in ["sip:bob@lab.test", "sip:carol@lab.test"] {
+        let request = server.next().await;
+        assert_eq!(request.json()["subject"], expected);
+        request.answer(204);
+    }
+    connector.stop().await;
+}
+
+#[tokio::test]
+async fn neither_a_state_nor_a_repeat_is_sent_without_the_lease() {
+    let mut server = Server::start().await;
+    let connector = webhook(&server, "connections = 2");
+    connector.send(state("alice", Status::Away, 1)).await;
+    let first = server.next().await;
+
+    connector.has_lease.store(false, Ordering::SeqCst);
+    first.answer(500);
+    connector.send(state("bob", Status::Away, 2)).await;
+    // Longer than the pause before the repeat.
+    assert!(tokio::time::timeout(Duration::from_millis(1_500), server.next()).await.is_err());
+
+    connector.has_lease.store(true, Ordering::SeqCst);
+    for expected in ["sip:bob@lab.test", "sip:alice@lab.test"] {
         let request = server.next().await;
         assert_eq!(request.json()["subject"], expected);
         request.answer(204);

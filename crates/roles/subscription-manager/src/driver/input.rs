@@ -1,15 +1,14 @@
 //! What a driver receives, except log events.
 
-use calendar::Meeting;
 use placement::PresentityKey;
 use presence_agent::api::{ApiReply, ApiTicket};
 use presence_agent::auth::{Authorisation, Invalidated};
+use presence_agent::jobs::JobInput;
 use presence_agent::{Agent, GroupMessage, LinkId, Now, Ticket};
 use sip::Message;
 use tokio::sync::oneshot;
 
 use super::Driver;
-use presence_agent::jobs::JobInput;
 
 pub enum Input {
     Request {
@@ -30,17 +29,6 @@ pub enum Input {
         authorisation: Authorisation,
     },
     Invalidated(Invalidated),
-    /// The meetings at the URL of a calendar.
-    CalendarRead {
-        user: PresentityKey,
-        url: String,
-        meetings: Option<Vec<Meeting>>,
-    },
-    /// The status of a meeting could not be set or removed; see [`crate::calendars::Calendars::not_set`].
-    MeetingNotSet {
-        user: PresentityKey,
-        shown: Option<Meeting>,
-    },
     /// The other group has committed the copy with this fingerprint, or `None`.
     ExportResult {
         from: PresentityKey,

@@ -59,7 +59,9 @@ fn a_deleted_history_is_in_no_file_also_of_managers_that_were_down_or_crashed_be
     cluster.start_manager(down);
 
     until("the note to leave all files", || (1..=3).all(|manager| !has_note(&cluster.data(manager))));
-    until("the present status", || cluster.ctl(&["get", "alice@vedette.test"]).to_string().contains("Lunch"));
+    until("the present status", || {
+        cluster.ctl(&["presence", "alice@vedette.test"]).to_string().contains("Lunch")
+    });
 }
 
 fn has_note(path: &Path) -> bool {

@@ -1,0 +1,224 @@
+//! The job that decides which states go to connectors.
+//!
+//! What was delivered is not replicated. So a new leader, and a new or changed connector, repeats the state of every user who has a
+//! status or had one within [`RECENT`]. Nothing else may be left of a user whose last registration has ended, so the stored document
+//! [`Fact::Reported`] marks a user from before the first report of a status until [`RECENT`] after the last one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use facts::Fact;
+use placement::PresentityKey;
+use presence::document_summary::summarize;
+use presence::package;
+use presence::position::Position;
+use presence::status::Status;
+use presence::time::Timestamp;
+use proto::v1;
+use proto::v1::command::Kind;
+use sip::Instant;
+
+use super::{Job, JobOutput, Next};
+use crate::agent::Output;
+use crate::context::Context;
+use crate::gate::Reader;
+use crate::shard::{Capability, Presentity};
+
+#[derive(Debug, Default)]
+pub(super) struct Reports {
+    /// By name.
+    connectors: BTreeMap<String, Connector>,
+    /// When the marks that no connector needs are removed.
+    removals: BTreeMap<PresentityKey, Instant>,
+}
+
+/// Only keys wait. A state is read when the connector has room, so it is the newest one.
+#[derive(Debug, Default)]
+struct Connector {
+    /// All domains if it is empty.
+    domains: Vec<String>,
+    changes: BTreeSet<PresentityKey>,
+    repeats: BTreeSet<PresentityKey>,
+    /// A whole scan has filled `repeats`.
+    is_scanned: bool,
+    room: Room,
+    /// The number of waiting states that the shell knows.
+    shown_waiting: usize,
+}
+
+/// The state of a presentity for a connector. It has no location.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    pub presentity: PresentityKey,
+    pub status: Status,
+    pub note: Option<String>,
+    /// Rises with each change, also from one leader to the next.
+    pub position: Position,
+    /// When the state began, if the history has it; otherwise the present time.
+    pub at: Timestamp,
+    /// The source of the program whose status this is.
+    pub origin: Option<String>,
+}
+
+/// How many further reports a connector takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Room {
+    pub reports: usize,
+    /// Earlier reports do not keep the connector busy. Repeats wait for that, so that they do not delay changes.
+    pub is_idle: bool,
+}
+
+/// The time for which connectors repeat a refused state.
+const RECENT: Duration = Duration::from_secs(86_400);
+
+impl Job for Reports {
+    fn found(&mut self, key: &PresentityKey, presentity: &Presentity, cx: &Context<'_>) -> bool {
+        let since = Timestamp(cx.now.log.0.saturating_sub(RECENT.as_millis() as u64));
+        let is_recent = || presentity.history.changes().last().is_some_and(|last| since <= last.at);
+        let is_marked = is_marked(presentity);
+        let unscanned = self.connectors.values_mut().filter(|connector| !connector.is_scanned);
+        for connector in unscanned.filter(|connector| connector.reports(key)) {
+            if is_marked || has_status(presentity) || is_recent() {
+                connector.repeats.insert(key.clone());
+            }
+        }
+        is_marked != self.needs_mark(key, presentity) || self.removals.contains_key(key)
+    }
+
+    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) -> bool {
+        let is_due = match document {
+            None => true,
+            Some(fact) => fact == Fact::Reported && cx.shard.presentity(key).is_some_and(is_marked),
+        };
+        let mut is_reported = false;
+        for connector in self.connectors.values_mut().filter(|connector| is_due && connector.reports(key)) {
+            connector.repeats.remove(key);
+            connector.changes.insert(key.clone());
+            is_reported = true;
+        }
+        is_reported
+    }
+
+    fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
+        let (presentity, now) = (cx.shard.presentity(key), cx.now.monotonic);
+        let mark = presentity.and_then(|presentity| presentity.documents.get(Fact::Reported));
+        let is_needed = presentity.is_some_and(|presentity| self.needs_mark(key, presentity));
+        let removal = self.removals.remove(key).unwrap_or(now + RECENT);
+        let (document, replaces) = match (mark, is_needed) {
+            (None, true) if can_mark(cx) => (Bytes::from_static(b"1"), 0),
+            (Some(mark), false) => {
+                self.removals.insert(key.clone(), removal);
+                if now < removal {
+                    return Next::VisitAfter(removal - now);
+                }
+                (Bytes::new(), mark.changed_at.0)
+            }
+            _ => return Next::Nothing,
+        };
+        let (presentity, name) = (key.to_string(), Fact::Reported.name().to_owned());
+        let set = v1::SetDocument { presentity, name, document, replaces, ..v1::SetDocument::default() };
+        Next::Propose(Kind::SetDocument(set))
+    }
+}
+
+impl Reports {
+    pub fn set_connector(&mut self, name: String, domains: Vec<String>) {
+        self.connectors.insert(name, Connector { domains, ..Connector::default() });
+    }
+
+    pub fn remove_connector(&mut self, name: &str) {
+        self.connectors.remove(name);
+    }
+
+    pub fn set_room(&mut self, name: &str, room: Room) {
+        if let Some(connector) = self.connectors.get_mut(name) {
+            connector.room = room;
+        }
+    }
+
+    pub fn scan_ended(&mut self) {
+        self.connectors.values_mut().for_each(|connector| connector.is_scanned = true);
+    }
+
+    pub fn can_send(&self) -> bool {
+        self.connectors.values().any(Connector::can_send)
+    }
+
+    /// Outputs the waiting states for which the connectors have room.
+    pub fn send(&mut self, cx: &mut Context<'_>) {
+        for (name, connector) in &mut self.connectors {
+            while connector.can_send()
+                && let Some(key) = connector.changes.pop_first().or_else(|| connector.repeats.pop_first())
+            {
+                let presentity = cx.shard.presentity(&key);
+                // The commit of the mark makes the report due again.
+                if can_mark(cx) && presentity.is_some_and(|state| has_status(state) && !is_marked(state)) {
+                    continue;
+                }
+                connector.room.reports -= 1;
+                let report = report(key, presentity, cx);
+                cx.outbox.push(Output::Job(JobOutput::Report { connector: name.clone(), report }));
+            }
+        }
+    }
+
+    pub fn show_waiting(&mut self, cx: &mut Context<'_>) {
+        for (name, connector) in &mut self.connectors {
+            let states = connector.changes.len() + connector.repeats.len();
+            if std::mem::replace(&mut connector.shown_waiting, states) != states {
+                cx.outbox.push(Output::Job(JobOutput::Waiting { connector: name.clone(), states }));
+            }
+        }
+    }
+
+    fn needs_mark(&self, key: &PresentityKey, presentity: &Presentity) -> bool {
+        self.connectors.values().any(|connector| connector.reports(key)) && has_status(presentity)
+    }
+}
+
+impl Connector {
+    fn can_send(&self) -> bool {
+        self.room.reports > 0 && (!self.changes.is_empty() || self.room.is_idle && !self.repeats.is_empty())
+    }
+
+    fn reports(&self, key: &PresentityKey) -> bool {
+        !key.is_domain() && (self.domains.is_empty() || self.domains.iter().any(|own| own == key.domain()))
+    }
+}
+
+fn report(key: PresentityKey, presentity: Option<&Presentity>, cx: &mut Context<'_>) -> Report {
+    let shown = cx.gate.show(Reader::Operator, key.as_str(), package::presence());
+    let presentity = presentity.filter(|presentity| presentity.position != Position::default());
+    let position = presentity.map_or(cx.shard.position(), |presentity| presentity.position);
+    // Registrations and calls are not recorded.
+    let recorded =
+        presentity.and_then(|state| state.history.changes().last()).filter(|last| last.position == position);
+    let newest = presentity
+        .and_then(|state| state.sources.iter().find(|(_, source)| source.documented_at == position));
+    // Another source may outweigh the newest one.
+    let origin = newest.filter(|(_, source)| summarize(&source.document).status == Some(shown.status));
+    Report {
+        presentity: key,
+        status: shown.status,
+        note: shown.notes.first().cloned(),
+        position,
+        at: recorded.map_or(cx.now.log, |last| last.at),
+        origin: origin.map(|(name, _)| name.clone()),
+    }
+}
+
+fn has_status(presentity: &Presentity) -> bool {
+    presentity.is_reachable()
+        || !presentity.publications.is_empty()
+        || !presentity.sources.is_empty()
+        || presentity.documents.get(Fact::PermanentStatus).is_some()
+}
+
+fn is_marked(presentity: &Presentity) -> bool {
+    presentity.documents.get(Fact::Reported).is_some()
+}
+
+fn can_mark(cx: &Context<'_>) -> bool {
+    cx.shard.level().has(Capability::StoredDocuments)
+}

@@ -1,0 +1,413 @@
+//! The jobs at a leader whose log commits every command.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use calendar::{Meeting, UserCalendar};
+use facts::Fact;
+use placement::PresentityKey;
+use presence::status::Status;
+use presence::time::Timestamp;
+use prost::Message as _;
+use proto::v1;
+use proto::v1::command::Kind;
+use sip::Instant;
+
+use super::{JobInput, JobOutput, Report, Room};
+use crate::agent::testing::config;
+use crate::agent::{Agent, Leading, LogEntry, Now, Output, Ticket};
+use crate::config::Config;
+use crate::shard::Level;
+
+/// Monday, 2 March 2026, 09:00 UTC.
+const NINE: u64 = 1_772_442_000_000;
+const HOUR: Duration = Duration::from_secs(3_600);
+const MOMENT: Duration = Duration::from_millis(100);
+const ALICE: &str = "alice@lab.test";
+const URL: &str = "https://calendar.test/alice.ics";
+const IDLE: Room = Room { reports: 100, is_idle: true };
+
+#[test]
+fn a_status_begins_with_the_meeting_and_ends_with_it() {
+    let mut leader = Leader::start();
+    leader.store(&calendar(1, 2));
+
+    leader.wait(HOUR - 5 * MOMENT);
+    assert_eq!(leader.status(), Status::Unreachable);
+    leader.wait(15 * MOMENT);
+    assert_eq!(leader.status(), Status::InConference);
+    leader.wait(HOUR + 20 * MOMENT);
+
+    assert_eq!((leader.status(), leader.sources_set), (Status::Unreachable, 1));
+}
+
+#[test]
+fn a_meeting_is_set_again_with_other_settings_but_not_by_the_next_leader() {
+    let mut leader = Leader::start();
+    leader.store(&calendar(0, 1));
+    let mut leader = leader.successor();
+    leader.wait(HOUR / 4);
+    assert_eq!((leader.status(), leader.sources_set), (Status::InConference, 0));
+
+    leader.store(&UserCalendar { do_not_disturb: true, ..calendar(0, 1) });
+
+    assert_eq!((leader.status(), leader.sources_set), (Status::DoNotDisturb, 1));
+}
+
+#[test]
+fn the_status_of_a_removed_calendar_ends_also_if_the_leader_fails_first() {
+    for fails in [false, true] {
+        let mut leader = Leader::start();
+        leader.store(&calendar(0, 1));
+
+        leader.has_lease = !fails;
+        leader.set_calendar(Bytes::new());
+        assert_eq!(leader.status() == Status::InConference, fails);
+
+        assert_eq!(leader.successor().status(), Status::Unreachable);
+    }
+}
+
+#[test]
+fn a_status_that_the_user_removed_stays_removed() {
+    let mut leader = Leader::start();
+    leader.store(&calendar(0, 1));
+
+    leader.set_source(ALICE, "icalendar", None);
+    leader.wait(HOUR / 2);
+
+    assert_eq!(leader.status(), Status::Unreachable);
+}
+
+#[test]
+fn a_status_whose_command_failed_is_set_again() {
+    let mut leader = Leader::start();
+    leader.delayed = Some(Vec::new());
+    leader.store(&calendar(0, 1));
+
+    for (ticket, _) in leader.delayed.take().unwrap() {
+        leader.agent.handle_failed(ticket, leader.now());
+    }
+    leader.wait(30 * MOMENT);
+
+    assert_eq!(leader.status(), Status::InConference);
+}
+
+#[test]
+fn the_late_command_of_a_former_leader_does_not_replace_a_newer_status() {
+    let mut former = Leader::start();
+    former.delayed = Some(Vec::new());
+    former.store(&calendar(0, 1));
+    let mut leader = former.successor();
+    leader.store(&UserCalendar { do_not_disturb: true, ..calendar(0, 1) });
+
+    for (_, command) in former.delayed.take().unwrap() {
+        leader.commit(None, command);
+    }
+
+    assert_eq!(leader.status(), Status::DoNotDisturb);
+}
+
+#[test]
+fn a_url_is_read_again_and_its_known_meetings_count_after_a_failure_and_a_takeover() {
+    let mut leader = Leader::start();
+    leader.store(&UserCalendar { url: URL.into(), ..UserCalendar::default() });
+    leader.answer_read(Some(calendar(0, 1).busy));
+    leader.wait(HOUR / 4);
+    leader.answer_read(None);
+    assert_eq!(leader.status(), Status::InConference);
+
+    let mut leader = leader.successor();
+    leader.answer_read(None);
+    assert_eq!(leader.status(), Status::InConference);
+    leader.wait(HOUR / 60);
+    leader.answer_read(Some(Vec::new()));
+
+    assert_eq!(leader.status(), Status::Unreachable);
+}
+
+#[test]
+fn a_connector_gets_the_newest_states_of_its_domains_when_it_has_room() {
+    let mut leader = Leader::start();
+    leader.connect(Room::default());
+    for (user, status) in
+        [(ALICE, Status::Away), (ALICE, Status::DoNotDisturb), ("bob@other.test", Status::Away)]
+    {
+        leader.set_source(user, "portal", Some(status));
+    }
+    assert_eq!(leader.reported(), []);
+
+    leader.set_room(IDLE);
+
+    assert_eq!(leader.reported(), [(ALICE.to_owned(), Status::DoNotDisturb)]);
+}
+
+#[test]
+fn nothing_is_reported_without_the_lease_or_after_the_term() {
+    let mut leader = Leader::start();
+    leader.connect(IDLE);
+    leader.has_lease = false;
+    leader.set_source(ALICE, "portal", Some(Status::Away));
+    assert_eq!(leader.reported(), []);
+    leader.has_lease = true;
+    leader.wait(MOMENT);
+    assert_eq!(leader.reported().len(), 1);
+
+    // A follower has a lease too.
+    leader.leads = false;
+    leader.set_source(ALICE, "portal", Some(Status::DoNotDisturb));
+
+    assert_eq!(leader.reported(), []);
+}
+
+#[test]
+fn the_next_leader_repeats_old_states_and_those_of_users_of_whom_nothing_is_left() {
+    let mut leader = Leader::start();
+    leader.connect(IDLE);
+    leader.set_source(ALICE, "portal", Some(Status::Away));
+    leader.wait(48 * HOUR);
+    leader.register("bob@lab.test", 3_600);
+    leader.register("carol@lab.test", 3_600);
+    leader.register("carol@lab.test", 0);
+    let last = leader.reports.pop().unwrap();
+
+    let mut leader = leader.successor();
+    leader.connect(IDLE);
+
+    assert_eq!(leader.reports.last().unwrap().position, last.position);
+    let expected =
+        [(ALICE, Status::Away), ("bob@lab.test", Status::Available), ("carol@lab.test", Status::Unreachable)];
+    assert_eq!(leader.reported(), expected.map(|(user, status)| (user.to_owned(), status)));
+}
+
+#[test]
+fn a_day_after_the_last_status_nothing_is_left_of_a_user() {
+    let mut leader = Leader::start();
+    leader.connect(IDLE);
+    leader.register(ALICE, 3_600);
+    leader.register(ALICE, 0);
+    assert_eq!(leader.reported().len(), 2);
+
+    leader.wait(24 * HOUR + MOMENT);
+
+    assert_eq!((leader.agent.counts().presentities, leader.reported()), (0, Vec::new()));
+}
+
+#[test]
+fn changes_go_before_the_repeats_of_a_new_leader() {
+    let mut leader = Leader::start();
+    leader.connect(IDLE);
+    leader.register(ALICE, 3_600);
+    let mut leader = leader.successor();
+
+    leader.connect(Room { is_idle: false, ..IDLE });
+    leader.register("bob@lab.test", 3_600);
+    leader.set_room(IDLE);
+
+    assert_eq!(leader.reported(), ["bob@lab.test", ALICE].map(|user| (user.to_owned(), Status::Available)));
+}
+
+#[test]
+fn the_commands_of_a_large_group_wait_for_the_log_and_every_user_is_reported() {
+    let (mut leader, users) = (Leader::start(), 2 * super::SCANNED);
+    for number in 0..users {
+        let user = format!("{number}@lab.test");
+        leader.commit(None, encoded(source(&user, "portal", Some(Status::Away), leader.index)));
+    }
+    leader.perform();
+    leader.delayed = Some(Vec::new());
+
+    leader.connect(Room { reports: users, ..IDLE });
+
+    let delayed = leader.delayed.take().unwrap();
+    assert_eq!(delayed.len(), super::MAX_PROPOSED);
+    delayed.into_iter().for_each(|(ticket, command)| leader.commit(Some(ticket), command));
+    leader.wait(10 * MOMENT);
+    assert_eq!(leader.reported().len(), users);
+}
+
+struct Leader {
+    agent: Agent,
+    index: u64,
+    term: u64,
+    /// Milliseconds since [`NINE`].
+    time: u64,
+    leads: bool,
+    has_lease: bool,
+    /// If given, the commands of the agent wait here.
+    delayed: Option<Vec<(Ticket, Bytes)>>,
+    sources_set: usize,
+    reads: usize,
+    reports: Vec<Report>,
+}
+
+impl Leader {
+    fn start() -> Leader {
+        Leader::after(None)
+    }
+
+    /// Returns the leader of the next term, which has nothing but a snapshot.
+    fn successor(&self) -> Leader {
+        Leader::after(Some(self))
+    }
+
+    fn after(former: Option<&Leader>) -> Leader {
+        let (index, term, time) =
+            former.map_or((0, 1, 0), |former| (former.index, former.term + 1, former.time));
+        let config = Config { level: Level::HIGHEST.number(), incarnation: term, ..config(true) };
+        let mut agent = Agent::new(config, clocks(time, true));
+        if let Some(former) = former {
+            agent.restore(former.agent.snapshot().chunks().collect(), index, clocks(time, true));
+        }
+        let (leads, has_lease, delayed, reports) = (true, true, None, Vec::new());
+        let mut leader =
+            Leader { agent, index, term, time, leads, has_lease, delayed, sources_set: 0, reads: 0, reports };
+        leader.wait(MOMENT);
+        leader
+    }
+
+    fn now(&self) -> Now {
+        clocks(self.time, self.has_lease)
+    }
+
+    /// Runs the timers; those of a long time each minute, except in its last second.
+    fn wait(&mut self, time: Duration) {
+        let end = self.time + time.as_millis() as u64;
+        while self.time < end {
+            self.time += if end - self.time > 61_000 { 60_000 } else { (end - self.time).min(10) };
+            self.perform();
+            let leading = self.leads.then_some(Leading { term: self.term, silences: &[], withdrawn: &[] });
+            self.agent.handle_timeout(self.now(), leading);
+            self.perform();
+        }
+    }
+
+    fn perform(&mut self) {
+        while let Some(output) = self.agent.poll_output() {
+            match output {
+                Output::Propose { ticket, command } => {
+                    let kind = v1::Command::decode(command.clone()).unwrap().kind;
+                    self.sources_set += usize::from(matches!(kind, Some(Kind::SetSource(_))));
+                    match &mut self.delayed {
+                        Some(delayed) => delayed.push((ticket, command)),
+                        None => self.commit(Some(ticket), command),
+                    }
+                }
+                Output::Job(JobOutput::ReadCalendar { .. }) => self.reads += 1,
+                Output::Job(JobOutput::Report { report, .. }) => self.reports.push(report),
+                _ => {}
+            }
+        }
+    }
+
+    fn commit(&mut self, ticket: Option<Ticket>, command: Bytes) {
+        self.index += 1;
+        let entry = LogEntry {
+            term: self.term,
+            commands: vec![(ticket, command)],
+            ..LogEntry::new(self.index, NINE + self.time)
+        };
+        self.agent.handle_entry(entry, self.now());
+    }
+
+    /// Commits the command of another manager.
+    fn apply(&mut self, kind: Kind) {
+        self.commit(None, encoded(kind));
+        self.wait(MOMENT);
+    }
+
+    fn input(&mut self, input: JobInput) {
+        self.agent.handle_job(input, self.now());
+        self.wait(MOMENT);
+    }
+
+    fn store(&mut self, calendar: &UserCalendar) {
+        self.set_calendar(calendar.clone().document().into());
+    }
+
+    fn set_calendar(&mut self, document: Bytes) {
+        let replaces =
+            self.agent.document(&PresentityKey::restored(ALICE), Fact::Calendar).unwrap_or_default().1.0;
+        let (presentity, name) = (ALICE.into(), Fact::Calendar.name().into());
+        self.apply(Kind::SetDocument(v1::SetDocument {
+            presentity,
+            name,
+            document,
+            replaces,
+            ..Default::default()
+        }));
+    }
+
+    fn answer_read(&mut self, meetings: Option<Vec<Meeting>>) {
+        assert_eq!(std::mem::take(&mut self.reads), 1);
+        self.input(JobInput::CalendarRead {
+            user: PresentityKey::restored(ALICE),
+            url: URL.into(),
+            meetings,
+        });
+    }
+
+    fn set_source(&mut self, user: &str, name: &str, status: Option<Status>) {
+        self.apply(source(user, name, status, self.index));
+    }
+
+    fn register(&mut self, user: &str, expires: u32) {
+        let mut register = v1::Register {
+            aor: user.into(),
+            call_id: user.into(),
+            cseq: self.index as u32,
+            repeat_key: vec![self.index as u8; 20].into(),
+            bindings: vec![Default::default()],
+            ..Default::default()
+        };
+        (register.bindings[0].contact, register.bindings[0].expires) =
+            ("sip:phone@192.0.2.7".into(), expires);
+        self.apply(Kind::Register(register));
+    }
+
+    fn connect(&mut self, room: Room) {
+        self.input(JobInput::SetConnector { name: "doors".into(), domains: vec!["lab.test".into()] });
+        self.set_room(room);
+    }
+
+    fn set_room(&mut self, room: Room) {
+        self.input(JobInput::Room { connector: "doors".into(), room });
+    }
+
+    fn reported(&mut self) -> Vec<(String, Status)> {
+        self.reports.drain(..).map(|report| (report.presentity.to_string(), report.status)).collect()
+    }
+
+    fn status(&mut self) -> Status {
+        self.agent.presentity(&PresentityKey::restored(ALICE)).status
+    }
+}
+
+fn clocks(time: u64, has_lease: bool) -> Now {
+    let lease = Instant(if has_lease { u64::MAX } else { 0 });
+    Now { monotonic: Instant(time), log: Timestamp(NINE + time), unix: (NINE + time) / 1_000, lease }
+}
+
+/// A calendar with one meeting between these hours after [`NINE`].
+fn calendar(from: u64, until: u64) -> UserCalendar {
+    let [from, until] = [from, until].map(|hours| Timestamp(NINE + hours * 3_600_000).date());
+    UserCalendar {
+        busy: vec![Meeting { from, until, title: String::new(), away: false }],
+        ..UserCalendar::default()
+    }
+}
+
+fn source(user: &str, name: &str, status: Option<Status>, request: u64) -> Kind {
+    let document = status.map(|status| Status::document(Some(status), &format!("sip:{user}"), None, &[]));
+    Kind::SetSource(v1::SetSource {
+        presentity: user.into(),
+        source: name.into(),
+        document: document.unwrap_or_default().into(),
+        repeat_key: u128::from(request).to_be_bytes().to_vec().into(),
+        ..Default::default()
+    })
+}
+
+fn encoded(kind: Kind) -> Bytes {
+    v1::Command { kind: Some(kind) }.encode_to_vec().into()
+}
