@@ -1,38 +1,35 @@
 //! The gRPC API: presence for the HTTP role, and administration for operators.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
-use cluster::{Backups, Group, Members, NotChanged, NotRaised, Upgrade};
-use futures_util::future::try_join_all;
+use cluster::{Backups, Group, Members, Upgrade};
+
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, future};
 use placement::{Directory, GroupId, PresentityKey};
 use presence::package;
 use presence::position::Position;
-use presence_agent::api::{self, ApiReply, ApiTicket, Counts, SetDocument, SetSource};
+use presence_agent::api::{self, ApiReply, ApiRequest, Cause, SetDocument, SetSource};
 use presence_agent::shard::CommandRefusal;
-use presence_agent::{Agent, Now};
-use proto::v1::admin_server::Admin;
+
 use proto::v1::call_policy_server::CallPolicy;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
-    BackupPiece, BackupRequest, CallDecision, ChangeMemberRequest, DecideRequest, DialRequest, DialResponse,
-    Diverged, Document, ExplainRequest, Explanation, FinishUpgradeRequest, GetDocumentRequest, GetRequest,
-    HistoryRequest, HistoryResponse, LogInRequest, LogInResponse, MembersRequest, MembersStatus, NodeStatus,
+    CallDecision, DecideRequest, DialRequest, DialResponse, Document, ExplainRequest, Explanation,
+    GetDocumentRequest, GetRequest, HistoryRequest, HistoryResponse, LogInRequest, LogInResponse,
     PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest, SourcesRequest,
-    SourcesResponse, StatusRequest, UpgradeRequest, UpgradeStatus, WatchRequest, WatchersRequest,
-    WatchersResponse,
+    SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
 };
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio_stream::wrappers::{ReceiverStream, WatchStream};
+use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 
 use crate::codec;
 use crate::demux::Demux;
-use crate::driver::{Driver, Input};
+use crate::driver::Input;
 use crate::known_connectors::KnownConnectors;
 use crate::record_reader::RecordReader;
 use facts::Fact;
@@ -43,6 +40,17 @@ use sip::Secret;
 use tonic::Code;
 use tonic::metadata::MetadataValue;
 
+/// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
+macro_rules! call {
+    ($link:expr, $group:expr, $request:expr, $reply:ident($($field:ident),+)) => {
+        match $link.call($group, $request).await? {
+            presence_agent::api::ApiReply::$reply($($field),+) => ($($field),+),
+            other => return Err($crate::api_link::failure(other)),
+        }
+    };
+}
+pub(crate) use call;
+
 /// How often a change of a document is tried while others change it too.
 const ATTEMPTS: usize = 5;
 
@@ -50,7 +58,7 @@ const ATTEMPTS: usize = 5;
 #[derive(Clone)]
 pub struct ApiLink {
     api: Arc<OnceLock<Api>>,
-    started: Instant,
+    pub started: Instant,
 }
 
 /// The parts of a member that answer API calls.
@@ -111,48 +119,33 @@ impl ApiLink {
         })
     }
 
-    /// Asks the driver of a group.
-    pub(crate) async fn ask<T: Send + 'static>(
-        &self,
-        group: GroupId,
-        answer: impl FnOnce(&mut Driver) -> T + Send + 'static,
-    ) -> Result<T, Status> {
-        self.reply(group, |reply| Input::ask(reply, |driver, _| answer(driver))).await
+    /// Passes a request to the agent of a group and waits for its reply.
+    pub(crate) async fn call(&self, group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
+        let (api, (reply, answer)) = (self.api()?, oneshot::channel());
+        let is_write = matches!(request, ApiRequest::SetSource(_) | ApiRequest::SetDocument(_));
+        api.send(group, Input::Api(request, reply)).await?;
+        // The driver may have proposed the write before it ended.
+        Ok(answer.await.unwrap_or(if is_write {
+            ApiReply::Unknown
+        } else {
+            ApiReply::Unavailable(Cause::NotServing)
+        }))
     }
 
-    /// Reads the state of a group.
-    pub(crate) async fn read<T: Send + 'static>(
-        &self,
-        group: GroupId,
-        answer: impl FnOnce(&mut Driver, Now) -> T + Send + 'static,
-    ) -> Result<T, Status> {
-        self.reply(group, |reply| Input::read(reply, answer)).await
-    }
-
-    /// Begins a request at the agent of a group and waits for its reply.
-    pub(crate) async fn submit(
-        &self,
-        group: GroupId,
-        begin: impl FnOnce(&mut Agent, ApiTicket, Now) + Send + 'static,
-    ) -> Result<ApiReply, Status> {
-        self.reply(group, |reply| Input::submit(reply, begin)).await
-    }
-
-    async fn reply<T>(
+    /// Asks the driver of a group for what its agent does not have.
+    pub(crate) async fn ask<T>(
         &self,
         group: GroupId,
         input: impl FnOnce(oneshot::Sender<T>) -> Input,
     ) -> Result<T, Status> {
-        let api = self.api()?;
-        let driver = api.drivers.get(&group).ok_or_else(|| api.unavailable(group))?;
         let (reply, answer) = oneshot::channel();
-        driver.send(input(reply)).await.map_err(|_| api.unavailable(group))?;
-        answer.await.map_err(|_| api.unavailable(group))
+        self.api()?.send(group, input(reply)).await?;
+        answer.await.map_err(|_| failure(ApiReply::Unavailable(Cause::NotServing)))
     }
 
     /// Waits until all changes committed before are applied at this manager. Returns the position in the log.
     pub(crate) async fn catch_up(&self, group: GroupId) -> Result<Position, Status> {
-        done(self.submit(group, |agent, ticket, _| agent.read(ticket)).await?)
+        done(self.call(group, ApiRequest::CatchUp).await?)
     }
 
     /// Returns a stored document and its position.
@@ -162,12 +155,7 @@ impl ApiLink {
         key: PresentityKey,
         fact: Fact,
     ) -> Result<(Bytes, Position), Status> {
-        let document = self.read(group, move |driver, _| driver.agent.document(&key, fact)).await?;
-        Ok(document.unwrap_or_default())
-    }
-
-    pub(crate) async fn set_stored(&self, group: GroupId, request: SetDocument) -> Result<ApiReply, Status> {
-        self.submit(group, |agent, ticket, now| agent.set_document(ticket, request, now)).await
+        Ok(call!(self, group, ApiRequest::Document(key, fact), Document(document, position)))
     }
 
     pub(crate) async fn key(&self, presentity: &str) -> Result<(PresentityKey, GroupId), Status> {
@@ -181,7 +169,7 @@ impl ApiLink {
         let demux = &self.api()?.demux;
         for typed in key.as_typed() {
             let (group, key) = (demux.group_of(&typed), typed.clone());
-            if self.read(group, move |driver, _| driver.agent.holds(&key)).await? {
+            if call!(self, group, ApiRequest::HasState(key), HasState(has_state)) {
                 return Ok((typed, group));
             }
         }
@@ -196,10 +184,7 @@ impl ApiLink {
             return Ok(Owner { main: address, addresses: Vec::new(), is_account: false, is_denied: false });
         }
         let group = self.api()?.demux.group_of(&address);
-        match self.submit(group, |agent, ticket, now| agent.resolve(ticket, address, now)).await? {
-            ApiReply::Resolved(owner) => Ok(owner),
-            reply => Err(failure(reply)),
-        }
+        Ok(call!(self, group, ApiRequest::Resolve(address), Resolved(owner)))
     }
 
     /// Changes a stored document. `change` makes the new one from the present one and its position, again if another change
@@ -218,7 +203,7 @@ impl ApiLink {
             let document = change(&held, replaces)?;
             let write = self.api()?.write(write, group);
             let request = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
-            match self.set_stored(group, request).await? {
+            match self.call(group, ApiRequest::SetDocument(request)).await? {
                 ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
                 reply => return Ok((done(reply)?, document)),
             }
@@ -243,7 +228,7 @@ impl ApiLink {
     ) -> Result<Response<PublishResponse>, Status> {
         let (key, group) = self.kept(request.presentity).await?;
         (request.presentity, request.write) = (key, self.api()?.write(write, group));
-        let reply = self.submit(group, |agent, ticket, now| agent.set_source(ticket, request, now)).await?;
+        let reply = self.call(group, ApiRequest::SetSource(request)).await?;
         done(reply).map(|position| Response::new(PublishResponse { position: position.to_string() }))
     }
 }
@@ -258,16 +243,9 @@ impl Api {
         Write { repeat_key, deadline: deadline.zip(group).map(|both| Timestamp(in_group(both).max(1))) }
     }
 
-    /// Returns why the driver of this group does not answer.
-    fn unavailable(&self, id: GroupId) -> Status {
-        let is_led = |group: &Group| group.id() != id || group.lease_until(u64::MAX).is_some();
-        Status::unavailable(match self.groups.iter().all(is_led) {
-            true => "this manager is starting or stopping; retry in a few seconds",
-            false => {
-                "this manager does not reach a majority of the managers, so its state may be outdated; \
-                 it serves again when it reaches them"
-            }
-        })
+    async fn send(&self, group: GroupId, input: Input) -> Result<(), Status> {
+        let stopped = || failure(ApiReply::Unavailable(Cause::NotServing));
+        self.drivers.get(&group).ok_or_else(stopped)?.send(input).await.map_err(|_| stopped())
     }
 }
 
@@ -356,7 +334,7 @@ impl Presence for ApiLink {
         if request.get_ref().consistent {
             self.catch_up(group).await?;
         }
-        let state = self.read(group, move |driver, _| driver.agent.presentity(&key)).await?;
+        let state = call!(self, group, ApiRequest::State(key), State(state));
         Ok(Response::new(codec::state(state)))
     }
 
@@ -366,10 +344,10 @@ impl Presence for ApiLink {
     ) -> Result<Response<WatchersResponse>, Status> {
         let (key, group) = self.key(&request.get_ref().presentity).await?;
         let followed = key.clone();
-        let followers = self.ask(group, move |driver| driver.followers.of(&followed)).await?;
+        let followers = self.ask(group, |reply| Input::Followers(followed, reply)).await?;
         let watchers = match request.get_ref().followers_only {
             true => Vec::new(),
-            false => self.read(group, move |driver, now| driver.agent.watchers(&key, now)).await?,
+            false => call!(self, group, ApiRequest::Watchers(key), Watchers(watchers)),
         };
         let Api { directory, system, .. } = self.api()?;
         let (directory, me) = (directory.borrow().clone(), system.node());
@@ -380,7 +358,7 @@ impl Presence for ApiLink {
 
     async fn sources(&self, request: Request<SourcesRequest>) -> Result<Response<SourcesResponse>, Status> {
         let (key, group) = self.key(&request.get_ref().presentity).await?;
-        let sources = self.read(group, move |driver, now| driver.agent.sources(&key, now)).await?;
+        let sources = call!(self, group, ApiRequest::Sources(key), Sources(sources));
         let sources = sources.into_iter().map(codec::live_source).collect();
         Ok(Response::new(SourcesResponse { sources }))
     }
@@ -410,9 +388,9 @@ impl Presence for ApiLink {
             replaces,
             write: api.write(write, own),
         };
-        let position = done(self.set_stored(own, change).await?)?;
+        let position = done(self.call(own, ApiRequest::SetDocument(change)).await?)?;
         // The same document again keeps its position, by which the client names it.
-        let stored = self.document(own, key.clone(), fact).await?;
+        let stored = self.document(own, key.clone(), fact).await.unwrap_or_default();
         let position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
         for &group in api.drivers.keys().filter(|group| key.is_domain() && **group != own) {
             let copied = self.change_document(group, &key, fact, write, |_, _| Ok(document.clone())).await;
@@ -437,11 +415,12 @@ impl Presence for ApiLink {
             PresentityKey::read(&watcher).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let watcher = self.resolve(watcher).await?.main;
         let (presentity, group) = self.key(&presentity).await?;
-        let explained = self
-            .read(group, move |driver, now| {
-                driver.agent.explain(&watcher, &presentity, package, is_owner, now)
-            })
-            .await?;
+        let explained = call!(
+            self,
+            group,
+            ApiRequest::Explain { watcher, presentity, package, is_owner },
+            Explained(explained)
+        );
         let directory = self.api()?.directory.borrow().clone();
         Ok(Response::new(codec::explanation(explained, &directory)))
     }
@@ -455,7 +434,7 @@ impl Presence for ApiLink {
         let WatchRequest { after, program, .. } = request.into_inner();
         let seen = codec::position(&after).map_err(Status::invalid_argument)?;
         let program = codec::program(program).map_err(Status::invalid_argument)?;
-        let followed = self.read(group, move |driver, _| driver.follow(&key, program)).await?;
+        let followed = self.ask(group, |reply| Input::Follow(key, program, reply)).await?;
         let states = followed.map_err(|_| {
             Status::resource_exhausted(
                 "the limit of following programs is reached at this manager (`limits.followers`)",
@@ -473,87 +452,7 @@ impl CallPolicy for ApiLink {
         let DecideRequest { called, caller } = request.into_inner();
         let (called, group) = self.key(&called).await?;
         let domain = called.domain().to_owned();
-        match self.submit(group, |agent, ticket, now| agent.decide_call(ticket, called, caller, now)).await? {
-            ApiReply::Decided(decision) => Ok(Response::new(codec::call_decision(decision, &domain))),
-            reply => Err(failure(reply)),
-        }
-    }
-}
-
-#[tonic::async_trait]
-impl Admin for ApiLink {
-    type BackupStream = BoxStream<'static, Result<BackupPiece, Status>>;
-
-    /// A read in the log of each group first ensures that this manager has applied every acknowledged change.
-    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
-        let api = self.api()?;
-        let reached = try_join_all(
-            api.groups
-                .iter()
-                .map(async |group| Ok::<_, Status>((group.id(), self.catch_up(group.id()).await?.entry()))),
-        );
-        let reached: BTreeMap<_, _> = reached.await?.into_iter().collect();
-        let pieces = api.backups.begin(reached, env!("CARGO_PKG_VERSION").to_owned());
-        let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;
-        let pieces = ReceiverStream::new(pieces).map(|data| Ok(BackupPiece { data }));
-        Ok(Response::new(Box::pin(pieces)))
-    }
-
-    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
-        let api = self.api()?;
-        let mut groups = vec![codec::group(&api.system, Counts::default())];
-        for group in &api.groups {
-            let counts = self.ask(group.id(), |driver| driver.agent.counts()).await?;
-            groups.push(codec::group(group, counts));
-        }
-        let directory = api.directory.borrow().clone();
-        let members = directory.members.iter().map(|(node, member)| codec::member(*node, member));
-        let diverged = api.demux.diverged(&directory.members).into_iter();
-        Ok(Response::new(NodeStatus {
-            node: api.system.node().0,
-            name: api.name.clone(),
-            uptime: self.started.elapsed().as_secs(),
-            groups,
-            members: members.collect(),
-            cluster: directory.cluster.0,
-            level: directory.level,
-            directory: directory.version,
-            diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
-        }))
-    }
-
-    async fn members(&self, _: Request<MembersRequest>) -> Result<Response<MembersStatus>, Status> {
-        Ok(Response::new(codec::members(self.api()?.members.status().await)))
-    }
-
-    async fn change_member(
-        &self,
-        request: Request<ChangeMemberRequest>,
-    ) -> Result<Response<MembersStatus>, Status> {
-        let members = &self.api()?.members;
-        let action = codec::member_action(request.get_ref().change())
-            .ok_or_else(|| Status::invalid_argument("the action for the member is missing or unknown"))?;
-        members.change(&request.get_ref().name, action).await.map_err(|reason| match reason {
-            NotChanged::Unknown { .. } => Status::not_found(reason.to_string()),
-            NotChanged::Overtaken | NotChanged::NotCommitted => Status::unavailable(reason.to_string()),
-            _ => Status::failed_precondition(reason.to_string()),
-        })?;
-        Ok(Response::new(codec::members(members.status().await)))
-    }
-
-    async fn upgrade(&self, _: Request<UpgradeRequest>) -> Result<Response<UpgradeStatus>, Status> {
-        Ok(Response::new(codec::upgrade(self.api()?.upgrade.status().await)))
-    }
-
-    async fn finish_upgrade(
-        &self,
-        _: Request<FinishUpgradeRequest>,
-    ) -> Result<Response<UpgradeStatus>, Status> {
-        let upgrade = &self.api()?.upgrade;
-        upgrade.finish().await.map_err(|reason| match reason {
-            NotRaised::Prevented { .. } => Status::failed_precondition(reason.to_string()),
-            NotRaised::Overtaken | NotRaised::NotCommitted => Status::unavailable(reason.to_string()),
-        })?;
-        Ok(Response::new(codec::upgrade(upgrade.status().await)))
+        let decision = call!(self, group, ApiRequest::Decide { called, caller }, Decided(decision));
+        Ok(Response::new(codec::call_decision(decision, &domain)))
     }
 }

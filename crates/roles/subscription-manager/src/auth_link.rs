@@ -14,8 +14,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use presence_agent::Ticket;
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, LoginRefused};
+use presence_agent::{Ticket, driver};
 use proto::v1::auth_client::AuthClient;
 use proto::v1::{AuthoriseRequest, AuthoriseResponse, InvalidateAccountsRequest};
 use tls::LogLimit;
@@ -118,7 +118,7 @@ impl AuthLink {
                 }
             };
             // A driver that has ended has no pending requests.
-            let _ = driver.send(Input::Authorisation { ticket, authorisation }).await;
+            let _ = driver.send(Input::Agent(driver::Input::Authorisation(ticket, authorisation))).await;
         });
     }
 
@@ -213,7 +213,7 @@ impl AuthLink {
                 });
                 for driver in drivers {
                     // A driver that has ended needs no reports. While a queue is full, the adapter waits.
-                    let _ = driver.send(Input::Invalidated(named.clone())).await;
+                    let _ = driver.send(Input::Agent(driver::Input::Invalidated(named.clone()))).await;
                 }
             }
         }
@@ -396,7 +396,7 @@ mod tests {
         let mut reports = Vec::new();
         while reports.len() < 4 {
             match inputs.recv().await {
-                Some(Input::Invalidated(invalidated)) => reports.push(invalidated),
+                Some(Input::Agent(driver::Input::Invalidated(invalidated))) => reports.push(invalidated),
                 _ => panic!("not a report"),
             }
         }

@@ -18,6 +18,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::api_link::{ApiLink, WriteId};
 use crate::codec::refused;
+use crate::driver::Input;
 use crate::job_link::Delivered;
 use crate::known_connectors::{Known, KnownConnectors};
 use crate::metrics::FULL;
@@ -27,7 +28,7 @@ impl Connectors for ApiLink {
     async fn list(&self, request: Request<ListConnectorsRequest>) -> Result<Response<ConnectorList>, Status> {
         let rights = request.into_inner().rights.unwrap_or_default();
         let (api, mut delivered) = (self.api()?, BTreeMap::new());
-        let groups = api.drivers.keys().map(|group| self.ask(*group, |driver| driver.jobs.delivered()));
+        let groups = api.drivers.keys().map(|group| self.ask(*group, Input::Deliveries));
         for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
             add(delivered.entry(name).or_default(), of_group);
         }

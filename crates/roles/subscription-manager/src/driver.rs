@@ -1,73 +1,69 @@
 //! The driver of a group: owns its agent, passes inputs to it, and performs its outputs.
 
-mod input;
-mod other_groups;
+mod shell;
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::bail;
 use bytes::Bytes;
 use cluster::{CaptureReply, Event, Group, GroupEvents};
-use facts::Fact;
+
 use history::Recorder;
 use metrics::counter;
 use placement::{Directory, GroupId, NodeId, PresentityKey, rendezvous};
 use presence::time::Timestamp;
-use presence_agent::api::{ApiReply, ApiTicket, PresentityState};
-use presence_agent::auth::Authorisation;
+use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState};
+use presence_agent::driver::{self, Shell};
+
 use presence_agent::shard::Shard;
-use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, MetricEvent, Now, Output, Silence, Ticket};
-use sip::Instant;
-use tls::LogLimit;
+use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
+
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
-use tracing::error;
 
-pub use self::input::Input;
-use crate::auth_link::{self, AuthLink};
+use self::shell::{Clock, ManagerShell};
+use crate::auth_link::AuthLink;
 use crate::config::Config;
 use crate::demux::Demux;
 use crate::followers::{Followers, TooMany};
-use crate::job_link::JobLink;
+use crate::job_link::{Delivered, JobLink};
 use crate::known_connectors::KnownConnectors;
-use crate::metrics::{
-    ASKED_AGAIN, DIVERGED, FULL, Gauges, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED, UNREADABLE,
-};
+use crate::metrics::{FULL, Gauges, Meters};
 use crate::record_writer::RecordWriter;
-use crate::refusals;
+
 use crate::sip_link::Links;
 use crate::spans::Tracer;
 
 pub struct Driver {
-    pub agent: Agent,
-    tracer: Tracer,
-    group: Group,
+    agent: Agent,
+    shell: ManagerShell,
     events: GroupEvents,
-    directory: watch::Receiver<Arc<Directory>>,
     inputs: mpsc::Receiver<Input>,
-    /// For answers of billing, which arrive as inputs.
-    own_inputs: mpsc::Sender<Input>,
-    /// The drivers of all groups.
-    drivers: HashMap<GroupId, mpsc::Sender<Input>>,
-    links: Links,
+    directory: watch::Receiver<Arc<Directory>>,
     /// The connected dispatchers.
     reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
     /// The resource that is short, if any.
     shortage: watch::Receiver<Option<Bound>>,
-    /// `None` if authorisation is disabled.
-    auth: Option<AuthLink>,
-    demux: Demux,
-    pub followers: Followers,
-    pub jobs: JobLink,
-    record: RecordWriter,
-    clock: Clock,
-    replies: Replies,
-    meters: Meters,
+    last_ticket: ApiTicket,
     gauges: Gauges,
+}
+
+/// What a driver receives, except log events. A reply to a caller that no longer waits is dropped.
+pub enum Input {
+    Agent(driver::Input),
+    Api(ApiRequest, oneshot::Sender<ApiReply>),
+    /// Adds a program, given by its address, that follows a presentity. There is no reply while the agent does not serve.
+    Follow(PresentityKey, String, oneshot::Sender<Result<watch::Receiver<PresentityState>, TooMany>>),
+    /// Asks for the programs that follow a presentity.
+    Followers(PresentityKey, oneshot::Sender<Vec<String>>),
+    /// Asks for the deliveries of each connector.
+    Deliveries(oneshot::Sender<BTreeMap<String, Delivered>>),
+    /// Hands everything applied to the record.
+    ReportRecord(oneshot::Sender<()>),
 }
 
 /// What all drivers of a manager share.
@@ -88,19 +84,6 @@ struct Leadership {
     term: u64,
     silences: Vec<Silence>,
     withdrawn: Vec<NodeId>,
-}
-
-/// Provides the time for an agent.
-#[derive(Clone, Copy)]
-pub struct Clock {
-    started: std::time::Instant,
-}
-
-/// API requests that wait for the log.
-#[derive(Default)]
-pub struct Replies {
-    waiting: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
-    next: u64,
 }
 
 /// The longest time that a snapshot waits for the record.
@@ -125,56 +108,51 @@ impl Driver {
         agent.trace(config.traces.sampling());
         let mut reached = links.reached();
         reached.mark_changed();
-        Driver {
-            agent,
-            tracer: Tracer::new(config.traces.clone(), id),
+        let shell = ManagerShell {
+            clock,
             jobs: JobLink::new(group.clone(), connectors),
             group,
-            events,
-            directory,
-            inputs,
-            own_inputs: drivers[&id].clone(),
             drivers,
+            unsent: BTreeMap::new(),
             links,
-            reached,
-            shortage,
             auth,
             demux,
+            replies: BTreeMap::new(),
             followers: Followers::new(config.limits.followers),
             record: RecordWriter::new(recorder, id),
-            clock,
-            replies: Replies::default(),
+            tracer: Tracer::new(config.traces.clone(), id),
             meters: Meters::registered(),
-            gauges: Gauges::registered(id),
-        }
+        };
+        let (last_ticket, gauges) = (ApiTicket(0), Gauges::registered(id));
+        Driver { agent, shell, events, inputs, directory, reached, shortage, last_ticket, gauges }
     }
 
     /// Serves until `shutdown`, then until no request is pending. Ending earlier is a failure. Returns the events,
     /// which must be read for as long as the group runs.
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<GroupEvents> {
-        let group = self.group.id();
+        let group = self.shell.group.id();
         let mut stop_at = None;
         let mut shows = tokio::time::interval(Gauges::EVERY);
         shows.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.follow_directory();
         loop {
             self.perform();
-            for input in self.jobs.inputs(&self.agent) {
-                self.agent.handle_job(input, self.now());
+            for input in self.shell.jobs.inputs(&self.agent) {
+                self.agent.handle(driver::Input::Job(input), self.now());
             }
             if self.agent.is_stopped() {
-                self.demux.set_serving(group, false);
+                self.shell.demux.set_serving(group, false);
                 bail!("group {group} stopped at this manager; the log has the reason");
             }
-            let is_done = || self.agent.is_idle() && self.group.is_erased();
+            let is_done = || self.agent.is_idle() && self.shell.group.is_erased();
             if stop_at.is_some_and(|at| is_done() || tokio::time::Instant::now() >= at) {
                 return Ok(self.events);
             }
-            let deadline = self.clock.until(self.agent.poll_timeout());
+            let deadline = self.shell.clock.until(self.agent.poll_timeout());
             tokio::select! {
                 () = shutdown.cancelled(), if stop_at.is_none() => {
                     self.agent.drain();
-                    self.group.hurry_erasure();
+                    self.shell.group.hurry_erasure();
                     stop_at = Some(tokio::time::Instant::now() + DRAIN);
                 }
                 event = self.events.next() => match event {
@@ -212,19 +190,19 @@ impl Driver {
     }
 
     fn now(&self) -> Now {
-        self.clock.now(&self.group, self.agent.applied())
+        self.shell.now(self.agent.applied())
     }
 
     /// Passes the level of the cluster and the drained state of this manager to the agent.
     fn follow_directory(&mut self) {
         let directory = self.directory.borrow_and_update();
-        self.agent.set_withdrawn(directory.withdrawn.contains_key(&self.group.node()));
+        self.agent.set_withdrawn(directory.withdrawn.contains_key(&self.shell.group.node()));
         self.agent.set_level(directory.level);
     }
 
     /// Returns `None` unless this node leads the group.
     fn leadership(&self) -> Option<Leadership> {
-        let (leading, directory) = (self.group.leading()?, self.directory.borrow());
+        let (leading, directory) = (self.shell.group.leading()?, self.directory.borrow());
         let silence = |(node, lasted)| {
             let member = directory.members.get(&node);
             let incarnation = member.map_or(0, |member| member.incarnation);
@@ -258,7 +236,7 @@ impl Driver {
             Event::Committed(entry) => {
                 let entry = self.entry(entry);
                 let agent = &mut self.agent;
-                self.tracer.timed(entry.index, || agent.handle_entry(entry, now));
+                self.shell.tracer.timed(entry.index, || agent.handle_entry(entry, now));
             }
             Event::Failed { ticket } => self.agent.handle_failed(Ticket(ticket), now),
             Event::Lost { ticket } => self.agent.handle_lost(Ticket(ticket), now),
@@ -268,7 +246,7 @@ impl Driver {
             }
             Event::Capture(reply) => self.capture(reply),
             // The leaders of several groups are different managers.
-            Event::Leadership { mine, .. } => self.agent.set_leads(mine && self.drivers.len() == 1),
+            Event::Leadership { mine, .. } => self.agent.set_leads(mine && self.shell.drivers.len() == 1),
         }
     }
 
@@ -285,16 +263,16 @@ impl Driver {
         tokio::task::spawn_blocking(move || drop(before));
         if !self.agent.is_stopped() {
             // A presentity that came from another group has a position of that group's log.
-            self.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
-            self.record.restore(index, deleted);
+            self.shell.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
+            self.shell.record.restore(index, deleted);
         }
-        self.jobs.forget_stored();
+        self.shell.jobs.forget_stored();
         self.update_all_followers();
     }
 
     /// Converts a log entry. Commands proposed by this start of this node get their tickets.
     fn entry(&self, entry: cluster::Entry) -> LogEntry {
-        let (me, start) = (self.group.node(), self.group.incarnation());
+        let (me, start) = (self.shell.group.node(), self.shell.group.incarnation());
         let commands = entry.commands.into_iter().map(|submitted| {
             let mine = submitted.origin == me && submitted.incarnation == start;
             (mine.then_some(Ticket(submitted.ticket)), submitted.command)
@@ -312,8 +290,8 @@ impl Driver {
     fn capture(&mut self, reply: CaptureReply) {
         self.perform();
         let snapshot = self.agent.snapshot();
-        self.record.report(self.agent.applied());
-        let Some(recorder) = self.record.recorder().cloned() else {
+        self.shell.record.report(self.agent.applied());
+        let Some(recorder) = self.shell.record.recorder().cloned() else {
             return reply.send(Box::new(snapshot.chunks()));
         };
         tokio::spawn(async move {
@@ -339,188 +317,46 @@ impl Driver {
 
     fn take_input(&mut self, input: Input, now: Now) {
         match input {
-            Input::Request { link, message } => self.agent.handle_request(link, message, now),
-            Input::RequestFor { link, message, main } => {
-                self.agent.handle_request_for(link, message, Some(main), now);
+            Input::Agent(input) => self.agent.handle(input, now),
+            Input::Api(request, reply) => {
+                self.last_ticket.0 += 1;
+                self.shell.replies.insert(self.last_ticket, reply);
+                self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
             }
-            Input::Response(message) => self.agent.handle_response(&message, now),
-            Input::FromGroup(message) => self.agent.handle_group_message(message, now),
-            Input::Job(input) => self.agent.handle_job(input, now),
-            Input::Authorisation { ticket, authorisation } => {
-                self.agent.handle_authorisation(ticket, authorisation, now)
+            Input::Follow(key, program, reply) if self.agent.is_serving() => {
+                let followed = self.shell.followers.add(self.agent.presentity(&key), program);
+                drop(
+                    reply.send(followed.inspect_err(|_| counter!(FULL, "bound" => "followers").increment(1))),
+                );
             }
-            Input::Invalidated(invalidated) => self.agent.handle_invalidated(&invalidated, now),
-            Input::ExportResult { from, copied } => self.agent.handle_export_result(&from, copied),
-            Input::Question(question) => question(self, now),
+            Input::Follow(..) => {}
+            Input::Followers(key, reply) => drop(reply.send(self.shell.followers.of(&key))),
+            Input::Deliveries(reply) => drop(reply.send(self.shell.jobs.delivered())),
+            Input::ReportRecord(reply) => {
+                self.shell.record.report(self.agent.applied());
+                let _ = reply.send(());
+            }
         }
-    }
-
-    /// Adds a program that follows a presentity.
-    pub fn follow(
-        &mut self,
-        key: &PresentityKey,
-        program: String,
-    ) -> Result<watch::Receiver<PresentityState>, TooMany> {
-        let followed = self.followers.add(self.agent.presentity(key), program);
-        if followed.is_err() {
-            counter!(FULL, "bound" => "followers").increment(1);
-        }
-        followed
     }
 
     fn update_all_followers(&mut self) {
-        for key in self.followers.keys() {
+        for key in self.shell.followers.keys() {
             let state = self.agent.presentity(&key);
-            self.followers.update(state);
+            self.shell.followers.update(state);
         }
-    }
-
-    /// Hands everything applied to the record.
-    pub fn report_record(&mut self) {
-        self.record.report(self.agent.applied());
     }
 
     fn show_counts(&mut self) {
-        self.report_record();
-        self.record.set_time(self.now().log.0);
-        self.followers.drop_disconnected();
-        self.gauges.show(&self.agent.counts(), self.followers.len());
+        self.shell.record.report(self.agent.applied());
+        self.shell.record.set_time(self.now().log.0);
+        self.shell.followers.drop_disconnected();
+        self.gauges.show(&self.agent.counts(), self.shell.followers.len());
     }
 
-    /// Performs the outputs of the agent.
     fn perform(&mut self) {
-        while let Some(output) = self.agent.poll_output() {
-            match output {
-                Output::Respond { link, bytes } => {
-                    self.meters.responded(&bytes);
-                    refusals::log(&bytes);
-                    self.links.respond(link, bytes);
-                }
-                Output::Send { next_hop, bytes } => {
-                    self.meters.notifies.increment(1);
-                    self.links.send(next_hop, bytes);
-                }
-                Output::Authorise { ticket, question, source } => self.authorise(ticket, question, source),
-                Output::Propose { ticket, command } => self.propose(ticket, command),
-                Output::Reply { ticket, reply } => self.replies.send(ticket, reply),
-                Output::Move { from, to } => self.move_presentity(from, &to),
-                // The presentity has another key now. The client gets it when it repeats the request.
-                Output::Changed(key) if key.renamed().is_some() && !self.agent.holds(&key) => {
-                    self.followers.end(&key);
-                }
-                Output::Changed(key) => {
-                    if self.followers.is_followed(&key) {
-                        let state = self.agent.presentity(&key);
-                        self.followers.update(state);
-                    }
-                }
-                Output::Forward { link, request, main } => self.forward(link, request, main),
-                Output::Unreadable(key, fact) => unreadable(&key, fact),
-                Output::Job(output) => self.jobs.perform(output, &self.agent, &self.own_inputs),
-                Output::Recorded(key, entry) => self.record.add(&key, &entry),
-                Output::HistoryDeleted(key, position) => {
-                    self.record.delete(&key, position);
-                    self.group.erase(position.entry());
-                }
-                Output::Traced(step) => self.tracer.note(step),
-                Output::Imported { .. } => {}
-                Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
-                Output::Metric(MetricEvent::ChangeNotified(delay)) => {
-                    self.meters.publish_to_notify.record(delay)
-                }
-                Output::Metric(note) => count(note),
-                Output::LoginRefused(refused) => auth_link::login_refused(&refused),
-                Output::Diverged { index, slot, nodes: [one, other] } => {
-                    counter!(DIVERGED).increment(1);
-                    self.demux.note_diverged([one, other]);
-                    error!(group = %self.group.id(), index, slot, %one, %other, "Two replicas have different states. Report this as a bug");
-                }
-                Output::Stop(why) => error!(group = %self.group.id(), why, "Stopped serving a group"),
-            }
-        }
-        self.send_to_groups();
-        self.record.flush(self.agent.applied());
-        self.demux.set_serving(self.group.id(), self.agent.is_serving());
-    }
-
-    fn authorise(
-        &mut self,
-        ticket: Ticket,
-        question: presence_agent::auth::AuthorisationRequest,
-        source: String,
-    ) {
-        match &self.auth {
-            Some(auth) => auth.ask(ticket, question, source, self.own_inputs.clone()),
-            None => self.agent.handle_authorisation(ticket, Authorisation::allowed(), self.now()),
-        }
-    }
-
-    fn propose(&mut self, ticket: Ticket, command: Bytes) {
-        self.meters.proposals.increment(1);
-        if self.group.propose(ticket.0, command).is_err() {
-            counter!(PROPOSALS_FULL).increment(1);
-            self.agent.handle_failed(ticket, self.now());
-        }
-    }
-}
-
-/// Counts and logs a stored document that cannot be parsed.
-fn unreadable(owner: &PresentityKey, fact: Fact) {
-    static LOGGED: LogLimit<(PresentityKey, &str)> = LogLimit::new();
-    counter!(UNREADABLE, "document" => fact.name()).increment(1);
-    if LOGGED.admits((owner.clone(), fact.name())) {
-        error!(%owner, document = fact.name(), "A stored document cannot be parsed; store it again");
-    }
-}
-
-/// Increments the counter of an event. Those of NOTIFYs are in [`Meters`].
-fn count(note: MetricEvent) {
-    match note {
-        MetricEvent::NotifyDone(_) | MetricEvent::ChangeNotified(_) => return,
-        MetricEvent::Pending => counter!(PENDING),
-        MetricEvent::QuotaUsedUp => counter!(QUOTA_USED_UP),
-        MetricEvent::Rejected => counter!(REJECTED),
-        MetricEvent::AskedAgain => counter!(ASKED_AGAIN),
-        MetricEvent::Full(bound) => counter!(FULL, "bound" => bound.as_str()),
-    }
-    .increment(1);
-}
-
-impl Replies {
-    pub fn wait(&mut self, reply: oneshot::Sender<ApiReply>) -> ApiTicket {
-        self.next += 1;
-        let ticket = ApiTicket(self.next);
-        self.waiting.insert(ticket, reply);
-        ticket
-    }
-
-    fn send(&mut self, ticket: ApiTicket, reply: ApiReply) {
-        if let Some(waiting) = self.waiting.remove(&ticket) {
-            drop(waiting.send(reply));
-        }
-    }
-}
-
-impl Clock {
-    pub fn start() -> Clock {
-        Clock { started: std::time::Instant::now() }
-    }
-
-    /// Returns the time for an agent that has applied the entries of `group` up to `applied`.
-    pub fn now(&self, group: &Group, applied: u64) -> Now {
-        let since_start =
-            |at: std::time::Instant| at.saturating_duration_since(self.started).as_millis() as u64;
-        let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        Now {
-            monotonic: Instant(since_start(std::time::Instant::now())),
-            log: Timestamp(group.log_now()),
-            unix,
-            lease: Instant(group.lease_until(applied).map_or(0, since_start)),
-        }
-    }
-
-    fn until(&self, instant: Instant) -> Duration {
-        // One millisecond more, because `now` rounds down.
-        Duration::from_millis(instant.0 + 1).saturating_sub(self.started.elapsed())
+        self.shell.send_waiting();
+        self.agent.drive(&mut self.shell);
+        self.shell.record.flush(self.agent.applied());
+        self.shell.demux.set_serving(self.shell.group.id(), self.agent.is_serving());
     }
 }

@@ -212,7 +212,13 @@ async fn read_calendar(
         counter!(CALENDARS_FAILED).increment(1);
         warn!(%user, reason, "The calendar of a user cannot be read; its known meetings count");
     });
-    let _ = driver.send(Input::Job(JobInput::CalendarRead { user, url, meetings: meetings.ok() })).await;
+    let _ = driver
+        .send(Input::Agent(presence_agent::driver::Input::Job(JobInput::CalendarRead {
+            user,
+            url,
+            meetings: meetings.ok(),
+        })))
+        .await;
 }
 
 async fn fetch(client: Option<Client>, calendar: Box<UserCalendar>) -> Result<Vec<Meeting>, String> {

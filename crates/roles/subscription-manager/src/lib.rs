@@ -3,6 +3,7 @@
 //! This crate has no rules of presence. Each group has a driver, a task that owns the group's agent. All other
 //! tasks send their inputs to the driver through one bounded queue.
 
+mod admin_link;
 mod api_link;
 mod auth_link;
 mod billing_codec;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::PresentityKey;
-use presence_agent::api::{ApiReply, LogIn};
+use presence_agent::api::{ApiReply, ApiRequest, LogIn};
 use prost::Message as _;
 use proto::v1::readers_server::Readers;
 use proto::v1::{self, Standing};
@@ -17,7 +17,7 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundK
 use sip::Secret;
 use tonic::{Request, Response, Status};
 
-use crate::api_link::{ApiLink, WriteId, failure};
+use crate::api_link::{ApiLink, WriteId, call, failure};
 use crate::codec;
 
 /// The most presentities of one `View`, and how many of them wait for billing at a time.
@@ -53,18 +53,17 @@ impl ApiLink {
         }
         let group = api.demux.group_of(&PresentityKey::of_domain(&realm));
         let request = LogIn { authorization, method, realm, source, is_of_session };
-        self.submit(group, |agent, ticket, now| agent.log_in(ticket, request, now)).await
+        self.call(group, ApiRequest::LogIn(request)).await
     }
 
     async fn view_of(&self, watcher: &PresentityKey, presentity: String) -> Result<v1::View, Status> {
         let Ok(key) = codec::presentity(&presentity, &self.api()?.domains) else {
             return Ok(view(Standing::Rejected, None));
         };
-        let ((main, group), watcher) = (self.kept(key).await?, watcher.clone());
-        match self.submit(group, move |agent, ticket, now| agent.view(ticket, &watcher, &main, now)).await? {
-            ApiReply::Viewed(standing, state) => Ok(view(standing, state.map(|state| codec::state(*state)))),
-            reply => Err(failure(reply)),
-        }
+        let ((presentity, group), watcher) = (self.kept(key).await?, watcher.clone());
+        let (standing, state) =
+            call!(self, group, ApiRequest::View { watcher, presentity }, Viewed(standing, state));
+        Ok(view(standing, state.map(|state| codec::state(*state))))
     }
 }
 

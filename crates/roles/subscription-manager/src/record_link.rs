@@ -13,11 +13,12 @@ use proto::v1::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
-use crate::api_link::{ApiLink, WriteId};
+use crate::api_link::{ApiLink, WriteId, call};
 use crate::codec::{self, refused};
-use crate::driver::Driver;
+use crate::driver::Input;
 use crate::record_reader::{MAX_CHANGES, RecordReader};
 use crate::record_writer::change;
+use presence_agent::api::ApiRequest;
 
 /// The changes of an answer without a limit.
 const LATEST: usize = 32;
@@ -44,8 +45,8 @@ impl ApiLink {
         let (key, group) = self.key(&request.presentity).await?;
         // It may just have been deleted at another manager.
         self.catch_up(group).await?;
-        let asked = key.clone();
-        let in_memory = self.read(group, move |driver, _| driver.agent.history(&asked)).await?;
+
+        let in_memory = call!(self, group, ApiRequest::History(key.clone()), History(entries));
         let has_all = in_memory.len() >= limit && request.to == 0
             || in_memory.first().is_some_and(|first| first.position <= after || first.at.0 < span.from);
         let mut changes: Vec<_> = in_memory.iter().map(|entry| change(&key, entry, group.0)).collect();
@@ -77,7 +78,7 @@ impl Record for ApiLink {
         let place = record.reserve()?;
         let groups: Vec<_> = self.api()?.drivers.keys().copied().collect();
         for group in groups {
-            self.ask(group, Driver::report_record).await?;
+            self.ask(group, Input::ReportRecord).await?;
         }
         let incomplete = record.with(|recorder| {
             recorder.sync();
@@ -106,7 +107,7 @@ impl Record for ApiLink {
         let gap = codec::gap(request.into_inner());
         let record = self.record()?;
         let place = record.reserve()?;
-        self.ask(GroupId(gap.group), Driver::report_record).await?;
+        self.ask(GroupId(gap.group), Input::ReportRecord).await?;
         let known = record.with(move |recorder| {
             recorder.sync();
             let store = recorder.store();

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
 use placement::GroupId;
-use presence_agent::LinkId;
+use presence_agent::{LinkId, driver};
 use sip::{Frame, Framed, Limits, Message, Secret, StreamFramer, Uri, Via};
 use tls::{InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -331,9 +331,9 @@ impl Links {
         let input = if message.is_request() {
             self.0.requests.count(message.method());
             self.note_dispatcher(link, &message, last);
-            Input::Request { link, message }
+            Input::Agent(driver::Input::Request { link, message, main: None })
         } else {
-            Input::Response(message)
+            Input::Agent(driver::Input::Response(message))
         };
         // While the queue is full nothing is read, so the dispatcher uses the next manager.
         if let Err(TrySendError::Full(input)) = driver.try_send(input) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use facts::Fact;
 use placement::{NodeId, PresentityKey, Slot};
-use presence::document_summary::summarize;
+
 use presence::format::message_summary::MessageSummary;
 use presence::package;
 use presence::position::Position;
@@ -183,9 +183,6 @@ impl Agent {
 
     /// Replies with the present owner of an address.
     pub fn resolve(&mut self, ticket: ApiTicket, address: PresentityKey, now: Now) {
-        if !self.is_serving() {
-            return self.reply(ticket, self.unavailable());
-        }
         let question = AuthorisationRequest::of_address(&address);
         self.request_authorisation(AuthorisationPurpose::Resolve { ticket, address }, question, now);
     }
@@ -249,9 +246,6 @@ impl Agent {
     /// Replies with what happens to a call of a user, given by its main address. `caller`: the URI or number that a trusted peer
     /// asserted.
     pub fn decide_call(&mut self, ticket: ApiTicket, called: PresentityKey, caller: String, now: Now) {
-        if !self.is_serving() {
-            return self.reply(ticket, self.unavailable());
-        }
         let question =
             Question { called, is_resolved: true, caller, is_message: false, asker: Asker::Api(ticket) };
         self.decisions.ask(&mut context!(self, now), question);
@@ -426,28 +420,6 @@ impl Agent {
     /// Returns the recorded changes of a presentity, oldest first.
     pub fn history(&self, key: &PresentityKey) -> Vec<HistoryEntry> {
         self.shard.presentity(key).map_or_else(Vec::new, |held| held.history.changes().to_vec())
-    }
-
-    /// Returns when the present state of a presentity began, and the program whose status it is. `shown`: that state.
-    pub fn last_change(&self, shown: &PresentityState, now: Timestamp) -> (Timestamp, Option<String>) {
-        let Some(held) = self.shard.presentity(&shown.presentity) else { return (now, None) };
-        let newest = held.sources.iter().find(|(_, source)| source.documented_at == held.position);
-        // Another source may outweigh the newest one.
-        let program = newest.filter(|(_, source)| summarize(&source.document).status == Some(shown.status));
-        // Registrations and calls are not recorded.
-        let recorded = held.history.changes().last().filter(|last| last.position == held.position);
-        (recorded.map_or(now, |last| last.at), program.map(|(name, _)| name.clone()))
-    }
-
-    /// Returns the presentities of a slot that changed after this time, as their history shows it. `with_registered`: and all
-    /// that are registered.
-    pub fn changed_since(&self, slot: Slot, since: Timestamp, with_registered: bool) -> Vec<PresentityKey> {
-        let is_recent = |held: &Presentity| {
-            held.history.changes().last().is_some_and(|last| since <= last.at)
-                || with_registered && held.is_reachable()
-        };
-        let recent = self.shard.presentities_in(slot).filter(|(_, held)| is_recent(held));
-        recent.map(|(key, _)| key.clone()).collect()
     }
 
     /// Returns the documents with this name of the presentities in a slot.

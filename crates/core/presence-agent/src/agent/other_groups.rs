@@ -6,7 +6,7 @@ use proto::v1::command::Kind;
 
 use super::pending::Waiting;
 use super::{Agent, Now, context};
-use crate::api::ApiTicket;
+
 use crate::features::name_migration;
 use crate::jobs::JobCommand;
 use crate::notifier::lists::GroupMessage;
@@ -35,11 +35,6 @@ impl Agent {
     /// Returns the command for the other group, and the fingerprint to pass to [`Self::handle_export_result`].
     pub fn export_presentity(&self, from: &PresentityKey, to: &PresentityKey) -> (v1::MovePresentity, u64) {
         self.shard.copied(from, to)
-    }
-
-    /// Takes over a presentity that another group stored under an old name.
-    pub fn import_presentity(&mut self, ticket: ApiTicket, moves: v1::MovePresentity) {
-        self.outbox.propose(Waiting::Api(ticket), Kind::MovePresentity(moves));
     }
 
     /// Handles the reply of the other group: the fingerprint of the copy it committed, or `None`.

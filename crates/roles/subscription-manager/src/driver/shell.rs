@@ -1,0 +1,206 @@
+//! The surroundings of an agent at a manager: where each of its outputs goes.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use cluster::Group;
+use facts::Fact;
+use metrics::counter;
+use placement::{GroupId, PresentityKey};
+use presence::time::Timestamp;
+use presence_agent::api::{ApiReply, ApiTicket};
+use presence_agent::auth::{Authorisation, AuthorisationRequest};
+use presence_agent::driver::{self, Shell};
+use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
+use sip::Instant;
+use tls::LogLimit;
+use tokio::sync::{mpsc, oneshot};
+use tracing::error;
+
+use super::Input;
+use crate::auth_link::{self, AuthLink};
+use crate::demux::Demux;
+use crate::followers::Followers;
+use crate::job_link::JobLink;
+use crate::metrics::{
+    ASKED_AGAIN, DIVERGED, FULL, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED, UNREADABLE,
+};
+use crate::record_writer::RecordWriter;
+use crate::refusals;
+use crate::sip_link::Links;
+use crate::spans::Tracer;
+
+pub struct ManagerShell {
+    pub clock: Clock,
+    pub group: Group,
+    /// The drivers of all groups.
+    pub drivers: HashMap<GroupId, mpsc::Sender<Input>>,
+    /// Inputs for other groups whose queues were full, in order. The dispatchers limit the requests without a response.
+    pub unsent: BTreeMap<GroupId, VecDeque<driver::Input>>,
+    pub links: Links,
+    /// `None` if authorisation is disabled.
+    pub auth: Option<AuthLink>,
+    pub demux: Demux,
+    /// The API requests without a reply yet.
+    pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
+    pub followers: Followers,
+    pub jobs: JobLink,
+    pub record: RecordWriter,
+    pub tracer: Tracer,
+    pub meters: Meters,
+}
+
+/// Provides the time for an agent.
+#[derive(Clone, Copy)]
+pub struct Clock {
+    started: std::time::Instant,
+}
+
+impl Shell for ManagerShell {
+    fn now(&self, applied: u64) -> Now {
+        self.clock.now(&self.group, applied)
+    }
+
+    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+        self.meters.proposals.increment(1);
+        self.group.propose(ticket.0, command).inspect_err(|_| counter!(PROPOSALS_FULL).increment(1)).is_ok()
+    }
+
+    fn authorise(
+        &mut self,
+        ticket: Ticket,
+        question: AuthorisationRequest,
+        source: String,
+    ) -> Option<Authorisation> {
+        let Some(auth) = &self.auth else { return Some(Authorisation::allowed()) };
+        auth.ask(ticket, question, source, self.drivers[&self.group.id()].clone());
+        None
+    }
+
+    fn perform(&mut self, agent: &mut Agent, output: Output) {
+        match output {
+            Output::Respond { link, bytes } => {
+                self.meters.responded(&bytes);
+                refusals::log(&bytes);
+                self.links.respond(link, bytes);
+            }
+            Output::Send { next_hop, bytes } => {
+                self.meters.notifies.increment(1);
+                self.links.send(next_hop, bytes);
+            }
+            Output::Reply { ticket, reply } => {
+                drop(self.replies.remove(&ticket).map(|waiting| waiting.send(reply)))
+            }
+            // The presentity has another key now. The client gets it when it repeats the request.
+            Output::Changed(key) if key.renamed().is_some() && !agent.holds(&key) => {
+                self.followers.end(&key);
+            }
+            Output::Changed(key) => {
+                if self.followers.is_followed(&key) {
+                    let state = agent.presentity(&key);
+                    self.followers.update(state);
+                }
+            }
+            Output::Unreadable(key, fact) => unreadable(&key, fact),
+            Output::Job(output) => self.jobs.perform(output, agent, &self.drivers[&self.group.id()]),
+            Output::Recorded(key, entry) => self.record.add(&key, &entry),
+            Output::HistoryDeleted(key, position) => {
+                self.record.delete(&key, position);
+                self.group.erase(position.entry());
+            }
+            Output::Traced(step) => self.tracer.note(step),
+            Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
+            Output::Metric(MetricEvent::ChangeNotified(delay)) => self.meters.publish_to_notify.record(delay),
+            Output::Metric(note) => count(note),
+            Output::LoginRefused(refused) => auth_link::login_refused(&refused),
+            Output::Diverged { index, slot, nodes: [one, other] } => {
+                counter!(DIVERGED).increment(1);
+                self.demux.note_diverged([one, other]);
+                error!(group = %self.group.id(), index, slot, %one, %other, "Two replicas have different states. Report this as a bug");
+            }
+            Output::Stop(why) => error!(group = %self.group.id(), why, "Stopped serving a group"),
+            // `Agent::drive` has performed these.
+            Output::Authorise { .. }
+            | Output::Propose { .. }
+            | Output::Forward { .. }
+            | Output::Move { .. }
+            | Output::Imported { .. } => {}
+        }
+    }
+
+    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
+        self.drivers
+            .keys()
+            .copied()
+            .filter(|group| *group != self.group.id() && !self.unsent.contains_key(group))
+    }
+
+    fn pass(&mut self, group: GroupId, input: driver::Input) {
+        self.unsent.entry(group).or_default().push_back(input);
+        self.send_waiting();
+    }
+}
+
+impl ManagerShell {
+    /// Sends the inputs for other groups as far as their queues have room.
+    pub fn send_waiting(&mut self) {
+        self.unsent.retain(|group, inputs| {
+            let Some(driver) = self.drivers.get(group).filter(|driver| !driver.is_closed()) else {
+                return false;
+            };
+            while let Ok(room) = driver.try_reserve()
+                && let Some(input) = inputs.pop_front()
+            {
+                room.send(Input::Agent(input));
+            }
+            !inputs.is_empty()
+        });
+    }
+}
+
+impl Clock {
+    pub fn start() -> Clock {
+        Clock { started: std::time::Instant::now() }
+    }
+
+    /// Returns the time for an agent that has applied the entries of `group` up to `applied`.
+    pub fn now(&self, group: &Group, applied: u64) -> Now {
+        let since_start =
+            |at: std::time::Instant| at.saturating_duration_since(self.started).as_millis() as u64;
+        let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        Now {
+            monotonic: Instant(since_start(std::time::Instant::now())),
+            log: Timestamp(group.log_now()),
+            unix,
+            lease: Instant(group.lease_until(applied).map_or(0, since_start)),
+        }
+    }
+
+    pub fn until(&self, instant: Instant) -> Duration {
+        // One millisecond more, because `now` rounds down.
+        Duration::from_millis(instant.0 + 1).saturating_sub(self.started.elapsed())
+    }
+}
+
+/// Counts and logs a stored document that cannot be parsed.
+fn unreadable(owner: &PresentityKey, fact: Fact) {
+    static LOGGED: LogLimit<(PresentityKey, &str)> = LogLimit::new();
+    counter!(UNREADABLE, "document" => fact.name()).increment(1);
+    if LOGGED.admits((owner.clone(), fact.name())) {
+        error!(%owner, document = fact.name(), "A stored document cannot be parsed; store it again");
+    }
+}
+
+/// Increments the counter of an event. Those of NOTIFYs are in [`Meters`].
+fn count(note: MetricEvent) {
+    match note {
+        MetricEvent::NotifyDone(_) | MetricEvent::ChangeNotified(_) => return,
+        MetricEvent::Pending => counter!(PENDING),
+        MetricEvent::QuotaUsedUp => counter!(QUOTA_USED_UP),
+        MetricEvent::Rejected => counter!(REJECTED),
+        MetricEvent::AskedAgain => counter!(ASKED_AGAIN),
+        MetricEvent::Full(bound) => counter!(FULL, "bound" => bound.as_str()),
+    }
+    .increment(1);
+}
