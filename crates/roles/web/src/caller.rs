@@ -12,6 +12,7 @@ use placement::PresentityKey;
 use proto::v1::ConnectorRights;
 
 use crate::error::ApiError;
+use crate::gate::Operation;
 use crate::proxies::Local;
 use crate::rights::Rights;
 use crate::server::Peer;
@@ -68,23 +69,25 @@ impl Access {
         }
     }
 
+    /// Returns whether the headers have a valid token, without counting a wrong token.
+    pub fn has_token(&self, headers: &HeaderMap) -> bool {
+        let presented = headers.get(header::AUTHORIZATION).and_then(|value| bearer(value.to_str().ok()?));
+        presented.is_some_and(|presented| self.tokens.find(presented).is_some())
+    }
+
     /// Returns whether the client may read without a token.
     pub fn is_open_to(&self, caller: &Caller) -> bool {
         self.open_reads == OpenReads::All || self.open_reads == OpenReads::Local && caller.is_local
     }
 
-    pub fn may_read(&self, caller: &Caller, presentity: &PresentityKey) -> Result<(), ApiError> {
-        match &caller.rights {
-            None if self.is_open_to(caller) => Ok(()),
-            None => Err(self.needs_token("reading needs a bearer token here")),
-            Some(rights) => covered(rights, presentity),
-        }
-    }
-
-    pub fn may_write(&self, caller: &Caller, presentity: &PresentityKey) -> Result<(), ApiError> {
-        match &caller.rights {
-            None => Err(self.needs_token("writing needs a bearer token")),
-            Some(rights) => covered(rights, presentity),
+    /// Checks access to a presentity for a client without a token or a log-in.
+    pub fn admit_guest(&self, operation: Operation, guest: &Caller) -> Result<(), ApiError> {
+        match operation {
+            Operation::Read if self.is_open_to(guest) => Ok(()),
+            Operation::Read | Operation::ReadPrivate => {
+                Err(self.needs_token("reading needs a bearer token here"))
+            }
+            Operation::Write => Err(self.needs_token("writing needs a bearer token")),
         }
     }
 
@@ -183,14 +186,8 @@ impl FromRequestParts<std::sync::Arc<Service>> for Caller {
     }
 }
 
-fn covered(rights: &Rights, presentity: &PresentityKey) -> Result<(), ApiError> {
-    if rights.cover(presentity) {
-        return Ok(());
-    }
-    Err(outside(rights, &format!("this token does not open {}", presentity.uri())))
-}
-
-fn outside(rights: &Rights, error: &str) -> ApiError {
+/// Returns the refusal of a request that the rights do not cover.
+pub fn outside(rights: &Rights, error: &str) -> ApiError {
     refused("rights");
     ApiError::forbidden(error, &format!("it is good for {}", rights.describe()))
 }
@@ -272,21 +269,18 @@ mod tests {
 
     #[test]
     fn each_token_allows_its_operations() {
-        let (alice, bob) = (key("sip:alice@vedette.test"), key("sip:bob@vedette.test"));
         for open_reads in [true, false] {
             let access = access(open_reads);
             let bearer = |token| who(&access, Some(&format!("Bearer {token}"))).unwrap();
             let (anyone, operator, user) = (who(&access, None).unwrap(), bearer(OPERATOR), bearer(ALICE));
 
-            let reads = |who| access.may_read(who, &bob).is_ok();
-            let writes = |who| access.may_write(who, &bob).is_ok();
             let operates = |who| access.may_operate(who).is_ok();
             let manages = |who| access.may_manage(who).is_ok() && access.may_copy(who).is_ok();
-            assert_eq!((reads(&anyone), writes(&anyone), operates(&anyone)), (open_reads, false, open_reads));
-            assert_eq!((reads(&operator), writes(&operator), operates(&operator)), (true, true, true));
-            assert_eq!((reads(&user), writes(&user), operates(&user)), (false, false, false));
+            let admitted = [Operation::Read, Operation::ReadPrivate, Operation::Write]
+                .map(|operation| access.admit_guest(operation, &anyone).is_ok());
+            assert_eq!(admitted, [open_reads, false, false]);
+            assert_eq!((operates(&anyone), operates(&operator), operates(&user)), (open_reads, true, false));
             assert_eq!((manages(&anyone), manages(&operator), manages(&user)), (false, true, false));
-            assert!(access.may_read(&user, &alice).is_ok() && access.may_write(&user, &alice).is_ok());
         }
     }
 }

@@ -5,8 +5,10 @@
 
 use std::sync::Arc;
 
-use futures_util::StreamExt;
-use futures_util::stream::BoxStream;
+use axum::routing::{MethodRouter, any};
+use facts::Fact;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, StreamExt};
 use presence::position::Position;
 use proto::v1::call_policy_server::{CallPolicy, CallPolicyServer};
 use proto::v1::presence_server::{Presence, PresenceServer};
@@ -17,6 +19,7 @@ use proto::v1::{
     SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
 };
 use tokio::time::timeout;
+use tonic::codegen::Service as _;
 use tonic::{Code, Request, Response, Status};
 
 use crate::api::{MAX_BODY, REQUEST_TIME};
@@ -28,12 +31,24 @@ use crate::{metrics, refusals};
 /// The paths of the methods.
 pub const PATH: &str = "/vedette.v1.Presence/{*method}";
 pub const CALL_POLICY_PATH: &str = "/vedette.v1.CallPolicy/{*method}";
+/// The longest `SetDocument`, in bytes: the largest document, and the other fields of its message.
+const MAX_DOCUMENT_MESSAGE: usize = Fact::MAX_BYTES + 4096;
 
 pub struct Grpc(Arc<Service>);
 
 impl Grpc {
-    pub fn server(service: Arc<Service>) -> PresenceServer<Grpc> {
-        PresenceServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
+    /// Serves `Presence`. A message is read before its method checks the token, so the limit for documents applies only
+    /// to clients with a valid token.
+    pub fn presence(service: Arc<Service>) -> MethodRouter {
+        any(async move |request: axum::extract::Request| {
+            let is_document = request.uri().path().ends_with("/SetDocument");
+            let limit = if is_document && service.access.has_token(request.headers()) {
+                MAX_DOCUMENT_MESSAGE
+            } else {
+                MAX_BODY
+            };
+            PresenceServer::new(Grpc(service)).max_decoding_message_size(limit).call(request).await
+        })
     }
 
     pub fn call_policy(service: Arc<Service>) -> CallPolicyServer<Grpc> {
@@ -179,10 +194,14 @@ impl Presence for Grpc {
                     ApiError::bad_request(format!("{after:?} is not a position"), hint)
                 })?),
             };
-            let followers = self.0.follow(&caller, vec![(wanted, seen)]).await?;
+            let grant = self.0.grant(caller, vec![wanted]).await?;
+            let followers = self.0.follow(&grant, vec![seen]).await?;
             let closing = self.0.closing.clone();
-            let states = followers.into_iter().map(move |follower| follower.states(closing.clone()));
-            Ok(futures_util::stream::iter(states).flatten().map(Ok).boxed())
+            let states = stream::iter(followers).flat_map(move |follower| follower.states(closing.clone()));
+            // tonic ends the call at the first error.
+            let refusal = self.0.clone().revoked(grant).map(|refusal| Err(refusal.into())).into_stream();
+            let closed = self.0.closing.clone().cancelled_owned();
+            Ok(stream::select(refusal, states.map(Ok)).take_until(closed).boxed())
         })
         .await
     }

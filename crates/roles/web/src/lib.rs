@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `service` | the operations of the API, with their checks |
 //! | `api` | the routes and handlers of HTTP |
-//! | `connectors` | the operations about connectors |
+//! | `connectors`, `operations` | the operations about connectors, and about the cluster |
 //! | `grpc` | the gRPC server, on the same port |
 //! | `pages` | web pages: "My status", the wallboard, and pages for operators |
 //! | `events` | follows presentities, across failures of managers |
 //! | `caller`, `tokens`, `rights` | authentication of clients, and the rights of a token |
+//! | `gate` | the check of rights, for the present owner of an address; again while a stream lasts |
+//! | `readers` | asks managers for the owners of addresses, for sessions, and for the views of users |
 //! | `throttle` | limits of requests |
 //! | `refusals` | logs refused requests |
 //! | `proxies` | the client's address behind a reverse proxy |
@@ -31,15 +33,18 @@ mod config;
 mod connectors;
 mod error;
 mod events;
+mod gate;
 mod grpc;
 pub mod health;
 pub mod json;
 mod managers;
 pub mod metrics;
 mod openapi;
+mod operations;
 mod outages;
 mod pages;
 mod proxies;
+mod readers;
 mod refusals;
 mod rights;
 pub mod server;
@@ -132,7 +137,7 @@ impl Web {
             access,
             Throttle::new(config.rates),
             config.event_streams,
-            config.domains.into_iter().next().unwrap_or_default(),
+            config.domains,
             shutdown.clone(),
         );
         let service = Arc::new(service);
@@ -140,7 +145,7 @@ impl Web {
         let trusted_proxies: Arc<[IpNet]> = config.trusted_proxies.into();
         // The timeout of a call begins with its first byte, not when its message is complete.
         let calls = Router::new()
-            .route_service(grpc::PATH, grpc::Grpc::server(service.clone()))
+            .route(grpc::PATH, grpc::Grpc::presence(service.clone()))
             .route_service(grpc::CALL_POLICY_PATH, grpc::Grpc::call_policy(service.clone()))
             .layer(from_fn(api::in_time));
         let documents = xcap::router(service.clone()).layer(from_fn(api::in_time));

@@ -347,6 +347,8 @@ impl Managers {
             };
             failures.record(&manager, status, kind == CallKind::Read);
         }
+        // The caller can do without the call, at the older manager that has answered.
+        failures.refusal.take_if(|_| kind == CallKind::Authorize && failures.unsupported.is_some());
         Err(failures.into_status(self))
     }
 

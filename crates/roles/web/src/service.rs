@@ -5,21 +5,27 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
+use facts::Fact;
 use futures_util::future::try_join_all;
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
+use sip::digest::Credentials;
 use tokio::sync::Semaphore;
 use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
+use tonic::metadata::MetadataValue;
 use tonic::{Code, Status, Streaming};
 
 use crate::caller::{Access, Caller};
 use crate::checks::{check_note, check_publication, check_source, presentity};
 use crate::error::{ApiError, LEVEL, cause};
 use crate::events::follower::Follower;
+use crate::gate::{Grant, Operation, account_is_no_list};
 use crate::managers::{ManagerClients, Managers};
+use crate::readers::Readers;
+use crate::rights::Rights;
 use crate::throttle::{RequestKind, Throttle};
 use crate::writes;
 
@@ -32,11 +38,12 @@ pub struct Service {
     /// Cancelled when the process shuts down.
     pub closing: CancellationToken,
     pub access: Access,
+    pub readers: Readers,
     throttle: Throttle,
     /// A permit for each followed presentity.
     followed: Arc<Semaphore>,
-    /// A served domain, for examples.
-    domain: String,
+    /// The served domains.
+    domains: Vec<String>,
 }
 
 impl Service {
@@ -45,16 +52,24 @@ impl Service {
         access: Access,
         throttle: Throttle,
         followed: usize,
-        domain: String,
+        domains: Vec<String>,
         closing: CancellationToken,
     ) -> Service {
         let followed = Arc::new(Semaphore::new(followed.min(Semaphore::MAX_PERMITS)));
-        Service { managers, closing, access, throttle, followed, domain }
+        Service {
+            readers: Readers::new(managers.clone()),
+            managers,
+            closing,
+            access,
+            throttle,
+            followed,
+            domains,
+        }
     }
 
     /// Parses the address of a presentity.
     pub fn presentity(&self, text: &str) -> Result<PresentityKey, ApiError> {
-        presentity(text, &self.domain)
+        presentity(text, self.public_domain())
     }
 
     /// Parses the address of a presentity, or a domain with or without an `@` before it.
@@ -66,94 +81,40 @@ impl Service {
         }
     }
 
-    /// Parses the name of a user, with or without a domain.
+    /// Parses the name of a user before the client is identified. A name without a domain is in the first served domain.
     pub fn user(&self, text: &str) -> Result<PresentityKey, ApiError> {
-        match text.contains('@') {
-            true => self.presentity(text),
-            false => self.presentity(&format!("{text}@{}", self.domain)),
+        user_in(self.first_domain(), text, self.public_domain())
+    }
+
+    /// Parses the name of a user. A name without a domain is in the caller's own domain.
+    pub fn user_for(&self, caller: &Caller, text: &str) -> Result<PresentityKey, ApiError> {
+        self.own_domain(caller).map_or_else(|| self.user(text), |domain| user_in(domain, text, domain))
+    }
+
+    /// Returns the address of a user for a form, in a domain that the caller may know.
+    pub fn example(&self, caller: &Caller, name: &str) -> String {
+        format!("{name}@{}", self.own_domain(caller).unwrap_or(self.public_domain()))
+    }
+
+    fn own_domain<'a>(&'a self, caller: &'a Caller) -> Option<&'a str> {
+        match caller.rights.as_ref()? {
+            Rights::Everything => Some(self.first_domain()),
+            Rights::Domains(domains) => domains.first().map(String::as_str),
+            Rights::User(user) => Some(user.domain()),
         }
     }
 
-    /// Returns the address of a user in the served domain, for a form.
-    pub fn example(&self, name: &str) -> String {
-        self.user(name).map_or(String::new(), |user| user.to_string())
+    fn first_domain(&self) -> &str {
+        self.domains.first().map_or("", String::as_str)
+    }
+
+    /// Returns a domain for examples that any client reads. Several served domains may belong to different customers.
+    fn public_domain(&self) -> &str {
+        if let [only] = &*self.domains { only } else { "example.com" }
     }
 
     pub fn identify(&self, headers: &HeaderMap, guest: Caller) -> Result<Caller, ApiError> {
         self.access.identify(headers, guest, &self.throttle)
-    }
-
-    /// Returns the status of every manager.
-    pub async fn status(
-        &self,
-        caller: &Caller,
-    ) -> Result<Vec<(String, Result<v1::NodeStatus, String>)>, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_operate(caller)?;
-        Ok(self.managers.status().await)
-    }
-
-    /// Returns the cluster's present level and the level that the build of each member supports.
-    pub async fn upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_operate(caller)?;
-        let ask = async |manager: ManagerClients| manager.admin().upgrade(v1::UpgradeRequest {}).await;
-        Ok(self.managers.operate(ask).await?)
-    }
-
-    /// Returns the members with their roles.
-    pub async fn members(&self, caller: &Caller) -> Result<v1::MembersStatus, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_operate(caller)?;
-        let ask = async |manager: ManagerClients| manager.admin().members(v1::MembersRequest {}).await;
-        Ok(self.managers.operate(ask).await?)
-    }
-
-    /// Drains, removes or resumes a member.
-    pub async fn change_member(
-        &self,
-        caller: &Caller,
-        name: &str,
-        change: v1::MemberChange,
-    ) -> Result<v1::MembersStatus, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_manage(caller)?;
-        let request = v1::ChangeMemberRequest { name: name.to_owned(), change: change.into() };
-        let ask = async |manager: ManagerClients| manager.admin().change_member(request.clone()).await;
-        self.managers.operate(ask).await.map_err(|status| {
-            let hint = "`GET /v1/members` shows who is there";
-            match status.code() {
-                Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), hint),
-                Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), hint),
-                _ => status.into(),
-            }
-        })
-    }
-
-    /// Raises the cluster's level to the highest one that every member supports.
-    pub async fn finish_upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_manage(caller)?;
-        let ask =
-            async |manager: ManagerClients| manager.admin().finish_upgrade(v1::FinishUpgradeRequest {}).await;
-        self.managers.operate(ask).await.map_err(|status| match status.code() {
-            Code::FailedPrecondition => {
-                let hint = "start the newer release there, then finish the upgrade again";
-                ApiError::new(StatusCode::CONFLICT, status.message(), hint)
-            }
-            _ => status.into(),
-        })
-    }
-
-    /// Returns a backup of the cluster, in pieces.
-    pub async fn backup(&self, caller: &Caller) -> Result<Streaming<v1::BackupPiece>, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_copy(caller)?;
-        let ask = async |manager: ManagerClients| manager.admin().backup(v1::BackupRequest {}).await;
-        self.managers.operate(ask).await.map_err(|status| match status.code() {
-            Code::ResourceExhausted => ApiError::busy(status.message(), "then ask again"),
-            _ => status.into(),
-        })
     }
 
     pub async fn get(
@@ -162,7 +123,7 @@ impl Service {
         presentity: &PresentityKey,
         consistent: bool,
     ) -> Result<v1::PresentityState, ApiError> {
-        self.may_read(caller, presentity)?;
+        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
         let request = v1::GetRequest { presentity: presentity.uri(), consistent };
         Ok(self.managers.read(async |manager| manager.presence().get(request.clone()).await).await?)
     }
@@ -172,7 +133,7 @@ impl Service {
         caller: &Caller,
         presentity: &PresentityKey,
     ) -> Result<v1::WatchersResponse, ApiError> {
-        self.may_read(caller, presentity)?;
+        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
         let request = v1::WatchersRequest { presentity: presentity.uri(), followers_only: false };
         let found = self.managers.read(async |manager| manager.presence().watchers(request.clone()).await);
         // Every manager has all subscriptions, but only the API clients that follow at itself.
@@ -189,7 +150,7 @@ impl Service {
         caller: &Caller,
         presentity: &PresentityKey,
     ) -> Result<v1::SourcesResponse, ApiError> {
-        self.may_read(caller, presentity)?;
+        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
         let request = v1::SourcesRequest { presentity: presentity.uri() };
         Ok(self.managers.read(async |manager| manager.presence().sources(request.clone()).await).await?)
     }
@@ -200,7 +161,7 @@ impl Service {
         presentity: &PresentityKey,
         request: v1::HistoryRequest,
     ) -> Result<v1::HistoryResponse, ApiError> {
-        self.may_read(caller, presentity)?;
+        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
         let request = v1::HistoryRequest { presentity: presentity.uri(), ..request };
         let found =
             self.managers.read(async |manager| manager.presence().history(request.clone()).await).await?;
@@ -216,7 +177,7 @@ impl Service {
     }
 
     pub async fn delete_history(&self, caller: &Caller, presentity: &PresentityKey) -> Result<(), ApiError> {
-        self.may_write(caller, presentity)?;
+        let presentity = &self.admit(Operation::Write, caller, presentity).await?;
         let request = v1::DeleteHistoryRequest { presentity: presentity.uri() };
         let ask = async |manager: ManagerClients| manager.record().delete_history(request.clone()).await;
         Ok(self.managers.write(ask).await.map(drop)?)
@@ -241,16 +202,11 @@ impl Service {
     /// one is refused.
     pub async fn follow(
         &self,
-        caller: &Caller,
-        presentities: Vec<(PresentityKey, Option<Position>)>,
+        grant: &Grant,
+        positions: Vec<Option<Position>>,
     ) -> Result<Vec<Follower>, ApiError> {
-        for (presentity, _) in &presentities {
-            self.may_read(caller, presentity)?;
-        }
-        let begun = presentities
-            .into_iter()
-            .map(async |(presentity, seen)| self.follow_one(&presentity, caller.address(), seen).await);
-        try_join_all(begun).await
+        let owners = grant.owners.iter().zip(positions);
+        try_join_all(owners.map(|(owner, seen)| self.follow_one(owner, grant.caller.address(), seen))).await
     }
 
     /// Begins to follow a presentity for `program`, without a check of rights.
@@ -273,7 +229,7 @@ impl Service {
         presentity: &PresentityKey,
         request: v1::PublishRequest,
     ) -> Result<v1::PublishResponse, ApiError> {
-        self.may_write(caller, presentity)?;
+        let presentity = &self.admit(Operation::Write, caller, presentity).await?;
         check_source(&request.source)?;
         check_publication(&request)?;
         let request = v1::PublishRequest { presentity: presentity.uri(), ..request };
@@ -286,7 +242,7 @@ impl Service {
         presentity: &PresentityKey,
         source: &str,
     ) -> Result<v1::PublishResponse, ApiError> {
-        self.may_write(caller, presentity)?;
+        let presentity = &self.admit(Operation::Write, caller, presentity).await?;
         check_source(source)?;
         let request =
             v1::RemoveRequest { presentity: presentity.uri(), source: source.to_owned(), credentials: None };
@@ -300,9 +256,7 @@ impl Service {
         owner: &PresentityKey,
         name: &str,
     ) -> Result<v1::Document, ApiError> {
-        // Rules and lists name other people, so open reading does not include them.
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_write(caller, owner)?;
+        let owner = &self.admit(Operation::ReadPrivate, caller, owner).await?;
         self.stored_document(owner, name).await
     }
 
@@ -319,10 +273,8 @@ impl Service {
         owner: &PresentityKey,
         request: v1::SetDocumentRequest,
     ) -> Result<v1::Document, ApiError> {
-        self.may_write(caller, owner)?;
-        let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
-        let set = async |manager: ManagerClients| manager.presence().set_document(request.clone()).await;
-        Ok(self.managers.write(set).await?)
+        let owner = &self.admit(Operation::Write, caller, owner).await?;
+        Ok(self.store(caller, owner, request).await??)
     }
 
     /// Changes such a document. `change` makes the new one from the present one, again if another change came between.
@@ -333,21 +285,25 @@ impl Service {
         name: &str,
         mut change: impl FnMut(&v1::Document) -> Result<(Bytes, T), E>,
     ) -> Result<(v1::Document, T), E> {
-        self.may_write(caller, owner)?;
+        let owner = &self.admit(Operation::Write, caller, owner).await?;
         let mut present = self.stored_document(owner, name).await?;
         for _ in 0..CHANGE_ATTEMPTS {
             let (document, result) = change(&present)?;
-            let (presentity, replaces) = (address(owner), present.position);
-            let request = v1::SetDocumentRequest { presentity, name: name.to_owned(), document, replaces };
-            let set = async |manager: ManagerClients| manager.presence().set_document(request.clone()).await;
-            let refusal = match self.managers.write(set).await {
+            let replaces = present.position;
+            let request = v1::SetDocumentRequest {
+                presentity: address(owner),
+                name: name.to_owned(),
+                document,
+                replaces: replaces.clone(),
+            };
+            let refusal = match self.store(caller, owner, request).await? {
                 Ok(document) => return Ok((document, result)),
                 Err(status) if status.code() == Code::FailedPrecondition && cause(&status) != LEVEL => status,
                 Err(status) => return Err(ApiError::from(status).into()),
             };
             present = self.stored_document(owner, name).await?;
             // A limit is refused with the same code as a changed document.
-            if present.position == request.replaces {
+            if present.position == replaces {
                 return Err(ApiError::from(refusal).into());
             }
         }
@@ -374,14 +330,19 @@ impl Service {
         presentity: &PresentityKey,
         event: &str,
     ) -> Result<v1::Explanation, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_write(caller, presentity)?;
+        let presentity = &self.admit(Operation::ReadPrivate, caller, presentity).await?;
         let (watcher, event) = (watcher.uri(), event.to_owned());
         let request = v1::ExplainRequest { watcher, presentity: presentity.uri(), event };
-        let found = self.managers.read(async |manager| manager.presence().explain(request.clone()).await);
+        let ask = async |manager: ManagerClients| {
+            let mut request = tonic::Request::new(request.clone());
+            // Only the presentity itself may read its location.
+            if matches!(caller.rights, Some(Rights::User(_))) {
+                request.metadata_mut().insert("vedette-reader", MetadataValue::from_static("owner"));
+            }
+            manager.presence().explain(request).await
+        };
         // The result of the last NOTIFY is known to the owner of the subscription alone.
-        let others = self.managers.each(async |manager| manager.presence().explain(request.clone()).await);
-        let (found, others) = tokio::join!(found, others);
+        let (found, others) = tokio::join!(self.managers.read(ask), self.managers.each(ask));
         let mut found = found?;
         for subscription in &mut found.subscriptions {
             let of_owner = others.iter().flat_map(|other| &other.subscriptions);
@@ -400,9 +361,7 @@ impl Service {
         called: &PresentityKey,
         calling: String,
     ) -> Result<v1::CallDecision, ApiError> {
-        // The decision names the targets of forwards, so open reading does not include it.
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_write(caller, called)?;
+        let called = &self.admit(Operation::ReadPrivate, caller, called).await?;
         let request = v1::DecideRequest { called: called.uri(), caller: calling };
         Ok(self.managers.read(async |manager| manager.call_policy().decide(request.clone()).await).await?)
     }
@@ -414,7 +373,7 @@ impl Service {
         account: &PresentityKey,
         request: v1::DialRequest,
     ) -> Result<v1::DialResponse, ApiError> {
-        self.may_write(caller, account)?;
+        let account = &self.admit(Operation::Write, caller, account).await?;
         check_note(&request.note)?;
         let request = v1::DialRequest { account: account.uri(), ..request };
         Ok(self.managers.write(async |manager| manager.presence().dial(request.clone()).await).await?)
@@ -422,12 +381,12 @@ impl Service {
 
     /// Performs a change of a client that has no token but the account's password, which a manager checks with
     /// billing.
-    pub async fn change_by_password(
+    pub async fn change_by_password<T>(
         &self,
         peer: SocketAddr,
         account: &PresentityKey,
-        change: impl Future<Output = Result<(), Status>>,
-    ) -> Result<(), ApiError> {
+        change: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, ApiError> {
         self.throttle.request(RequestKind::Write, peer.ip(), None)?;
         self.throttle.attempt(peer.ip(), account)?;
         let silent = |_| Err(Status::deadline_exceeded("the managers did not answer in time"));
@@ -451,37 +410,64 @@ impl Service {
         authorization: &str,
         method: &str,
     ) -> Result<Result<Caller, Vec<String>>, ApiError> {
+        let found = self.check_digest(peer, owner, authorization, method).await?;
+        Ok(PresentityKey::of(&found.account)
+            .map(|account| Caller::user(peer, account))
+            .ok_or(found.challenges))
+    }
+
+    /// Returns the manager's answer for [`Self::log_in`], with the proof for a session.
+    pub async fn check_digest(
+        &self,
+        peer: SocketAddr,
+        owner: &PresentityKey,
+        authorization: &str,
+        method: &str,
+    ) -> Result<v1::LogInResponse, ApiError> {
         let request = v1::LogInRequest {
             authorization: authorization.to_owned(),
             method: method.to_owned(),
             realm: owner.domain().to_owned(),
             source: peer.to_string(),
         };
-        let mut challenges = Vec::new();
-        let mut account = None;
-        self.change_by_password(peer, owner, async {
-            let ask = async |manager: ManagerClients| manager.presence().log_in(request.clone()).await;
-            let found = self.managers.read(ask).await?;
-            (account, challenges) = (PresentityKey::of(&found.account), found.challenges);
-            Ok(())
-        })
-        .await?;
-        Ok(account.map(|account| Caller::user(peer, account)).ok_or(challenges))
+        // A wrong password counts for the account that it was tried for, whichever document was requested.
+        let account = Credentials::parse(authorization.as_bytes())
+            .and_then(|sent| PresentityKey::of_username(&sent.username, owner.domain(), None));
+        let ask = self.managers.authorize(async |manager| manager.presence().log_in(request.clone()).await);
+        self.change_by_password(peer, account.as_ref().unwrap_or(owner), ask).await
     }
 
-    fn may_read(&self, caller: &Caller, presentity: &PresentityKey) -> Result<(), ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_read(caller, presentity)
-    }
-
-    fn may_write(&self, caller: &Caller, presentity: &PresentityKey) -> Result<(), ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_write(caller, presentity)
+    /// Sends a document to the managers. Every write of a document passes here.
+    async fn store(
+        &self,
+        caller: &Caller,
+        owner: &PresentityKey,
+        request: v1::SetDocumentRequest,
+    ) -> Result<Result<v1::Document, Status>, ApiError> {
+        if request.name == Fact::List.name() && !request.document.is_empty() {
+            // A user's rights cover only the user, also where billing knows no accounts.
+            if matches!(caller.rights, Some(Rights::User(_))) {
+                return Err(account_is_no_list(owner));
+            }
+            self.check_no_account(owner).await?;
+        }
+        let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
+        Ok(self.managers.write(async |manager| manager.presence().set_document(request.clone()).await).await)
     }
 
     /// Counts a request for the limits of the caller.
     pub fn count(&self, kind: RequestKind, caller: &Caller) -> Result<(), ApiError> {
         Ok(self.throttle.request(kind, caller.ip(), caller.token)?)
+    }
+}
+
+/// Parses a name with or without a domain. `example` is the domain that a refusal suggests.
+fn user_in(domain: &str, text: &str, example: &str) -> Result<PresentityKey, ApiError> {
+    match text.contains('@') {
+        true => presentity(text, example),
+        // The refusal of the whole address would name the domain.
+        false => PresentityKey::read(&format!("{text}@{domain}"))
+            .or_else(|_| presentity(&format!("{text}@{example}"), example)),
     }
 }
 

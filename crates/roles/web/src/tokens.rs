@@ -97,7 +97,9 @@ impl TokenSecret {
                 Err(BadToken::Unspeakable)
             }
             TokenSecret::Plain(token) => Ok(hash(token)),
-            TokenSecret::Sha256(hex) => from_hex(hex).ok_or(BadToken::BadHash),
+            TokenSecret::Sha256(hex) => {
+                from_hex(hex).and_then(|hash| hash.try_into().ok()).ok_or(BadToken::BadHash)
+            }
         }
     }
 }
@@ -106,15 +108,10 @@ pub fn hash(token: &str) -> [u8; 32] {
     Sha256::digest(token.as_bytes()).into()
 }
 
-fn from_hex(hex: &str) -> Option<[u8; 32]> {
-    let mut bytes = [0; 32];
-    if hex.len() != 64 || !hex.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return None;
-    }
-    for (byte, digits) in bytes.iter_mut().zip(hex.as_bytes().chunks(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
-    }
-    Some(bytes)
+pub fn from_hex(hex: &str) -> Option<Vec<u8>> {
+    let digit = |digit: &u8| char::from(*digit).to_digit(16);
+    let byte = |digits: &[u8]| u8::try_from(digit(&digits[0])? * 16 + digit(digits.get(1)?)?).ok();
+    hex.as_bytes().chunks(2).map(byte).collect()
 }
 
 #[cfg(test)]

@@ -111,7 +111,10 @@ impl Browser {
 
     /// Opens a page of the site, and waits until it is loaded.
     pub fn open(&mut self, path: &str) {
-        let url = format!("{}{path}", self.site);
+        self.open_url(&format!("{}{path}", self.site));
+    }
+
+    pub fn open_url(&mut self, url: &str) {
         self.loading(|browser| {
             let answer = browser.call("Page.navigate", json!({ "url": url }));
             assert_eq!(answer["errorText"], Value::Null, "{url}");

@@ -236,6 +236,30 @@ fn a_wallboard_follows_its_people_and_survives_a_lost_connection() {
 }
 
 #[test]
+fn the_wallboard_of_a_user_needs_no_phone_and_ends_with_the_account() {
+    let Some(mut site) = Site::start() else { return };
+    site.server.ctl(&["publish", "bob@vedette.test", "away", "--note", "Mittagspause"]);
+    site.server.ctl(&["policy", &format!("{LONG}@vedette.test"), "confirm", "alice@vedette.test"]);
+    site.log_in();
+
+    // A page without an origin is another site.
+    let link = format!("<a href='http://{}/wall?of=bob+{LONG}'>The board</a>", site.server.http);
+    site.browser.open_url(&format!("data:text/html,{link}"));
+    site.browser.follow("link", "The board");
+    site.browser.shows(&["Log out", "Mittagspause", "not allowed yet"]);
+    site.browser.look_at("wall-of-user");
+    site.server.ctl(&["policy", "bob@vedette.test", "block", "alice@vedette.test"]);
+    site.browser.waits_for("not visible");
+
+    let accounts = site.folder.path().join("accounts.toml");
+    let changed =
+        std::fs::read_to_string(&accounts).expect("the file is there").replace("alicepw", "another");
+    std::fs::write(&accounts, changed).expect("room for a file");
+    site.browser.waits_until("location.pathname === '/login'");
+    site.browser.look_at("login-ended");
+}
+
+#[test]
 fn an_operator_manages_extensions_and_finds_out_who_sees_what() {
     let Some(mut site) = Site::start() else { return };
     let mut bob = Phone::new("bob", site.server.sip);

@@ -3,7 +3,8 @@
 //! Each event is the present state of one presentity. Intermediate states may be skipped, the last one never, and
 //! missed ones are not stored. A client that reconnects with the id of the last event (`Last-Event-ID`, as browsers
 //! do) receives only newer states. A slow client costs one unsent event for each followed presentity, because the
-//! manager keeps only the newest state. The server disconnects a client that reads nothing.
+//! manager keeps only the newest state. The server disconnects a client that reads nothing. The stream ends
+//! when its rights end, or when an address gets another owner.
 
 mod event_id;
 pub mod follower;
@@ -44,15 +45,15 @@ pub async fn follow(
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, ApiError> {
     let (presentities, after) = parse(query, &service)?;
-    let mut seen = EventId::start(service.managers.cluster().await, &presentities);
+    let grant = service.grant(caller, presentities).await?;
+    let mut seen = EventId::start(service.managers.cluster().await, &grant.owners);
     match headers.get("last-event-id") {
         // Newer than `after` in the URL, which a browser repeats. An invalid id is ignored and all states are sent,
         // because a browser does not reconnect after an error.
         Some(id) => seen.resume(id.to_str().unwrap_or_default()).unwrap_or_default(),
         None => after.map_or(Ok(()), |id| seen.resume(&id))?,
     }
-    let wanted = presentities.into_iter().zip(seen.positions().collect::<Vec<_>>());
-    let followers = service.follow(&caller, wanted.collect()).await?;
+    let followers = service.follow(&grant, seen.positions().collect()).await?;
     let places = followers.into_iter().enumerate().map(|(place, follower)| {
         follower.states(service.closing.clone()).map(move |state| (place, state)).boxed()
     });
@@ -63,7 +64,8 @@ pub async fn follow(
         );
         std::future::ready(Some(event(seen, state)))
     });
-    let events = stream::once(std::future::ready(retry_event())).chain(states);
+    let events =
+        stream::once(std::future::ready(retry_event())).chain(states).take_until(service.revoked(grant));
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("alive");
     Ok(([UNBUFFERED], Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive)))
 }

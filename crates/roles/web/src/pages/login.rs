@@ -7,15 +7,19 @@ use askama::Template;
 use axum::body::Bytes;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use placement::PresentityKey;
 use sip::digest::{self, Credentials};
 use tracing::info;
 
-use super::session::{User, removal, unix_now};
-use super::visitor::{Answer, Fields, Frame, Visitor, bearer, explained, rendered, see_other};
+use super::session::{LIFETIME, User, removal, unix_now};
+use super::visitor::{
+    Answer, Fields, Frame, Refusal, Visitor, bearer, explained, refusal_page, rendered, see_other,
+};
 use super::{Pages, Shared};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::rights::Rights;
+use crate::throttle::RequestKind;
 use crate::tokens;
 
 /// The method and the URI in the digest.
@@ -23,6 +27,8 @@ const METHOD: &str = "POST";
 const URI: &str = "/login";
 /// A challenge may be outdated when it is answered.
 const ATTEMPTS: usize = 2;
+/// Seconds by which the clocks of instances may differ.
+const CLOCK_SKEW: u64 = 60;
 
 #[derive(Template)]
 #[template(path = "login.html")]
@@ -40,17 +46,17 @@ struct LoginPage {
 pub async fn form(pages: Shared, visitor: Visitor, query: Fields) -> Response {
     let page =
         LoginPage { has_expired: visitor.has_expired, ..page(&pages, &visitor, local(query.get("next"))) };
-    with_cookie(&pages, &visitor, rendered(&page).into_response())
+    // The token of the form belongs to this cookie.
+    let cookie = pages.sessions.cookie(&visitor.session, visitor.is_https);
+    ([(header::SET_COOKIE, cookie)], rendered(&page)).into_response()
 }
 
 pub async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let fields = Fields::parse(&body);
     let next = local(fields.get("next"));
     if !pages.sessions.is_form_token(&visitor.session, fields.get("form")) {
-        let problem = "This page was open for too long, or your browser refuses cookies. Allow cookies for this site, then try again.";
-        let page = LoginPage { problem: problem.to_owned(), ..page(&pages, &visitor, next) };
-        let response = (axum::http::StatusCode::FORBIDDEN, rendered(&page)).into_response();
-        return Ok(with_cookie(&pages, &visitor, response));
+        // A form of another site arrives without the cookie. A new cookie would replace the session of the browser.
+        return Err(Refusal::Forged);
     }
     let (account, token) = (fields.get("account"), fields.get("token"));
     let user = match token.is_empty() {
@@ -83,7 +89,23 @@ pub async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
 
 pub async fn log_out(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     Fields::of_form(&pages, &visitor, &body)?;
-    Ok(([(header::SET_COOKIE, removal(visitor.is_https))], see_other("/login")).into_response())
+    let removal = [(header::SET_COOKIE, removal(visitor.is_https))];
+    let Err(error) = end_session(&pages, &visitor).await else {
+        return Ok((removal, see_other("/login")).into_response());
+    };
+    let text = "This browser is logged out. The presence servers did not record that, so a copy of its cookie \
+                may stay valid for up to 12 hours.";
+    Ok(error.with_body((removal, refusal_page("Logged out in this browser only", text))))
+}
+
+async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
+    if visitor.session.user == User::Guest {
+        return Ok(());
+    }
+    pages.service.count(RequestKind::Write, &visitor.caller)?;
+    // A copy of the cookie may have been renewed just now, by an instance whose clock is ahead.
+    let expires = unix_now() + LIFETIME + CLOCK_SKEW;
+    Ok(pages.service.readers.end_session(visitor.session.id, expires).await?)
 }
 
 fn page(pages: &Pages, visitor: &Visitor, next: &str) -> LoginPage {
@@ -92,16 +114,10 @@ fn page(pages: &Pages, visitor: &Visitor, next: &str) -> LoginPage {
         wants_token: next.starts_with("/operator"),
         next: next.to_owned(),
         account: String::new(),
-        example: pages.service.example("alice"),
+        example: pages.service.example(&visitor.caller, "alice"),
         problem: String::new(),
         has_expired: false,
     }
-}
-
-/// Sends the cookie of a guest, to which the token of the form belongs.
-fn with_cookie(pages: &Pages, visitor: &Visitor, response: Response) -> Response {
-    let cookie = pages.sessions.cookie(&visitor.session, visitor.is_https);
-    ([(header::SET_COOKIE, cookie)], response).into_response()
 }
 
 /// Returns the page to continue at, if it is one of this site.
@@ -131,25 +147,19 @@ async fn by_password(
     if account.is_empty() || password.is_empty() {
         return Err(ApiError::bad_request("the account or the password is missing", "write both"));
     }
-    let (peer, owner) = (visitor.caller.peer, pages.service.user(account)?);
+    let (peer, owner) = (visitor.caller.peer, pages.service.user_for(&visitor.caller, account)?);
     let mut authorization = String::new();
     for _ in 0..=ATTEMPTS {
-        match pages.service.log_in(peer, &owner, &authorization, METHOD).await? {
-            Ok(caller) => {
-                let user = match &caller.rights {
-                    Some(Rights::User(account)) => User::Account(account.clone()),
-                    _ => User::Account(owner),
-                };
-                return Ok((user, caller));
-            }
-            Err(challenges) => {
-                let cnonce = format!("{:032x}", rand::random::<u128>());
-                let answers = challenges
-                    .iter()
-                    .filter_map(|challenge| answer(challenge, &owner.user(), password, &cnonce));
-                authorization = answers.take(1).collect();
-            }
+        let found = pages.service.check_digest(peer, &owner, &authorization, METHOD).await?;
+        if let Some(account) = PresentityKey::of(&found.account) {
+            return Ok((User::Account(account.clone(), found.proof), Caller::user(peer, account)));
         }
+        let cnonce = format!("{:032x}", rand::random::<u128>());
+        let answers = found
+            .challenges
+            .iter()
+            .filter_map(|challenge| answer(challenge, &owner.user(), password, &cnonce));
+        authorization = answers.take(1).collect();
     }
     Err(ApiError::busy("no manager accepts an answer to its challenge", "try again"))
 }

@@ -12,7 +12,7 @@
 //! | `approval` | allows and blocks single watchers |
 //! | `forwarding` | where a person's calls go |
 //! | `hub` | follows each person once for all open pages |
-//! | `selection` | the people of a wallboard, from addresses and stored lists |
+//! | `selection` | the people of a wallboard, from addresses and stored lists, and what the visitor sees of them |
 //! | `wall` | the wallboard, and the event stream of all live pages |
 //! | `operator` | extensions, subscriptions, the cluster, and why a watcher sees what it sees |
 //! | `view` | how a status, a time and an error are shown |
@@ -45,10 +45,10 @@ use sha2::{Digest, Sha256};
 use crate::api;
 use crate::service::Service;
 use hub::Hub;
-use selection::Lists;
+use selection::{LIST_AGE, Lists};
 pub use session::Sessions;
 use session::unix_now;
-use visitor::Visitor;
+use visitor::{Refusal, Visitor};
 
 /// The longest form, in bytes: the addresses of some hundred extensions.
 const MAX_FORM: usize = 64 * 1024;
@@ -69,7 +69,7 @@ type Shared = State<Arc<Pages>>;
 
 pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
     let pages =
-        Arc::new(Pages { hub: Hub::new(service.clone()), service, sessions, lists: Lists::default() });
+        Arc::new(Pages { hub: Hub::new(service.clone()), service, sessions, lists: Lists::new(LIST_AGE) });
     Router::new()
         .route("/login", get(login::form).post(login::log_in))
         .route("/logout", post(login::log_out))
@@ -95,15 +95,16 @@ pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
 }
 
 /// Identifies the visitor, and renews its cookie.
-async fn with_session(State(pages): Shared, mut request: Request, next: Next) -> Response {
-    let visitor = match Visitor::of(&pages, &request) {
+async fn with_session(State(pages): Shared, request: Request, next: Next) -> Response {
+    let (mut head, body) = request.into_parts();
+    let visitor = match Visitor::of(&pages, &head).await {
         Ok(visitor) => visitor,
-        Err(error) => return error.into_response(),
+        Err(error) => return Refusal::Api(error).into_response(),
     };
     let renewed = Some(&visitor.session).filter(|session| session.is_renewable(unix_now()));
     let cookie = renewed.map(|session| pages.sessions.cookie(&session.renewed(unix_now()), visitor.is_https));
-    request.extensions_mut().insert(visitor);
-    let mut response = next.run(request).await;
+    head.extensions.insert(visitor);
+    let mut response = next.run(Request::from_parts(head, body)).await;
     let cookie = cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok());
     if let Some(cookie) = cookie.filter(|_| !response.headers().contains_key(header::SET_COOKIE)) {
         response.headers_mut().insert(header::SET_COOKIE, cookie);

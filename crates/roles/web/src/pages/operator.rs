@@ -3,24 +3,27 @@
 //! The managers have no list of all people. The table shows a stored list, which operators maintain here; a wallboard or
 //! a phone can use the same list.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
 use axum::body::Bytes;
 use axum::response::IntoResponse;
+use facts::Fact;
 use futures_util::future::join_all;
 use placement::PresentityKey;
+use presence::format::resource_lists::{self, Entry};
 use presence::status::Status;
 use proto::v1;
 use tracing::info;
 
 use super::person::{Choice, Duration, StatusChange, choices, durations};
-use super::selection::{LIST, MAX_PEOPLE, Selection};
+use super::selection::{MAX_PEOPLE, Selection, key_of, unreadable};
 use super::view::{self, Subscription, label, span, status_label};
 use super::visitor::{Answer, Fields, Frame, Visitor, explained, rendered, see_other};
 use super::wall::{ShownGroup, addresses, events_path, found, groups};
 use super::{Pages, Shared};
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::rights::Rights;
 
 /// The list that the table shows if no other one is chosen.
 const EXTENSIONS: &str = "extensions";
@@ -53,11 +56,7 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
         return Err(not_for_accounts().into());
     }
     visitor.log_exception("extensions");
-    let default = match &caller.rights {
-        Some(Rights::Domains(domains)) if !domains.is_empty() => format!("{EXTENSIONS}@{}", domains[0]),
-        _ => EXTENSIONS.to_owned(),
-    };
-    let default = pages.service.user(&default)?;
+    let default = pages.service.user_for(caller, EXTENSIONS)?;
     let mut of = addresses(&query);
     if of.is_empty() {
         of.push(default.as_str());
@@ -82,7 +81,7 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
         choices: choices(None),
         durations: durations(""),
         list: match &*of {
-            [one] => pages.service.user(one)?.to_string(),
+            [one] => pages.service.user_for(caller, one)?.to_string(),
             _ => String::new(),
         },
         of: if of == [default.as_str()] { String::new() } else { of.join(" ") },
@@ -105,19 +104,20 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
 pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
-    let chosen = fields.all("who").map(|who| pages.service.user(who));
+    let chosen = fields.all("who").map(|who| pages.service.user_for(caller, who));
     let chosen = chosen.collect::<Result<Vec<_>, _>>()?;
     let done = match fields.get("do") {
         "add" => {
             let new = named(fields.get("address"))?;
-            let new =
-                new.into_iter().map(|address| pages.service.user(address)).collect::<Result<Vec<_>, _>>()?;
-            change_list(&pages, caller, &fields, |entries| entries.extend(new.iter().cloned())).await?;
+            let new = new
+                .into_iter()
+                .map(|address| pages.service.user_for(caller, address))
+                .collect::<Result<Vec<_>, _>>()?;
+            change_list(&pages, caller, &fields, &new, &[]).await?;
             "list"
         }
         "remove" => {
-            change_list(&pages, caller, &fields, |entries| entries.retain(|entry| !chosen.contains(entry)))
-                .await?;
+            change_list(&pages, caller, &fields, &[], &chosen).await?;
             "list"
         }
         _ => {
@@ -173,17 +173,20 @@ async fn change_list(
     pages: &Pages,
     caller: &Caller,
     fields: &Fields,
-    change: impl Fn(&mut Vec<PresentityKey>),
+    added: &[PresentityKey],
+    removed: &[PresentityKey],
 ) -> Result<(), ApiError> {
-    let list = pages.service.user(fields.get("list"))?;
-    let changed = |held: &v1::Document| {
-        let held = String::from_utf8_lossy(&held.document);
-        let held: Vec<_> = held.split_whitespace().map(PresentityKey::restored).collect();
-        let mut entries = held.clone();
-        change(&mut entries);
-        entries.sort();
-        entries.dedup();
-        if entries.len() == held.len() {
+    let list = pages.service.user_for(caller, fields.get("list"))?;
+    let changed = |stored: &v1::Document| {
+        let before = resource_lists::parse_stored(&stored.document).map_err(unreadable)?;
+        let mut entries: BTreeMap<_, _> =
+            before.into_iter().filter_map(|entry| Some((key_of(&entry, &list)?, entry))).collect();
+        let count = entries.len();
+        entries.retain(|key, _| !removed.contains(key));
+        for key in added {
+            entries.entry(key.clone()).or_insert_with(|| Entry { uri: key.uri(), name: String::new() });
+        }
+        if entries.len() == count {
             let hint = "people of a list inside it are changed there: open that list";
             return Err(ApiError::bad_request("the list would stay the same", hint));
         }
@@ -194,10 +197,14 @@ async fn change_list(
                 format!("at most {MAX_PEOPLE} fit on a page; use several lists"),
             ));
         }
-        let entries: Vec<_> = entries.iter().map(PresentityKey::as_str).collect();
-        Ok((Bytes::from(entries.join(" ")), ()))
+        // Only level 3 stores display names, and only as XML.
+        let document = match entries.values().any(|entry| !entry.name.is_empty()) {
+            true => resource_lists::write(&entries.into_values().collect::<Vec<_>>()),
+            false => entries.keys().map(PresentityKey::as_str).collect::<Vec<_>>().join(" "),
+        };
+        Ok((Bytes::from(document), ()))
     };
-    pages.service.change_document(caller, &list, LIST, changed).await?;
+    pages.service.change_document(caller, &list, Fact::List.name(), changed).await?;
     pages.lists.forget(&list);
     Ok(())
 }
@@ -223,7 +230,7 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
         if of.is_empty() {
             return Ok(());
         }
-        found = pages.service.watchers(caller, &pages.service.user(of)?).await?;
+        found = pages.service.watchers(caller, &pages.service.user_for(caller, of)?).await?;
         Ok(())
     };
     if let Err(error) = answer.await {
@@ -239,7 +246,7 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
     let page = SubscriptionsPage {
         frame: visitor.frame(),
         of: of.to_owned(),
-        example: pages.service.example("alice"),
+        example: pages.service.example(caller, "alice"),
         subscriptions: view::subscriptions(&found.watchers),
         programs: found.followers,
         owners,
@@ -353,17 +360,17 @@ fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
     numbers.sort_unstable();
     numbers.dedup();
     let groups = numbers.into_iter().map(|number| {
-        let held = nodes.iter().flat_map(|node| node.groups.iter().map(move |group| (*node, group)));
-        let held: Vec<_> = held.filter(|(_, group)| group.group == number).collect();
-        let committed = held.iter().map(|(_, group)| group.committed).max().unwrap_or_default();
-        let newest = held.iter().max_by_key(|(_, group)| (group.term, group.leader != 0));
+        let copies = nodes.iter().flat_map(|node| node.groups.iter().map(move |group| (*node, group)));
+        let copies: Vec<_> = copies.filter(|(_, group)| group.group == number).collect();
+        let committed = copies.iter().map(|(_, group)| group.committed).max().unwrap_or_default();
+        let newest = copies.iter().max_by_key(|(_, group)| (group.term, group.leader != 0));
         let leader = newest.map_or(0, |(_, group)| group.leader);
         let name = nodes.iter().find(|node| node.node == leader).map(|node| node.name.clone());
         Group {
             name: if number == 0 { "System group".to_owned() } else { format!("Group {number}") },
             leader: if leader == 0 { String::new() } else { name.unwrap_or_else(|| leader.to_string()) },
             term: newest.map_or(0, |(_, group)| group.term),
-            replicas: held
+            replicas: copies
                 .iter()
                 .map(|(node, group)| Replica {
                     manager: node.name.clone(),
@@ -414,7 +421,8 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         if watcher.is_empty() && presentity.is_empty() {
             return Ok(None);
         }
-        let (watcher, presentity) = (pages.service.user(watcher)?, pages.service.user(presentity)?);
+        let (watcher, presentity) =
+            (pages.service.user_for(caller, watcher)?, pages.service.user_for(caller, presentity)?);
         let found = pages.service.explain(caller, &watcher, &presentity, event).await?;
         Ok::<_, ApiError>(Some(explanation(&watcher, &presentity, found)))
     };
@@ -427,7 +435,7 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         watcher: watcher.to_owned(),
         presentity: presentity.to_owned(),
         event: event.to_owned(),
-        example: (pages.service.example("bob"), pages.service.example("alice")),
+        example: (pages.service.example(caller, "bob"), pages.service.example(caller, "alice")),
         found,
         problem,
     };
@@ -435,8 +443,8 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 }
 
 fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::Explanation) -> Explained {
-    let held = &found.subscriptions;
-    let is_pending = !held.is_empty() && held.iter().all(|held| held.state == "pending");
+    let is_pending = !found.subscriptions.is_empty()
+        && found.subscriptions.iter().all(|subscription| subscription.state == "pending");
     let sees = match &*found.handling {
         "allow" if is_pending => format!("{watcher} waits, and sees nothing"),
         "allow" => format!("{watcher} sees {presentity}"),

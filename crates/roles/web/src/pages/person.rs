@@ -109,8 +109,7 @@ pub async fn me(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 }
 
 pub async fn other(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
-    visitor.logged_in()?;
-    let who = pages.service.user(query.get("of"))?;
+    let who = pages.service.user_for(visitor.logged_in()?, query.get("of"))?;
     visitor.log_exception("person");
     let page = page(&pages, &visitor, &who, query.get("done"), Problem::default()).await?;
     Ok(rendered(&page).into_response())
@@ -394,7 +393,7 @@ pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
     let who = owner(&pages, caller, &fields)?;
-    let watcher = pages.service.user(fields.get("watcher"))?;
+    let watcher = pages.service.user_for(caller, fields.get("watcher"))?;
     let approval = Approval::parse(fields.get("do"))
         .ok_or_else(|| ApiError::bad_request("nothing is chosen", "use the buttons of the page"))?;
     approval::set(&pages.service, caller, &who, &watcher, approval).await?;
@@ -405,7 +404,7 @@ pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer
 pub fn owner(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<PresentityKey, Refusal> {
     match (fields.get("who"), &caller.rights) {
         ("", Some(Rights::User(me))) => Ok(me.clone()),
-        (who, _) => Ok(pages.service.user(who)?),
+        (who, _) => Ok(pages.service.user_for(caller, who)?),
     }
 }
 

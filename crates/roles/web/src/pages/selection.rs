@@ -1,27 +1,25 @@
 //! The people of a wallboard or of a table: addresses, and the entries of stored lists as groups.
 //!
-//! Holders of a token see what it covers, as with the API. Users who logged in with their account see others only as
-//! far as their phones do as watchers: while an active subscription exists, because billing decides about those, and
-//! as the rules of the other person permit.
+//! Holders of a token see what it covers, as with the API. A user sees of others what a subscription of the user would be
+//! granted.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use futures_util::{StreamExt, stream};
-use parking_lot::Mutex;
+use facts::Fact;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::PresentityKey;
-use presence::document_summary::summarize;
-use presence::status::Status;
-use proto::v1;
-use tokio::time::Instant;
+use presence::format::resource_lists::{Entry, parse_own, parse_stored};
 
 use super::Pages;
 use super::hub::Update;
 use super::view::Shown;
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::gate::Operation;
+use crate::readers::{CONCURRENT, Recent, View};
 use crate::rights::Rights;
 use crate::throttle::RequestKind;
 
@@ -29,21 +27,16 @@ use crate::throttle::RequestKind;
 pub const MAX_PEOPLE: usize = 500;
 /// People of one page for a user, each of whom costs a request for every change.
 const MAX_WATCHED: usize = 100;
-/// Requests to managers at the same time, for one page.
-const CONCURRENT: usize = 16;
-/// The name of a stored list, and of the lists that users made with their phones; see `Presence.GetDocument`.
-pub const LIST: &str = "list";
-const OWN_LISTS: &str = "own-lists";
 /// How long the entries of a list are kept, so that many reconnecting pages do not read them again.
-const LIST_AGE: Duration = Duration::from_secs(30);
-const MAX_LISTS: usize = 10_000;
+pub const LIST_AGE: Duration = Duration::from_secs(30);
 
 /// The people that a page shows.
 pub struct Selection {
     pub groups: Vec<Group>,
     /// Each person once.
     pub people: Arc<[PresentityKey]>,
-    pub viewer: Viewer,
+    /// The rights of the visitor; `None` with open reading.
+    pub rights: Option<Rights>,
     /// People whom the visitor may not see.
     pub hidden: Vec<PresentityKey>,
 }
@@ -54,40 +47,31 @@ pub struct Group {
     pub places: Vec<usize>,
 }
 
-/// As whom the visitor sees the people.
-#[derive(Clone)]
-pub enum Viewer {
-    Token,
-    Watcher(PresentityKey),
-}
+/// Statuses by the places of their people.
+pub type Updates = BTreeMap<usize, Arc<Update>>;
 
 type Entries = Option<Arc<[PresentityKey]>>;
 
 /// The entries of addresses that are lists, and `None` for those that are not.
-#[derive(Default)]
-pub struct Lists(Mutex<HashMap<PresentityKey, (Instant, Entries)>>);
+pub type Lists = Recent<PresentityKey, Entries>;
 
 impl Selection {
     /// Finds the people behind addresses, of whom each may be a list. Without addresses a user gets its own lists.
     pub async fn of(pages: &Pages, caller: &Caller, addresses: &[&str]) -> Result<Selection, ApiError> {
         pages.service.count(RequestKind::Read, caller)?;
-        let viewer = match &caller.rights {
-            Some(Rights::User(user)) => Viewer::Watcher(user.clone()),
-            _ => Viewer::Token,
-        };
         let mut named = Groups::default();
-        match &viewer {
-            Viewer::Watcher(user) if addresses.is_empty() => {
-                let lists = pages.service.document(caller, user, OWN_LISTS).await?.document;
-                for list in String::from_utf8_lossy(&lists).lines() {
-                    let mut keys = list.split_whitespace().map(PresentityKey::restored);
-                    let title = keys.next().map_or_else(String::new, |list| list.user().into_owned());
-                    keys.for_each(|person| named.add(&title, person));
+        match &caller.rights {
+            Some(Rights::User(user)) if addresses.is_empty() => {
+                let lists = pages.service.document(caller, user, Fact::OwnLists.name()).await?.document;
+                for list in parse_own(&lists).map_err(unreadable)? {
+                    let title = PresentityKey::restored(&list.address).user().into_owned();
+                    let people = list.entries.iter().filter_map(|entry| key_of(entry, user));
+                    people.for_each(|person| named.add(&title, person));
                 }
             }
             _ => {
                 for address in addresses {
-                    let address = pages.service.user(address)?;
+                    let address = pages.service.user_for(caller, address)?;
                     match pages.entries(caller, &address).await? {
                         None => named.add("", address),
                         Some(entries) => pages.add_list(caller, &mut named, &address, &entries).await?,
@@ -95,36 +79,59 @@ impl Selection {
                 }
             }
         }
-        let most = if matches!(viewer, Viewer::Token) { MAX_PEOPLE } else { MAX_WATCHED };
-        if named.people.len() > most {
+        let max = if matches!(caller.rights, Some(Rights::User(_))) { MAX_WATCHED } else { MAX_PEOPLE };
+        if named.people.len() > max {
             let error = format!("these are {} people", named.people.len());
-            return Err(ApiError::bad_request(error, format!("a page shows at most {most}")));
+            return Err(ApiError::bad_request(error, format!("a page shows at most {max}")));
         }
-        Ok(named.visible(pages, caller, viewer).await)
+        named.visible(pages, caller).await
     }
 
-    /// Returns all people but the visitor, for [`Self::seen`].
-    pub fn others(&self) -> Vec<(usize, Arc<Update>)> {
-        let is_other = |person: &PresentityKey| match &self.viewer {
-            Viewer::Watcher(user) => user != person,
-            Viewer::Token => true,
-        };
-        let others = self.people.iter().enumerate().filter(|(_, person)| is_other(person));
-        others.map(|(place, person)| (place, Arc::new(Update::new(Shown::unknown(person, ""))))).collect()
+    /// Returns the user whose views the page shows; `None` for the other tokens and for open reading.
+    pub fn watcher(&self) -> Option<&PresentityKey> {
+        if let Some(Rights::User(user)) = &self.rights { Some(user) } else { None }
     }
 
-    /// Replaces the updates by what the visitor sees of the people at these places.
-    pub async fn seen(&self, pages: &Pages, updates: Vec<(usize, Arc<Update>)>) -> Vec<(usize, Arc<Update>)> {
-        let Viewer::Watcher(user) = &self.viewer else { return updates };
-        let seen = updates.into_iter().map(async |(place, update)| {
-            let person = &self.people[place];
-            if person == user {
-                return (place, update);
+    /// Returns what the visitor sees at the places of the hub's updates, and at the `further` places.
+    pub async fn seen(
+        &self,
+        pages: &Pages,
+        mut updates: Updates,
+        further: impl IntoIterator<Item = usize>,
+    ) -> Result<Updates, ApiError> {
+        for (place, update) in &mut updates {
+            // The state names its owner, who may have changed since the page was opened.
+            let owner = PresentityKey::restored(&update.shown.who);
+            if self.rights.as_ref().is_some_and(|rights| !rights.cover(&owner)) {
+                *update = Arc::new(Update::new(shown(&self.people[*place], View::Rejected)));
             }
-            let shown = seen_by(pages, user, person).await;
-            (place, Arc::new(Update::new(shown.unwrap_or_else(|| Shown::unknown(person, "not visible")))))
-        });
-        stream::iter(seen).buffered(CONCURRENT).collect().await
+        }
+        let Some(user) = self.watcher() else { return Ok(updates) };
+        let mut places: Vec<_> = updates.keys().copied().chain(further).collect();
+        places.retain(|place| self.people[*place] != *user);
+        places.sort_unstable();
+        places.dedup();
+        let others = places.iter().map(|place| self.people[*place].clone()).collect();
+        for (place, view) in places.into_iter().zip(pages.service.readers.views(user, others).await?) {
+            updates.insert(place, Arc::new(Update::new(shown(&self.people[place], view))));
+        }
+        Ok(updates)
+    }
+
+    /// Returns whether a user may see a person who was hidden when the page was opened.
+    pub async fn has_grown(&self, pages: &Pages) -> bool {
+        let Some(user) = self.watcher() else { return false };
+        let views = pages.service.readers.views(user, self.hidden.clone()).await;
+        views.is_ok_and(|views| views.iter().any(|view| !matches!(view, View::Rejected)))
+    }
+}
+
+/// Shows a view under the address that the page has, which may be a further address of the person.
+fn shown(person: &PresentityKey, view: View) -> Shown {
+    match view {
+        View::Active(state) => Shown { who: person.to_string(), ..Shown::of(&state) },
+        View::Pending => Shown::unknown(person, "not allowed yet"),
+        View::Rejected => Shown::unknown(person, "not visible"),
     }
 }
 
@@ -150,17 +157,26 @@ impl Groups {
     }
 
     /// Removes the people whom the visitor may not see.
-    async fn visible(self, pages: &Pages, caller: &Caller, viewer: Viewer) -> Selection {
-        let is_visible = async |person: PresentityKey| {
-            let is_visible = match &viewer {
-                Viewer::Token => pages.service.access.may_read(caller, &person).is_ok(),
-                Viewer::Watcher(user) => *user == person || seen_by(pages, user, &person).await.is_some(),
-            };
-            (person, is_visible)
+    async fn visible(self, pages: &Pages, caller: &Caller) -> Result<Selection, ApiError> {
+        let visible: Vec<bool> = match &caller.rights {
+            Some(Rights::User(user)) => {
+                let views = pages.service.readers.views(user, self.people.clone()).await?;
+                let people = self.people.iter().zip(views);
+                people.map(|(person, view)| person == user || !matches!(view, View::Rejected)).collect()
+            }
+            _ => {
+                let checked =
+                    self.people.clone().into_iter().map(async |person: PresentityKey| {
+                        match pages.service.authorize(Operation::Read, caller, &person).await {
+                            Err(failure) if failure.status().is_server_error() => Err(failure),
+                            checked => Ok(checked.is_ok()),
+                        }
+                    });
+                stream::iter(checked).buffered(CONCURRENT).try_collect().await?
+            }
         };
-        let checked = stream::iter(self.people.into_iter().map(is_visible)).buffered(CONCURRENT);
         let (mut people, mut hidden, mut places) = (Vec::new(), Vec::new(), Vec::new());
-        for (person, is_visible) in checked.collect::<Vec<_>>().await {
+        for (person, is_visible) in self.people.into_iter().zip(visible) {
             places.push(is_visible.then_some(people.len()));
             if is_visible { people.push(person) } else { hidden.push(person) }
         }
@@ -169,7 +185,7 @@ impl Groups {
             places: members.into_iter().filter_map(|place| places[place]).collect(),
         });
         let groups = groups.filter(|group| !group.places.is_empty()).collect();
-        Selection { groups, people: people.into(), viewer, hidden }
+        Ok(Selection { groups, people: people.into(), rights: caller.rights.clone(), hidden })
     }
 }
 
@@ -208,52 +224,23 @@ impl Pages {
         if !may_read {
             return Ok(None);
         }
-        if let Some(entries) = self.lists.get(address) {
-            return Ok(entries);
-        }
-        self.service.count(RequestKind::Read, caller)?;
-        let document = self.service.stored_document(address, LIST).await?.document;
-        let entries = String::from_utf8_lossy(&document);
-        let entries: Arc<[_]> = entries.split_whitespace().map(PresentityKey::restored).collect();
-        let entries = Some(entries).filter(|entries| !entries.is_empty());
-        self.lists.set(address, entries.clone());
-        Ok(entries)
+        let read = async {
+            self.service.count(RequestKind::Read, caller)?;
+            let document = self.service.stored_document(address, Fact::List.name()).await?.document;
+            let entries = parse_stored(&document).map_err(unreadable)?;
+            let entries: Arc<[_]> = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
+            Ok(Some(entries).filter(|entries| !entries.is_empty()))
+        };
+        self.lists.get(RequestKind::Read, address, read).await
     }
 }
 
-impl Lists {
-    fn get(&self, address: &PresentityKey) -> Option<Entries> {
-        let lists = self.0.lock();
-        let held = lists.get(address).filter(|(at, _)| at.elapsed() < LIST_AGE);
-        held.map(|(_, entries)| entries.clone())
-    }
-
-    fn set(&self, address: &PresentityKey, entries: Entries) {
-        let mut lists = self.0.lock();
-        if lists.len() >= MAX_LISTS {
-            lists.retain(|_, (at, _)| at.elapsed() < LIST_AGE);
-        }
-        if lists.len() < MAX_LISTS {
-            lists.insert(address.clone(), (Instant::now(), entries));
-        }
-    }
-
-    /// Forgets a list that this instance has changed.
-    pub fn forget(&self, address: &PresentityKey) {
-        self.0.lock().remove(address);
-    }
+/// Returns the address of an entry. A telephone number is in the domain of the list.
+pub fn key_of(entry: &Entry, list: &PresentityKey) -> Option<PresentityKey> {
+    let stored_key = || entry.uri.contains('@').then(|| PresentityKey::restored(&entry.uri));
+    PresentityKey::of_uri_in(&entry.uri, list.domain()).or_else(stored_key)
 }
 
-/// Returns what the phones of `user` see of a person; `None` without an active subscription.
-async fn seen_by(pages: &Pages, user: &PresentityKey, person: &PresentityKey) -> Option<Shown> {
-    let request = v1::ExplainRequest { watcher: user.uri(), presentity: person.uri(), event: String::new() };
-    let found =
-        pages.service.managers.read(async |manager| manager.presence().explain(request.clone()).await);
-    let found = found.await.ok()?;
-    if !found.subscriptions.iter().any(|held| held.state == "active") {
-        return None;
-    }
-    let status = Status::parse(&found.status).unwrap_or(Status::Unreachable);
-    let note = summarize(&found.document).note;
-    Some(Shown::new(person.to_string(), status, note.as_deref().into_iter()))
+pub fn unreadable(error: impl std::fmt::Display) -> ApiError {
+    ApiError::new(StatusCode::CONFLICT, format!("the stored list cannot be read ({error})"), "store it again")
 }

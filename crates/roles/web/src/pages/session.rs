@@ -5,25 +5,27 @@
 //! behind a load balancer. Every token of the operator verifies and the first one signs, so a token can be replaced
 //! without a new log-in. Without such a token each instance has a random key.
 //!
-//! A form contains a signature of the session's random id. Another site can send neither the cookie, which is
-//! SameSite=Strict, nor the signature.
+//! The managers know which sessions have ended (`Readers.CheckSession`).
+//!
+//! The cookie is SameSite=Lax, so a link from another site keeps the session; no GET changes anything. A form contains
+//! a signature of the session's random id. With a form another site can send neither the cookie nor the signature.
 
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use axum::body::Bytes;
 use placement::PresentityKey;
 use sip::{Secret, hex};
 
 use crate::rights::Rights;
-use crate::tokens::{Token, TokenSecret};
+use crate::tokens::{Token, TokenSecret, from_hex};
 
-/// The lifetime of a session in seconds. Those of tokens are renewed while they are used; those of accounts are not,
-/// because the password may have changed.
+/// The lifetime of a session in seconds. Those of tokens are renewed while they are used; those of accounts are not.
 pub const LIFETIME: u64 = 12 * 3600;
 const COOKIE: &str = "vedette_session";
 /// The signatures that derive the key, so that guessing a token from a cookie is expensive. About 20 ms.
 const STRETCH_ROUNDS: u32 = 1 << 17;
-/// The most tokens of the operator that verify.
+/// The maximum number of the operator's tokens that verify.
 const MAX_KEYS: usize = 4;
 
 /// What a cookie states.
@@ -31,7 +33,7 @@ const MAX_KEYS: usize = 4;
 pub struct Session {
     pub user: User,
     /// Random; the tokens of forms belong to it.
-    id: u128,
+    pub id: u128,
     /// Unix time.
     expires: u64,
 }
@@ -40,8 +42,8 @@ pub struct Session {
 pub enum User {
     /// Not logged in. The session protects the log-in form.
     Guest,
-    /// An account, whose password was correct.
-    Account(PresentityKey),
+    /// An account, whose password was correct, and the manager's proof of that. A manager of level 2 gives no proof.
+    Account(PresentityKey, Bytes),
     /// The holder of a configured token, by its fingerprint.
     Token(String),
 }
@@ -141,7 +143,10 @@ impl Session {
         let subject = parts.next()?;
         let user = match kind {
             "guest" => User::Guest,
-            "account" => User::Account(PresentityKey::restored(&unescape(subject)?)),
+            "account" => {
+                let (account, proof) = subject.split_once('&').unwrap_or((subject, ""));
+                User::Account(PresentityKey::restored(&unescape(account)?), from_hex(proof)?.into())
+            }
             "token" => User::Token(subject.to_owned()),
             _ => return None,
         };
@@ -153,7 +158,10 @@ impl std::fmt::Display for Session {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (kind, subject) = match &self.user {
             User::Guest => ("guest", String::new()),
-            User::Account(account) => ("account", escape(account.as_str())),
+            // Instances of older releases ignore what follows the `&`.
+            User::Account(account, proof) => {
+                ("account", format!("{}&{}", escape(account.as_str()), hex(proof)))
+            }
             User::Token(fingerprint) => ("token", fingerprint.clone()),
         };
         write!(f, "{kind}.{}.{:x}.{subject}", self.expires, self.id)
@@ -176,7 +184,7 @@ pub fn unix_now() -> u64 {
 
 fn set_cookie(value: &str, lifetime: u64, secure: bool) -> String {
     let secure = if secure { "; Secure" } else { "" };
-    format!("{COOKIE}={value}; Path=/; Max-Age={lifetime}; HttpOnly; SameSite=Strict{secure}")
+    format!("{COOKIE}={value}; Path=/; Max-Age={lifetime}; HttpOnly; SameSite=Lax{secure}")
 }
 
 fn value(cookies: &str) -> Option<&str> {
@@ -218,7 +226,7 @@ mod tests {
     }
 
     fn alice() -> User {
-        User::Account(PresentityKey::of("sip:al%40ice,1;x=2@vedette.test").unwrap())
+        User::Account(PresentityKey::of("sip:al%40ice,1;x=2@vedette.test").unwrap(), vec![0, 38, 255].into())
     }
 
     #[test]
@@ -231,6 +239,13 @@ mod tests {
             assert_eq!(sessions.read(sent_back(&cookie), NOW + LIFETIME - 1), Some(session));
             assert_eq!(sessions.read(sent_back(&cookie), NOW + LIFETIME), None);
         }
+    }
+
+    #[test]
+    fn the_cookie_of_an_older_release_has_no_proof() {
+        let session = Session::parse("account.1800000000.ff.alice%40vedette.test").unwrap();
+
+        assert_eq!(session.user, User::Account(PresentityKey::restored("alice@vedette.test"), Bytes::new()));
     }
 
     #[test]
@@ -275,11 +290,11 @@ mod tests {
     }
 
     #[test]
-    fn the_cookie_is_hidden_from_scripts_and_other_sites() {
+    fn the_cookie_is_hidden_from_scripts_and_from_forms_of_other_sites() {
         let sessions = sessions(&[]);
         let cookie = sessions.cookie(&sessions.begin(User::Guest, NOW), true);
 
-        assert!(cookie.ends_with("; HttpOnly; SameSite=Strict; Secure"), "{cookie}");
+        assert!(cookie.ends_with("; HttpOnly; SameSite=Lax; Secure"), "{cookie}");
         assert!(!removal(false).contains("Secure"));
     }
 }

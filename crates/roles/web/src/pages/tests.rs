@@ -19,10 +19,16 @@ async fn an_expired_session_leads_to_the_log_in_which_says_so() {
     let access = Access { tokens: Tokens::new(vec![]).unwrap(), open_reads: OpenReads::All };
     let throttle = Throttle::new(Rates::default());
     let closing = CancellationToken::new();
-    let service =
-        Service::new(Arc::new(managers), access, throttle, 1, "vedette.test".to_owned(), closing.clone());
+    let service = Service::new(
+        Arc::new(managers),
+        access,
+        throttle,
+        1,
+        vec!["vedette.test".to_owned()],
+        closing.clone(),
+    );
     let sessions = Sessions::new(&[]);
-    let alice = User::Account(PresentityKey::of("sip:alice@vedette.test").unwrap());
+    let alice = User::Account(PresentityKey::of("sip:alice@vedette.test").unwrap(), Bytes::new());
     let expired = sessions.cookie(&sessions.begin(alice, unix_now() - LIFETIME), false);
     let cookie = expired.split(';').next().unwrap().to_owned();
     let server = Server::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();

@@ -3,13 +3,16 @@
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use askama::Template;
-use axum::extract::{FromRequestParts, Request};
+use axum::body::Bytes;
+use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use tls::LogLimit;
+use tokio::time::timeout;
 use tracing::info;
 
 use super::Pages;
@@ -19,13 +22,19 @@ use crate::error::ApiError;
 use crate::managers::NO_ANSWER;
 use crate::proxies::Https;
 use crate::rights::Rights;
+use crate::throttle::RequestKind;
+
+/// The pages that work while no manager can check a session. They show nothing about people.
+const WITHOUT_MANAGERS: [&str; 3] = ["/login", "/logout", "/operator/cluster"];
+/// How long those pages wait for the check.
+const OUTAGE_TIME: Duration = Duration::from_millis(500);
 
 /// The sender of a request.
 #[derive(Clone)]
 pub struct Visitor {
     pub caller: Caller,
     pub session: Session,
-    /// The browser sent a session that is expired or invalid.
+    /// The browser sent a session that is invalid or has ended.
     pub has_expired: bool,
     pub is_https: bool,
     /// The requested page with its parameters.
@@ -59,26 +68,32 @@ pub enum Refusal {
 pub type Answer = Result<Response, Refusal>;
 
 impl Visitor {
-    pub fn of(pages: &Pages, request: &Request) -> Result<Visitor, ApiError> {
-        let cookies: Vec<_> = request
-            .headers()
-            .get_all(header::COOKIE)
-            .iter()
-            .filter_map(|value| value.to_str().ok())
-            .collect();
+    /// Identifies the sender of a request. The sender of a session that has ended is a guest.
+    pub async fn of(pages: &Pages, request: &Parts) -> Result<Visitor, ApiError> {
+        let cookies: Vec<_> =
+            request.headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok()).collect();
         let cookies = cookies.join("; ");
         let session = pages.sessions.read(&cookies, unix_now());
-        let guest = Caller::guest(request.extensions())?;
-        let known = session.and_then(|session| Some((caller(pages, &session, &guest)?, session)));
+        let guest = Caller::guest(&request.extensions)?;
+        let mut known = session.and_then(|session| Some((caller(pages, &session, &guest)?, session)));
+        if let Some((caller, session)) = &known {
+            let kind = if request.method.is_safe() { RequestKind::Read } else { RequestKind::Write };
+            let check = lasts(pages, kind, caller, session);
+            let lasts = match WITHOUT_MANAGERS.contains(&request.uri.path()) {
+                true => !matches!(timeout(OUTAGE_TIME, check).await, Ok(Ok(false))),
+                false => check.await?,
+            };
+            known = known.filter(|_| lasts);
+        }
         let has_expired = known.is_none() && has_cookie(&cookies);
         let (caller, session) =
             known.unwrap_or_else(|| (guest, pages.sessions.begin(User::Guest, unix_now())));
-        let path = match request.method() {
-            &Method::GET => request.uri().path_and_query().map(ToString::to_string).unwrap_or_default(),
-            _ if request.uri().path().starts_with("/operator") => "/operator".to_owned(),
+        let path = match request.method {
+            Method::GET => request.uri.path_and_query().map(ToString::to_string).unwrap_or_default(),
+            _ if request.uri.path().starts_with("/operator") => "/operator".to_owned(),
             _ => "/me".to_owned(),
         };
-        let is_https = request.extensions().get::<Https>().is_some();
+        let is_https = request.extensions.get::<Https>().is_some();
         let form_token = pages.sessions.form_token(&session);
         Ok(Visitor { caller, session, has_expired, is_https, path, form_token })
     }
@@ -125,11 +140,32 @@ impl Visitor {
     }
 }
 
+/// Authorises a session again. Returns whether the session lasts.
+pub async fn lasts(
+    pages: &Pages,
+    kind: RequestKind,
+    caller: &Caller,
+    session: &Session,
+) -> Result<bool, ApiError> {
+    let service = &pages.service;
+    let (account, proof) = match (&session.user, &caller.rights) {
+        (User::Guest, _) => return Ok(true),
+        // Without a proof a new password is not noticed.
+        (User::Account(_, proof), _) if proof.is_empty() && service.managers.has_level_3() => {
+            return Ok(false);
+        }
+        (User::Account(account, proof), _) => (Some(account), proof.clone()),
+        (User::Token(_), Some(Rights::User(account))) => (Some(account), Bytes::new()),
+        (User::Token(_), _) => (None, Bytes::new()),
+    };
+    Ok(service.readers.check_session(kind, session.id, account, &proof).await?)
+}
+
 /// Returns the caller of a session; `None` if its token is no longer configured.
 fn caller(pages: &Pages, session: &Session, guest: &Caller) -> Option<Caller> {
     match &session.user {
         User::Guest => Some(guest.clone()),
-        User::Account(account) => Some(Caller::user(guest.peer, account.clone())),
+        User::Account(account, _) => Some(Caller::user(guest.peer, account.clone())),
         User::Token(fingerprint) => {
             let is_it = |hash: &[u8; 32]| pages.sessions.is_fingerprint(hash, fingerprint);
             let (token, rights) = pages.service.access.tokens.find_hash(is_it)?;
@@ -202,24 +238,26 @@ struct RefusalPage {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let frame = Frame::default();
         match self {
             Refusal::LogIn(next) => {
                 let next: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
                 Redirect::to(&format!("/login?next={next}")).into_response()
             }
             Refusal::Forged => {
-                let text = "The form did not come from a page of this browser, or the page was open for too long. \
-                            Nothing was changed. Go back, load the page again and repeat the change.";
-                let page = RefusalPage { frame, title: "The form is not valid", text: text.to_owned() };
-                (StatusCode::FORBIDDEN, rendered(&page)).into_response()
+                let text = "The form did not come from a page of this browser, the page was open for too long, or the \
+                            browser refuses cookies. Nothing was changed. Go back, load the page again and repeat the change.";
+                (StatusCode::FORBIDDEN, refusal_page("The form is not valid", text)).into_response()
             }
             Refusal::Api(error) => {
                 let (title, text) = explained(&error);
-                error.with_body(rendered(&RefusalPage { frame, title, text }))
+                error.with_body(refusal_page(title, &text))
             }
         }
     }
+}
+
+pub fn refusal_page(title: &'static str, text: &str) -> Html<String> {
+    rendered(&RefusalPage { frame: Frame::default(), title, text: text.to_owned() })
 }
 
 /// Returns a title and a text for people. The errors of the API name HTTP headers and settings.

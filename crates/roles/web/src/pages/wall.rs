@@ -3,6 +3,9 @@
 //! A stream begins with the statuses of all people, so a page is right after each reconnection without any memory of
 //! the server. Then it sends the people that have changed, at most four times a second. The beat lets the page notice
 //! a dead connection, and reports whether the managers answer.
+//!
+//! A stream is authorised again every few seconds, and ends with its session. It sends a person only if what the visitor
+//! sees has changed, so a change that the rules hide causes no event.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -13,18 +16,19 @@ use askama::Template;
 use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::CancellationToken;
 
 use super::hub::{Joined, Update};
-use super::selection::{Selection, Viewer};
+use super::selection::{Selection, Updates};
 use super::session::{User, unix_now};
-use super::visitor::{Answer, Fields, Frame, Visitor, rendered};
+use super::visitor::{Answer, Fields, Frame, Visitor, lasts, rendered};
 use super::{Pages, Shared};
 use crate::error::ApiError;
+use crate::readers::RECHECK;
+use crate::throttle::RequestKind;
 
 /// How long a page waits for statuses that are not known yet.
 const PATIENCE: Duration = Duration::from_millis(1500);
@@ -32,8 +36,6 @@ const PATIENCE: Duration = Duration::from_millis(1500);
 const BEAT: Duration = Duration::from_secs(15);
 /// The shortest time between two events of one stream.
 const GAP: Duration = Duration::from_millis(250);
-/// How often everything is checked again for a user, whose rights change without an event.
-const RECHECK: Duration = Duration::from_secs(30);
 /// The longest stream. The browser reconnects, and the session is checked and renewed.
 const LONGEST: u64 = 3600;
 /// The range of the reconnection time in milliseconds, so that not all pages reconnect at once.
@@ -140,7 +142,7 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         of: of.join(" "),
         search: search.to_owned(),
         hidden: selection.hidden.iter().map(ToString::to_string).collect(),
-        example: pages.service.example("alice"),
+        example: pages.service.example(&visitor.caller, "alice"),
     };
     Ok(rendered(&page).into_response())
 }
@@ -162,9 +164,9 @@ pub async fn groups(
 ) -> Result<Vec<ShownGroup>, ApiError> {
     let joined = pages.hub.join(selection.people.clone())?;
     let all = joined.all(PATIENCE).await.into_iter().enumerate().collect();
-    let all = selection.seen(pages, all).await;
+    let all = selection.seen(pages, all, []).await?;
     let groups = selection.groups.iter().map(|group| {
-        let people = group.places.iter().map(|place| Row::new(all[*place].1.clone(), search, status));
+        let people = group.places.iter().map(|place| Row::new(all[place].clone(), search, status));
         ShownGroup { title: group.title.clone(), people: people.collect() }
     });
     Ok(groups.collect())
@@ -175,23 +177,27 @@ pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let permit = pages.hub.admit()?;
     let selection = Selection::of(&pages, &visitor.caller, &addresses(&query)).await?;
     let lifetime = visitor.session.seconds_left(unix_now()).min(LONGEST);
+    let joined = pages.hub.join(selection.people.clone())?;
+    let all = joined.all(PATIENCE).await.into_iter().enumerate().collect();
+    let sent = selection.seen(&pages, all, []).await?;
+    let retry = format!("retry: {}\n", rand::random_range(RETRY_RANGE));
+    let first = Bytes::from([retry.as_bytes(), &people("all", &sent)].concat());
     let now = Instant::now();
     let live = Live {
-        joined: pages.hub.join(selection.people.clone())?,
-        closing: pages.service.closing.clone(),
         pages: pages.0,
+        visitor,
+        joined,
         selection,
-        has_begun: false,
+        sent,
+        unconfirmed: Vec::new(),
         quiet_until: now,
         beat_at: now + BEAT,
         recheck_at: now + RECHECK,
         ends_at: now + Duration::from_secs(lifetime),
         _permit: permit,
     };
-    let events = stream::unfold(live, async |mut live| {
-        let event = live.next().await?;
-        Some((Ok::<_, Infallible>(event), live))
-    });
+    let changes = stream::unfold(live, async |mut live| Some((live.next().await?, live)));
+    let events = stream::iter([first]).chain(changes).map(Ok::<_, Infallible>);
     let headers = [(header::CONTENT_TYPE.as_str(), "text/event-stream"), ("x-accel-buffering", "no")];
     Ok((headers, Body::from_stream(events)).into_response())
 }
@@ -199,10 +205,13 @@ pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 /// The event stream of one page.
 struct Live {
     pages: Arc<Pages>,
+    visitor: Visitor,
     joined: Joined,
     selection: Selection,
-    closing: CancellationToken,
-    has_begun: bool,
+    /// What the page shows.
+    sent: Updates,
+    /// Places whose last change was not in their view. The manager that gave the view may lag, so it is read again.
+    unconfirmed: Vec<usize>,
     quiet_until: Instant,
     beat_at: Instant,
     recheck_at: Instant,
@@ -213,45 +222,73 @@ struct Live {
 impl Live {
     /// Returns the next event; `None` at the end.
     async fn next(&mut self) -> Option<Bytes> {
-        if !std::mem::replace(&mut self.has_begun, true) {
-            let all = self.joined.all(PATIENCE).await.into_iter().enumerate().collect();
-            let people = people("all", &self.selection.seen(&self.pages, all).await);
-            let retry = format!("retry: {}\n", rand::random_range(RETRY_RANGE));
-            return Some([retry.as_bytes(), &people].concat().into());
-        }
         loop {
-            let is_watcher = matches!(self.selection.viewer, Viewer::Watcher(_));
-            let changed = tokio::select! {
-                () = self.closing.cancelled() => return None,
+            let (updates, further) = tokio::select! {
+                biased;
+                () = self.pages.service.closing.cancelled() => return None,
                 () = sleep_until(self.ends_at) => return None,
                 () = sleep_until(self.beat_at) => {
                     self.beat_at += BEAT;
                     let state = if self.pages.hub.is_current() { "current" } else { "outdated" };
                     return Some(format!("event: beat\ndata: {state}\n\n").into());
                 }
-                () = sleep_until(self.recheck_at), if is_watcher => {
-                    self.recheck_at += RECHECK;
-                    self.selection.others()
+                () = sleep_until(self.recheck_at) => {
+                    // The stream lasts while the check fails, as a subscription does.
+                    let Visitor { caller, session, .. } = &self.visitor;
+                    let lasts = lasts(&self.pages, RequestKind::Read, caller, session).await.unwrap_or(true);
+                    // The browser reconnects, and loads the page again if its people differ.
+                    if !lasts || self.selection.has_grown(&self.pages).await {
+                        return None;
+                    }
+                    self.recheck_at = Instant::now() + RECHECK;
+                    (Updates::new(), (0..self.selection.people.len()).collect())
                 }
                 () = self.joined.changed() => {
+                    self.keep_rhythm();
                     sleep_until(self.quiet_until).await;
-                    self.quiet_until = Instant::now() + GAP;
-                    self.joined.take().into_iter().collect::<Vec<_>>()
+                    (self.joined.take(), std::mem::take(&mut self.unconfirmed))
+                }
+                () = sleep_until(self.quiet_until), if !self.unconfirmed.is_empty() => {
+                    (Updates::new(), std::mem::take(&mut self.unconfirmed))
                 }
             };
-            if !changed.is_empty() {
-                return Some(people("some", &self.selection.seen(&self.pages, changed).await).into());
+            if let Some(event) = self.event(updates, further).await {
+                return Some(event);
             }
+        }
+    }
+
+    /// Returns an event with the people at these places who look different than the page shows them.
+    async fn event(&mut self, updates: Updates, further: Vec<usize>) -> Option<Bytes> {
+        if self.selection.watcher().is_none() && !updates.is_empty() {
+            self.quiet_until = Instant::now() + GAP;
+        }
+        self.keep_rhythm();
+        self.unconfirmed.extend(updates.keys().filter(|_| self.selection.watcher().is_some()));
+        // After a failure the next check reads all views.
+        let mut seen = self.selection.seen(&self.pages, updates, further).await.ok()?;
+        seen.retain(|place, update| self.sent.get(place).is_none_or(|sent| sent.shown != update.shown));
+        self.unconfirmed.retain(|place| !seen.contains_key(place));
+        let event = (!seen.is_empty()).then(|| people("some", &seen).into());
+        self.sent.extend(seen);
+        event
+    }
+
+    /// Moves the next event of a user to a multiple of [`GAP`], so that a hidden change does not delay a visible change.
+    fn keep_rhythm(&mut self) {
+        let now = Instant::now();
+        while self.selection.watcher().is_some() && self.quiet_until <= now {
+            self.quiet_until += GAP;
         }
     }
 }
 
 /// Writes an event with the JSON of each person, which is rendered once for all pages.
-fn people(event: &str, updates: &[(usize, Arc<Update>)]) -> Vec<u8> {
-    let length = updates.iter().map(|(_, update)| update.json.len() + 1).sum::<usize>();
+fn people(event: &str, updates: &Updates) -> Vec<u8> {
+    let length = updates.values().map(|update| update.json.len() + 1).sum::<usize>();
     let mut text = Vec::with_capacity(length + 32);
     text.extend(format!("event: {event}\ndata: [").bytes());
-    for (place, (_, update)) in updates.iter().enumerate() {
+    for (place, update) in updates.values().enumerate() {
         if place > 0 {
             text.push(b',');
         }

@@ -1,9 +1,9 @@
 //! A fake manager with a real gRPC port, and an HTTP role in front of several.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -12,6 +12,7 @@ use http_client::{Method, StatusCode};
 use proto::v1::admin_server::{Admin, AdminServer};
 use proto::v1::connectors_server::{Connectors, ConnectorsServer};
 use proto::v1::presence_server::{Presence, PresenceServer};
+use proto::v1::readers_server::{Readers, ReadersServer};
 use proto::v1::record_server::{Record, RecordServer};
 use proto::v1::*;
 use serde_json::Value;
@@ -39,7 +40,7 @@ pub const PREVENTED: u64 = 99;
 pub const INCOMPLETE: u64 = 96;
 /// This one is already taking a backup.
 pub const BUSY: u64 = 97;
-/// From this number on, the managers report level 3 and [`LOG_TIME`].
+/// From this number on, the managers report level 3 and [`LOG_TIME`], and serve `Readers`.
 pub const LEVEL_3: u64 = 100;
 pub const LOG_TIME: u64 = 1_000_000;
 const PROOF: &str = "the password of alice was right";
@@ -56,6 +57,18 @@ pub struct FakeManager {
 /// By presentity and name, each with the number of its changes.
 type Documents = Arc<Mutex<BTreeMap<(String, String), (Bytes, u64)>>>;
 
+/// What billing and the rules say, by the URIs of people.
+#[derive(Default)]
+pub struct People {
+    /// The main address of each further address.
+    pub owners: BTreeMap<&'static str, &'static str>,
+    pub denied: BTreeSet<&'static str>,
+    /// The subscription state and the note that any user is granted; other people reject the user.
+    pub views: BTreeMap<&'static str, (&'static str, &'static str)>,
+    pub has_new_password: bool,
+    ended_sessions: BTreeSet<Bytes>,
+}
+
 impl FakeManager {
     pub async fn start(node: u64) -> FakeManager {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -66,6 +79,7 @@ impl FakeManager {
             .add_service(PresenceServer::new(fake.clone()))
             .add_service(RecordServer::new(fake.clone()))
             .add_service(ConnectorsServer::new(fake.clone()))
+            .add_optional_service((node >= LEVEL_3).then(|| ReadersServer::new(fake.clone())))
             .add_service(AdminServer::new(fake.clone()))
             .serve_with_incoming_shutdown(
                 TcpListenerStream::new(listener),
@@ -82,6 +96,10 @@ impl FakeManager {
     pub fn show_note(&self, position: &str, status: &str, note: &str) {
         let (status, notes) = (status.to_owned(), vec![note.to_owned()]);
         self.fake.state.send_replace(PresentityState { status, notes, ..alice(position, &[]) });
+    }
+
+    pub fn people(&self) -> MutexGuard<'_, People> {
+        self.fake.people.lock().unwrap()
     }
 
     pub fn followers(&self) -> usize {
@@ -104,6 +122,10 @@ impl FakeManager {
     /// Refuses Publish and SetDocument from now on.
     pub fn refuse_writes(&self, refusal: Status) {
         *self.fake.refusal.lock().unwrap() = Some(refusal);
+    }
+
+    pub fn store(&self, presentity: &str, name: &str, document: String) {
+        self.fake.documents.lock().unwrap().insert((presentity.into(), name.into()), (document.into(), 1));
     }
 
     pub fn document(&self, presentity: &str, name: &str) -> String {
@@ -148,6 +170,7 @@ struct Fake {
     /// The last client that followed.
     program: Arc<Mutex<String>>,
     documents: Documents,
+    people: Arc<Mutex<People>>,
     metadata: Arc<Mutex<Vec<MetadataMap>>>,
     refusal: Arc<Mutex<Option<Status>>>,
     stop: CancellationToken,
@@ -363,6 +386,52 @@ impl Fake {
             ("blocked", ..) => Err(Status::permission_denied("the account is blocked")),
             _ => Err(Status::unauthenticated("the password is wrong")),
         }
+    }
+}
+
+#[tonic::async_trait]
+impl Readers for Fake {
+    async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveResponse>, Status> {
+        let (address, people) = (request.into_inner().address, self.people.lock().unwrap());
+        let main = people.owners.get(&*address).copied().unwrap_or(&address);
+        let is_account = ["sip:alice@", "sip:bob@"].iter().any(|user| main.starts_with(user));
+        Ok(Response::new(ResolveResponse {
+            main: main.into(),
+            is_account,
+            is_denied: people.denied.contains(main),
+        }))
+    }
+
+    async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
+        let people = self.people.lock().unwrap();
+        let views = request.into_inner().presentities.into_iter().map(|presentity| {
+            let (state, note) = people.views.get(&*presentity).copied().unwrap_or(("rejected", ""));
+            let shown = PresentityState { presentity, notes: vec![note.into()], ..alice("", &[]) };
+            View { subscription_state: state.into(), state: (state == "active").then_some(shown) }
+        });
+        Ok(Response::new(ViewResponse { views: views.collect() }))
+    }
+
+    async fn check_session(
+        &self,
+        request: Request<CheckSessionRequest>,
+    ) -> Result<Response<CheckSessionResponse>, Status> {
+        let (CheckSessionRequest { id, proof }, people) = (request.into_inner(), self.people.lock().unwrap());
+        let account = if proof.is_empty() { "" } else { "sip:alice@vedette.test" };
+        let is_outdated = !proof.is_empty() && (proof != PROOF || people.has_new_password);
+        match is_outdated || people.ended_sessions.contains(&id) || people.denied.contains(account) {
+            true => Err(Status::unauthenticated("the session has ended")),
+            false => Ok(Response::new(CheckSessionResponse { account: account.into() })),
+        }
+    }
+
+    async fn end_session(
+        &self,
+        request: Request<EndSessionRequest>,
+    ) -> Result<Response<EndSessionResponse>, Status> {
+        self.begin_write(request.metadata())?;
+        self.people.lock().unwrap().ended_sessions.insert(request.into_inner().id);
+        Ok(Response::new(EndSessionResponse {}))
     }
 }
 

@@ -16,6 +16,7 @@ mod openapi;
 mod pages;
 mod probes;
 mod rates;
+mod readers;
 mod rights;
 mod upgrade;
 mod writes;

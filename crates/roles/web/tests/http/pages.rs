@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use presence::format::resource_lists::{self, Entry};
 use tokio::time::timeout;
 use web::{Rates, Rights};
 
@@ -9,36 +10,40 @@ use crate::client::{Client, Response};
 use crate::fake::{Api, FakeManager, PASSWORD, TENANT, TOKEN, config, token, until};
 
 /// A browser with the cookie of one site.
-struct Browser {
+pub struct Browser {
     http: Client,
     site: String,
-    cookie: String,
+    pub cookie: String,
 }
 
 impl Browser {
-    fn new(api: &Api) -> Browser {
+    pub fn new(api: &Api) -> Browser {
         Browser { http: Client::new(), site: api.url(""), cookie: String::new() }
     }
 
-    async fn get(&mut self, path: &str) -> Response {
+    pub async fn get(&mut self, path: &str) -> Response {
         let request = self.http.get(format!("{}{path}", self.site)).header("cookie", &self.cookie);
         self.keep(request.send().await.unwrap())
     }
 
-    async fn text(&mut self, path: &str) -> String {
+    pub async fn text(&mut self, path: &str) -> String {
         let answer = self.get(path).await;
         assert_eq!(answer.status(), 200, "{path}");
         answer.text().await.unwrap()
     }
 
     /// Sends a form with the token of a page.
-    async fn send(&mut self, page: &str, path: &str, fields: &[(&str, &str)]) -> Response {
-        let page = self.text(page).await;
-        let token = page.split("name=\"form\" value=\"").nth(1).unwrap().split('"').next().unwrap();
-        self.send_as(path, token, fields).await
+    pub async fn send(&mut self, page: &str, path: &str, fields: &[(&str, &str)]) -> Response {
+        let token = self.form_token(page).await;
+        self.send_as(path, &token, fields).await
     }
 
-    async fn send_as(&mut self, path: &str, token: &str, fields: &[(&str, &str)]) -> Response {
+    pub async fn form_token(&mut self, page: &str) -> String {
+        let page = self.text(page).await;
+        page.split("name=\"form\" value=\"").nth(1).unwrap().split('"').next().unwrap().to_owned()
+    }
+
+    pub async fn send_as(&mut self, path: &str, token: &str, fields: &[(&str, &str)]) -> Response {
         let pairs = [("form", token)].into_iter().chain(fields.iter().copied());
         let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
         let request = self.http.post(format!("{}{path}", self.site)).header("cookie", &self.cookie);
@@ -46,11 +51,11 @@ impl Browser {
         self.keep(request.body(body).send().await.unwrap())
     }
 
-    async fn log_in(&mut self, password: &str) -> Response {
+    pub async fn log_in(&mut self, password: &str) -> Response {
         self.send("/login", "/login", &[("account", "alice"), ("password", password)]).await
     }
 
-    async fn log_in_with(&mut self, token: &str) -> Response {
+    pub async fn log_in_with(&mut self, token: &str) -> Response {
         self.send("/login", "/login", &[("token", token)]).await
     }
 
@@ -154,10 +159,9 @@ async fn a_form_without_the_token_of_the_session_changes_nothing() {
     let (manager, api) = Api::with_manager().await;
     let (mut browser, mut other) = (Browser::new(&api), Browser::new(&api));
     browser.log_in(PASSWORD).await;
-    let page = other.text("/login").await;
-    let of_other = page.split("name=\"form\" value=\"").nth(1).unwrap().split('"').next().unwrap();
+    let of_other = other.form_token("/login").await;
 
-    for token in ["", of_other] {
+    for token in ["", &of_other] {
         for path in ["/me/status", "/me/watchers", "/operator/extensions", "/logout"] {
             let answer = browser
                 .send_as(path, token, &[("status", "away"), ("watcher", "bob"), ("do", "allow")])
@@ -170,6 +174,38 @@ async fn a_form_without_the_token_of_the_session_changes_nothing() {
 
     assert_eq!(manager.writes(), [""; 0]);
     assert_eq!(browser.get("/me").await.status(), 200, "still logged in");
+}
+
+#[tokio::test]
+async fn a_form_of_another_site_replaces_no_cookie() {
+    let (_manager, api) = Api::with_manager().await;
+
+    // The browser withholds its cookie.
+    for path in ["/login", "/logout", "/me/status"] {
+        let answer =
+            Browser::new(&api).send_as(path, "", &[("account", "alice"), ("password", PASSWORD)]).await;
+
+        assert!(!answer.headers().contains_key("set-cookie"), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn short_names_and_examples_are_in_the_domain_of_the_reader() {
+    let manager = FakeManager::start(1).await;
+    let domains = vec!["acme.test".into(), "vedette.test".into()];
+    let api = Api::start_with(web::Config { domains, ..config(&[&manager.address]) }).await;
+    let mut browser = Browser::new(&api);
+    let mut texts =
+        vec![browser.text("/login").await, api.get("/v1/presence/bob").await.text().await.unwrap()];
+    browser.log_in_with(TENANT).await;
+
+    assert!(browser.text("/wall?of=bob").await.contains("data-who=\"bob@vedette.test\""));
+    for path in ["/wall", "/operator", "/operator/why", "/operator/subscriptions", "/operator/person?of="] {
+        texts.push(browser.get(path).await.text().await.unwrap());
+    }
+    for text in texts {
+        assert!(!text.contains("acme"), "{text}");
+    }
 }
 
 #[tokio::test]
@@ -226,8 +262,8 @@ async fn every_page_has_the_headers_that_protect_it() {
         let request = api.http.get(api.url("/login")).header("x-forwarded-proto", scheme);
         request.send().await.unwrap().headers()["set-cookie"].to_str().unwrap().to_owned()
     };
-    assert!(cookie("https").await.ends_with("; HttpOnly; SameSite=Strict; Secure"));
-    assert!(cookie("http").await.ends_with("; HttpOnly; SameSite=Strict"));
+    assert!(cookie("https").await.ends_with("; HttpOnly; SameSite=Lax; Secure"));
+    assert!(cookie("http").await.ends_with("; HttpOnly; SameSite=Lax"));
     let page = browser.text("/login").await;
     assert!(!page.contains("style=\"") && !page.contains(" onclick"));
     for file in page.split("\"/pages/").skip(1).map(|rest| rest.split('"').next().unwrap()) {
@@ -288,7 +324,7 @@ async fn a_wallboard_is_live_and_all_boards_share_one_follower() {
 }
 
 #[tokio::test]
-async fn a_user_sees_only_those_whom_the_own_phone_may_watch() {
+async fn with_managers_of_level_2_a_user_sees_only_those_whom_the_own_phone_may_watch() {
     let manager = FakeManager::start(1).await;
     let closed = web::Config { open_reads: Some(false), ..config(&[&manager.address]) };
     let api = Api::start_with(closed).await;
@@ -334,6 +370,23 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
 }
 
 #[tokio::test]
+async fn a_change_of_a_list_keeps_the_names_of_its_entries() {
+    let (manager, api) = Api::with_manager().await;
+    let named = Entry { uri: "sip:bob@vedette.test".into(), name: "Bob B.".into() };
+    manager.store("sip:team@vedette.test", "list", resource_lists::write(std::slice::from_ref(&named)));
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+
+    browser
+        .send("/operator", "/operator/extensions", &[("do", "add"), ("list", "team"), ("address", "alice")])
+        .await;
+
+    let stored = resource_lists::parse(manager.document("sip:team@vedette.test", "list").as_bytes()).unwrap();
+    assert_eq!(stored, [Entry { uri: "sip:alice@vedette.test".into(), name: String::new() }, named]);
+    assert!(browser.text("/wall?of=team").await.contains("data-who=\"bob@vedette.test\""));
+}
+
+#[tokio::test]
 async fn without_managers_the_page_names_the_problem() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
@@ -344,10 +397,12 @@ async fn without_managers_the_page_names_the_problem() {
 
     let answer = browser.get("/me").await;
     assert!(answer.text().await.unwrap().contains("The presence servers do not answer"));
+    browser.log_in_with(TOKEN).await;
+    assert!(browser.text("/operator/cluster").await.contains("does not answer"));
 }
 
 /// Returns the next event of a stream with this beginning.
-async fn next(stream: &mut Response, beginning: &str) -> String {
+pub async fn next(stream: &mut Response, beginning: &str) -> String {
     let reading = async {
         let mut read = String::new();
         loop {

@@ -1,0 +1,86 @@
+//! The operations about the cluster: its status, members, upgrades and backups.
+
+use axum::http::StatusCode;
+use proto::v1;
+use tonic::{Code, Streaming};
+
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::managers::ManagerClients;
+use crate::service::Service;
+use crate::throttle::RequestKind;
+
+impl Service {
+    /// Returns the status of every manager.
+    pub async fn status(
+        &self,
+        caller: &Caller,
+    ) -> Result<Vec<(String, Result<v1::NodeStatus, String>)>, ApiError> {
+        self.count(RequestKind::Read, caller)?;
+        self.access.may_operate(caller)?;
+        Ok(self.managers.status().await)
+    }
+
+    /// Returns the cluster's present level and the level that the build of each member supports.
+    pub async fn upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
+        self.count(RequestKind::Read, caller)?;
+        self.access.may_operate(caller)?;
+        let ask = async |manager: ManagerClients| manager.admin().upgrade(v1::UpgradeRequest {}).await;
+        Ok(self.managers.operate(ask).await?)
+    }
+
+    /// Returns the members with their roles.
+    pub async fn members(&self, caller: &Caller) -> Result<v1::MembersStatus, ApiError> {
+        self.count(RequestKind::Read, caller)?;
+        self.access.may_operate(caller)?;
+        let ask = async |manager: ManagerClients| manager.admin().members(v1::MembersRequest {}).await;
+        Ok(self.managers.operate(ask).await?)
+    }
+
+    /// Drains, removes or resumes a member.
+    pub async fn change_member(
+        &self,
+        caller: &Caller,
+        name: &str,
+        change: v1::MemberChange,
+    ) -> Result<v1::MembersStatus, ApiError> {
+        self.count(RequestKind::Write, caller)?;
+        self.access.may_manage(caller)?;
+        let request = v1::ChangeMemberRequest { name: name.to_owned(), change: change.into() };
+        let ask = async |manager: ManagerClients| manager.admin().change_member(request.clone()).await;
+        self.managers.operate(ask).await.map_err(|status| {
+            let hint = "`GET /v1/members` shows who is there";
+            match status.code() {
+                Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), hint),
+                Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), hint),
+                _ => status.into(),
+            }
+        })
+    }
+
+    /// Raises the cluster's level to the highest one that every member supports.
+    pub async fn finish_upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
+        self.count(RequestKind::Write, caller)?;
+        self.access.may_manage(caller)?;
+        let ask =
+            async |manager: ManagerClients| manager.admin().finish_upgrade(v1::FinishUpgradeRequest {}).await;
+        self.managers.operate(ask).await.map_err(|status| match status.code() {
+            Code::FailedPrecondition => {
+                let hint = "start the newer release there, then finish the upgrade again";
+                ApiError::new(StatusCode::CONFLICT, status.message(), hint)
+            }
+            _ => status.into(),
+        })
+    }
+
+    /// Returns a backup of the cluster, in pieces.
+    pub async fn backup(&self, caller: &Caller) -> Result<Streaming<v1::BackupPiece>, ApiError> {
+        self.count(RequestKind::Read, caller)?;
+        self.access.may_copy(caller)?;
+        let ask = async |manager: ManagerClients| manager.admin().backup(v1::BackupRequest {}).await;
+        self.managers.operate(ask).await.map_err(|status| match status.code() {
+            Code::ResourceExhausted => ApiError::busy(status.message(), "then ask again"),
+            _ => status.into(),
+        })
+    }
+}

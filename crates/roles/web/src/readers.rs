@@ -1,0 +1,205 @@
+//! The client of the managers' service `Readers`: the owners of addresses, sessions, and the views of users.
+//!
+//! A manager of level 2 answers UNIMPLEMENTED. While only such managers answer, an address is its own owner, a session
+//! lasts until its cookie expires, and a user sees the people whom a phone of the user watches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use limits::Cache;
+use parking_lot::Mutex;
+use placement::PresentityKey;
+use presence::document_summary::summarize;
+use proto::v1;
+use tokio::time::Instant;
+use tonic::{Code, Status};
+
+use crate::error::{LEVEL, cause};
+use crate::managers::{ManagerClients, Managers};
+use crate::throttle::RequestKind;
+
+/// The interval at which streams are authorised again.
+pub const RECHECK: Duration = Duration::from_secs(3);
+/// Requests to managers at the same time, for one page or stream.
+pub const CONCURRENT: usize = 16;
+/// The oldest answer that a read may use. A write always asks.
+const MAX_AGE: Duration = Duration::from_secs(2);
+const MAX_ANSWERS: usize = 10_000;
+
+pub struct Readers {
+    managers: Arc<Managers>,
+    owners: Recent<PresentityKey, Owner>,
+    /// Whether each session lasts, by its id.
+    sessions: Recent<u128, bool>,
+}
+
+/// The present owner of an address.
+#[derive(Clone)]
+pub struct Owner {
+    pub main: PresentityKey,
+    pub is_account: bool,
+    /// Billing refuses the account.
+    pub is_denied: bool,
+}
+
+/// What a subscription of a user to a person would be granted.
+pub enum View {
+    Active(Box<v1::PresentityState>),
+    Pending,
+    Rejected,
+}
+
+/// Answers of managers that are used for a limited time.
+pub struct Recent<K, V> {
+    max_age: Duration,
+    answers: Mutex<Cache<K, (Instant, V)>>,
+}
+
+impl Readers {
+    pub fn new(managers: Arc<Managers>) -> Readers {
+        Readers { managers, owners: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
+    }
+
+    pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<Owner, Status> {
+        let itself = Owner { main: address.clone(), is_account: false, is_denied: false };
+        if address.is_domain() {
+            return Ok(itself);
+        }
+        let ask = async {
+            let request = v1::ResolveRequest { address: address.uri() };
+            let ask = async |manager: ManagerClients| manager.readers().resolve(request.clone()).await;
+            match self.managers.authorize(ask).await {
+                Ok(v1::ResolveResponse { main, is_account, is_denied }) => {
+                    Ok(Owner { main: PresentityKey::of(&main).unwrap_or(itself.main), is_account, is_denied })
+                }
+                // An address that is not served is refused by the call that follows, after the check of rights.
+                Err(status) if matches!(status.code(), Code::Unimplemented | Code::InvalidArgument) => {
+                    Ok(itself)
+                }
+                Err(status) => Err(status),
+            }
+        };
+        self.owners.get(kind, address, ask).await
+    }
+
+    /// Returns whether a session lasts. `account` is `None` for the token of an operator or a tenant.
+    pub async fn check_session(
+        &self,
+        kind: RequestKind,
+        id: u128,
+        account: Option<&PresentityKey>,
+        proof: &Bytes,
+    ) -> Result<bool, Status> {
+        let ask = async {
+            let request = v1::CheckSessionRequest { id: id_bytes(id), proof: proof.clone() };
+            let ask = async |manager: ManagerClients| manager.readers().check_session(request.clone()).await;
+            match (self.managers.authorize(ask).await, account) {
+                (Ok(_), None) => Ok(true),
+                (Ok(_), Some(account)) if proof.is_empty() => {
+                    Ok(!self.resolve(kind, account).await?.is_denied)
+                }
+                (Ok(found), Some(account)) => Ok(PresentityKey::of(&found.account).as_ref() == Some(account)),
+                (Err(status), _) => match status.code() {
+                    Code::Unimplemented => Ok(true),
+                    Code::Unauthenticated | Code::PermissionDenied => Ok(false),
+                    _ => Err(status),
+                },
+            }
+        };
+        self.sessions.get(kind, &id, ask).await
+    }
+
+    /// Ends a session for all instances. Below level 3 the managers cannot store that, which is no error.
+    pub async fn end_session(&self, id: u128, expires: u64) -> Result<(), Status> {
+        let request = v1::EndSessionRequest { id: id_bytes(id), expires };
+        let end = async |manager: ManagerClients| manager.readers().end_session(request.clone()).await;
+        let ended = self.managers.write(end).await;
+        self.sessions.forget(&id);
+        match ended {
+            Err(status) if status.code() != Code::Unimplemented && cause(&status) != LEVEL => Err(status),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns a view of each person, in their order.
+    pub async fn views(&self, user: &PresentityKey, people: Vec<PresentityKey>) -> Result<Vec<View>, Status> {
+        if people.is_empty() {
+            return Ok(Vec::new());
+        }
+        let request = v1::ViewRequest {
+            watcher: user.uri(),
+            presentities: people.iter().map(PresentityKey::uri).collect(),
+        };
+        match self.managers.authorize(async |manager| manager.readers().view(request.clone()).await).await {
+            Ok(found) if found.views.len() == people.len() => {
+                Ok(found.views.into_iter().map(View::from).collect())
+            }
+            Ok(_) => Err(Status::internal("the manager returned another number of views than requested")),
+            Err(status) if status.code() == Code::Unimplemented => {
+                let views = people.into_iter().map(|person| self.view_of_phones(user, person));
+                stream::iter(views).buffered(CONCURRENT).try_collect().await
+            }
+            Err(status) => Err(status),
+        }
+    }
+
+    /// Returns what the phones of `user` see of a person during an active subscription.
+    async fn view_of_phones(&self, user: &PresentityKey, person: PresentityKey) -> Result<View, Status> {
+        let request =
+            v1::ExplainRequest { watcher: user.uri(), presentity: person.uri(), event: String::new() };
+        match self.managers.read(async |manager| manager.presence().explain(request.clone()).await).await {
+            Ok(found) if found.subscriptions.iter().any(|subscription| subscription.state == "active") => {
+                let notes = summarize(&found.document).note.into_iter().collect();
+                Ok(View::Active(
+                    v1::PresentityState { status: found.status, notes, ..Default::default() }.into(),
+                ))
+            }
+            Err(status) if status.code() != Code::InvalidArgument => Err(status),
+            _ => Ok(View::Rejected),
+        }
+    }
+}
+
+impl From<v1::View> for View {
+    fn from(view: v1::View) -> View {
+        match &*view.subscription_state {
+            "active" => View::Active(view.state.unwrap_or_default().into()),
+            "pending" => View::Pending,
+            _ => View::Rejected,
+        }
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> Recent<K, V> {
+    pub fn new(max_age: Duration) -> Recent<K, V> {
+        Recent { max_age, answers: Mutex::new(Cache::new(MAX_ANSWERS)) }
+    }
+
+    /// Returns a recent answer to a read, and otherwise the answer of `ask`.
+    pub async fn get<E>(
+        &self,
+        kind: RequestKind,
+        key: &K,
+        ask: impl Future<Output = Result<V, E>>,
+    ) -> Result<V, E> {
+        let known =
+            self.answers.lock().peek(key).filter(|(asked, _)| asked.elapsed() < self.max_age).cloned();
+        if let (RequestKind::Read, Some((_, answer))) = (kind, known) {
+            return Ok(answer);
+        }
+        let asked = Instant::now();
+        let answer = ask.await?;
+        self.answers.lock().insert(key.clone(), (asked, answer.clone()));
+        Ok(answer)
+    }
+
+    pub fn forget(&self, key: &K) {
+        self.answers.lock().remove(key);
+    }
+}
+
+fn id_bytes(id: u128) -> Bytes {
+    Bytes::copy_from_slice(&id.to_be_bytes())
+}
