@@ -159,22 +159,22 @@ mod tests {
     #[test]
     fn a_source_needs_content_within_the_limits() {
         let contact = |priority| v1::Contact { uri: "tel:+4930123".into(), priority };
-        let said = |status: &str, note: usize, contacts: Vec<v1::Contact>| {
+        let is_valid = |status: &str, note: usize, contacts: Vec<v1::Contact>| {
             let (status, note) = (status.into(), "x".repeat(note));
             check_publication(&v1::PublishRequest { status, note, contacts, ..Default::default() }).is_ok()
         };
 
-        assert!(said("away", MAX_NOTE, vec![]));
-        assert!(said("", 0, vec![contact(1_000)]));
-        assert!(!said("", 5, vec![]));
+        assert!(is_valid("away", MAX_NOTE, vec![]));
+        assert!(is_valid("", 0, vec![contact(1_000)]));
+        assert!(!is_valid("", 5, vec![]));
         let lasts = |expires| {
             let request = v1::PublishRequest { status: "away".into(), expires, ..Default::default() };
             check_publication(&request).is_ok()
         };
         assert_eq!([0, 366 * 86_400, 366 * 86_400 + 1].map(lasts), [true, true, false]);
-        assert!(!said("away", MAX_NOTE + 1, vec![]));
-        assert!(!said("away", 0, vec![contact(1_001)]));
-        assert!(said("away", 0, vec![contact(0); MAX_CONTACTS]));
-        assert!(!said("away", 0, vec![contact(0); MAX_CONTACTS + 1]));
+        assert!(!is_valid("away", MAX_NOTE + 1, vec![]));
+        assert!(!is_valid("away", 0, vec![contact(1_001)]));
+        assert!(is_valid("away", 0, vec![contact(0); MAX_CONTACTS]));
+        assert!(!is_valid("away", 0, vec![contact(0); MAX_CONTACTS + 1]));
     }
 }

@@ -163,8 +163,8 @@ mod tests {
 
     #[test]
     fn no_error_contains_the_token() {
-        let said = Tokens::new(vec![plain("secret words")]).err().unwrap().to_string();
+        let message = Tokens::new(vec![plain("secret words")]).err().unwrap().to_string();
 
-        assert!(!said.contains("secret"), "{said}");
+        assert!(!message.contains("secret"), "{message}");
     }
 }

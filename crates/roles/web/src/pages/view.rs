@@ -31,7 +31,7 @@ pub const CHOICES: [Status; 6] = [
 
 impl Shown {
     pub fn of(state: &v1::PresentityState) -> Shown {
-        // A manager of the first release sends no status.
+        // A manager of level 1 sends no status.
         let by_basic = if state.basic == "open" { Status::Available } else { Status::Unreachable };
         let status = Status::parse(&state.status).unwrap_or(by_basic);
         let who = PresentityKey::of(&state.presentity);
