@@ -256,7 +256,9 @@ fn the_wallboard_of_a_user_needs_no_phone_and_ends_with_the_account() {
         std::fs::read_to_string(&accounts).expect("the file is there").replace("alicepw", "another");
     std::fs::write(&accounts, changed).expect("room for a file");
     site.browser.waits_until("location.pathname === '/login'");
+    site.browser.shows(&["Your session has ended"]);
     site.browser.look_at("login-ended");
+    assert_eq!(site.browser.flaws(), [""; 0]);
 }
 
 #[test]

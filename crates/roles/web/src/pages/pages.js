@@ -118,12 +118,12 @@ function update(person) {
   }
 }
 
-// Loads the page again if the server answers, at most once a minute.
+// Loads the page again if the server answers, at most once a minute; at once if the session has ended.
 async function reload() {
-  const last = Number(sessionStorage.getItem("reloaded") || 0);
-  if (Date.now() - last < 60_000) return;
   const answer = await fetch(location.href, { redirect: "manual" }).catch(() => null);
   if (!answer || answer.status >= 500) return;
+  const last = Number(sessionStorage.getItem("reloaded") || 0);
+  if (Date.now() - last < 60_000 && answer.type !== "opaqueredirect") return;
   sessionStorage.setItem("reloaded", Date.now());
   location.reload();
 }

@@ -173,7 +173,8 @@ pub async fn groups(
 }
 
 pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
-    may_watch(&pages, &visitor)?;
+    // A browser would follow a redirect to the log-in, whose cookie replaces the sign that a session has ended.
+    may_watch(&pages, &visitor).map_err(|_| ApiError::unauthorized("the stream needs a log-in"))?;
     let permit = pages.hub.admit()?;
     let selection = Selection::of(&pages, &visitor.caller, &addresses(&query)).await?;
     let lifetime = visitor.session.seconds_left(unix_now()).min(LONGEST);

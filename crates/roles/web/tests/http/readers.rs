@@ -100,6 +100,7 @@ async fn a_session_and_its_stream_end_with_the_password_or_the_account() {
         assert_eq!(browser.send_as("/me/status", &form, &[("status", "away")]).await.status(), 303);
         assert_eq!(manager.writes(), [""; 0], "a write uses no earlier check");
         ends(events).await;
+        assert_eq!(browser.get("/wall/events?of=alice").await.status(), 401);
         assert!(browser.text("/login").await.contains("Your session has ended"));
     };
     let deny = |manager: &FakeManager| assert!(manager.people().denied.insert(ALICE_URI));
