@@ -16,11 +16,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use webpki::EndEntityCert;
 
-use crate::certificate::Certificate;
 use crate::connect::{self, Connector};
 use crate::identity::{Identity, provider, trust};
 use crate::reason::{Reason, report_failure};
-use crate::watched::{BadFiles, File, FromFiles, Watched};
+use crate::watched::{BadFiles, Built, File, Watched};
 use crate::{Protocol, Stream};
 
 /// PEM files.
@@ -35,27 +34,17 @@ pub struct ExternalTlsFiles {
 /// Opens TLS connections to servers of other operators.
 pub struct ExternalTls {
     what: &'static str,
-    watched: Arc<Watched<Client>>,
-}
-
-struct Client {
-    config: ClientConfig,
-    certificate: Option<Certificate>,
-    /// The system's CAs, if no file is configured.
-    system: Option<Arc<RootCertStore>>,
+    watched: Arc<Watched<ClientConfig>>,
 }
 
 impl ExternalTls {
     /// `what` labels log lines and metrics: `billing`.
     pub fn new(what: &'static str, files: ExternalTlsFiles) -> Result<Arc<ExternalTls>, BadFiles> {
-        let system = match files.ca {
-            Some(_) => None,
-            None => Some(system_roots()?),
-        };
+        let system = files.ca.is_none().then(system_roots).transpose()?;
         let own = files.own.into_iter().flat_map(|(cert, key)| [cert, key]);
         let paths = files.ca.into_iter().chain(own).collect();
-        let watched = Watched::new(what, paths, |files| Client::new(files, system))?;
-        Ok(Arc::new(ExternalTls { what, watched: Arc::new(watched) }))
+        let watched = Watched::new(what, paths, move |files| build(files, system.as_ref()))?;
+        Ok(Arc::new(ExternalTls { what, watched }))
     }
 
     /// Reloads the files when they change. Never returns.
@@ -72,7 +61,7 @@ impl ExternalTls {
     /// Performs the handshake over a connection. The certificate must be valid for `host`. The caller limits the duration.
     pub async fn open(&self, socket: TcpStream, host: &str, protocol: Protocol) -> io::Result<Stream> {
         let _ = socket.set_nodelay(true);
-        let mut config = self.watched.current().config.clone();
+        let mut config = ClientConfig::clone(&self.watched.current());
         config.alpn_protocols = protocol.alpn();
         let connector = TlsConnector::from(Arc::new(config));
         let stream = connect::handshake(&connector, socket, connect::name_of(host)?).await?;
@@ -95,40 +84,24 @@ fn is_named_in_full(stream: &Stream, host: &str) -> bool {
     host.parse::<IpAddr>().is_ok() || names.any(|name| name.eq_ignore_ascii_case(host))
 }
 
-impl Client {
-    /// `files`: the CA unless `system` is set, then the client certificate and its key if configured.
-    fn new(files: &[File], system: Option<Arc<RootCertStore>>) -> Result<Client, BadFiles> {
-        let (roots, own) = match (&system, files) {
-            (Some(roots), own) => (roots.clone(), own),
-            (None, [ca, own @ ..]) => (trust(ca)?, own),
-            (None, []) => return Err(BadFiles::Together("no CA is configured".into())),
-        };
-        let builder = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots);
-        let [cert, key] = own else {
-            let config = builder.with_no_client_auth();
-            return Ok(Client { config, certificate: None, system });
-        };
-        let Identity { chain, key, certificate } = Identity::read(cert, key)?;
-        let config = builder.with_client_auth_cert(chain, key)?;
-        Ok(Client { config, certificate: Some(certificate), system })
-    }
+/// `files`: the CA unless there are the CAs of the `system`, then the client certificate and its key if configured.
+fn build(files: &[File], system: Option<&Arc<RootCertStore>>) -> Built<ClientConfig> {
+    let (roots, own) = match (system, files) {
+        (Some(roots), own) => (roots.clone(), own),
+        (None, [ca, own @ ..]) => (trust(ca)?, own),
+        (None, []) => return Err(BadFiles::Together("no CA is configured".into())),
+    };
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots);
+    let [cert, key] = own else { return Ok((builder.with_no_client_auth(), None)) };
+    let Identity { chain, key, certificate } = Identity::read(cert, key)?;
+    Ok((builder.with_client_auth_cert(chain, key)?, Some(certificate)))
 }
 
 impl fmt::Debug for ExternalTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "TLS for {}", self.what)
-    }
-}
-
-impl FromFiles for Client {
-    fn rebuild(&self, files: &[File]) -> Result<Client, BadFiles> {
-        Client::new(files, self.system.clone())
-    }
-
-    fn certificate(&self) -> Option<&Certificate> {
-        self.certificate.as_ref()
     }
 }
 

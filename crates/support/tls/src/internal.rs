@@ -52,8 +52,8 @@ impl InternalTls {
         let name =
             name.map(|name| ServerName::try_from(name.clone()).map_err(|_| wrong(name))).transpose()?;
         let paths = vec![files.cert, files.key, files.ca];
-        let watched = Watched::new("inner", paths, |files| Mutual::new(files, name))?;
-        Ok(InternalTls { mutual: Some(Arc::new(watched)), ..InternalTls::default() })
+        let watched = Watched::new("inner", paths, move |files| Mutual::build(files, name.clone()))?;
+        Ok(InternalTls { mutual: Some(watched), ..InternalTls::default() })
     }
 
     /// Also accepts connections without TLS, and opens them to peers without TLS. For the time in which not all peers have

@@ -14,10 +14,9 @@ use rustls::{
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::Protocol;
-use crate::certificate::Certificate;
 use crate::identity::{Identity, provider, trust};
 use crate::reason::Reason;
-use crate::watched::{BadFiles, File, FromFiles};
+use crate::watched::{BadFiles, Built, File};
 
 /// The configuration of a role as server and as client, with one certificate.
 pub struct Mutual {
@@ -25,17 +24,17 @@ pub struct Mutual {
     client: ClientConfig,
     /// A name that every certificate must contain, if configured.
     pub name: Option<ServerName<'static>>,
-    certificate: Certificate,
 }
 
 impl Mutual {
     /// `files`: the certificate with its chain, its key, and the CA.
-    pub fn new(files: &[File], name: Option<ServerName<'static>>) -> Result<Mutual, BadFiles> {
+    pub fn build(files: &[File], name: Option<ServerName<'static>>) -> Built<Mutual> {
         let [chain, key, ca] = files else {
             return Err(BadFiles::Together("a certificate, a key and a CA are needed".into()));
         };
         let (identity, roots) = (Identity::read(chain, key)?, trust(ca)?);
-        let peers = Peers::new(&roots, name.clone()).map_err(|error| ca.bad(error.to_string()))?;
+        let signed = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider()).build();
+        let peers = Peers { signed: signed.map_err(|error| ca.bad(error.to_string()))?, name: name.clone() };
         check_own(&identity, &roots, &peers).map_err(|error| {
             BadFiles::Together(format!("peers would refuse our certificate: {}", Reason::of_tls(&error)))
         })?;
@@ -51,7 +50,7 @@ impl Mutual {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();
-        Ok(Mutual { server, client, name, certificate: identity.certificate })
+        Ok((Mutual { server, client, name }, Some(identity.certificate)))
     }
 
     pub fn acceptor(&self, protocol: Protocol) -> TlsAcceptor {
@@ -64,16 +63,6 @@ impl Mutual {
         let mut config = self.client.clone();
         config.alpn_protocols = protocol.alpn();
         Arc::new(config).into()
-    }
-}
-
-impl FromFiles for Mutual {
-    fn rebuild(&self, files: &[File]) -> Result<Mutual, BadFiles> {
-        Mutual::new(files, self.name.clone())
-    }
-
-    fn certificate(&self) -> Option<&Certificate> {
-        Some(&self.certificate)
     }
 }
 
@@ -97,16 +86,6 @@ fn check_own(identity: &Identity, roots: &RootCertStore, peers: &Peers) -> Resul
 struct Peers {
     signed: Arc<dyn ClientCertVerifier>,
     name: Option<ServerName<'static>>,
-}
-
-impl Peers {
-    fn new(
-        roots: &Arc<RootCertStore>,
-        name: Option<ServerName<'static>>,
-    ) -> Result<Peers, impl ToString + use<>> {
-        let signed = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider()).build();
-        signed.map(|signed| Peers { signed, name })
-    }
 }
 
 impl ClientCertVerifier for Peers {

@@ -13,24 +13,18 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use crate::certificate::Certificate;
 use crate::identity::{Identity, provider};
-use crate::watched::{BadFiles, File, FromFiles, Watched};
+use crate::watched::{BadFiles, Built, File, Watched};
 
 /// Accepts TLS connections of phones. Clones share the certificate.
 #[derive(Clone)]
-pub struct PhoneTls(Arc<Watched<Shown>>);
-
-struct Shown {
-    config: Arc<ServerConfig>,
-    certificate: Certificate,
-}
+pub struct PhoneTls(Arc<Watched<ServerConfig>>);
 
 impl PhoneTls {
     /// Reads PEM files: the certificate with its intermediate certificates, and the key. `what` labels log lines and
     /// metrics: `phones`.
     pub fn new(what: &'static str, cert: PathBuf, key: PathBuf) -> Result<PhoneTls, BadFiles> {
-        Ok(PhoneTls(Arc::new(Watched::new(what, vec![cert, key], Shown::new)?)))
+        Watched::new(what, vec![cert, key], build).map(PhoneTls)
     }
 
     /// Reloads the files when they change. Never returns.
@@ -50,7 +44,7 @@ impl PhoneTls {
         socket: TcpStream,
     ) -> impl Future<Output = io::Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>>> + Send + Unpin + use<>
     {
-        Box::pin(TlsAcceptor::from(self.0.current().config.clone()).accept(socket))
+        Box::pin(TlsAcceptor::from(self.0.current()).accept(socket))
     }
 }
 
@@ -60,26 +54,14 @@ impl fmt::Debug for PhoneTls {
     }
 }
 
-impl Shown {
-    fn new(files: &[File]) -> Result<Shown, BadFiles> {
-        let [chain, key] = files else {
-            return Err(BadFiles::Together("a certificate and its key are needed".into()));
-        };
-        let Identity { chain, key, certificate } = Identity::read(chain, key)?;
-        let config = ServerConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()?
-            .with_no_client_auth()
-            .with_single_cert(chain, key)?;
-        Ok(Shown { config: Arc::new(config), certificate })
-    }
-}
-
-impl FromFiles for Shown {
-    fn rebuild(&self, files: &[File]) -> Result<Shown, BadFiles> {
-        Shown::new(files)
-    }
-
-    fn certificate(&self) -> Option<&Certificate> {
-        Some(&self.certificate)
-    }
+fn build(files: &[File]) -> Built<ServerConfig> {
+    let [chain, key] = files else {
+        return Err(BadFiles::Together("a certificate and its key are needed".into()));
+    };
+    let Identity { chain, key, certificate } = Identity::read(chain, key)?;
+    let config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, key)?;
+    Ok((config, Some(certificate)))
 }

@@ -30,7 +30,9 @@ pub struct Stream {
 
 pub struct ReadHalf {
     wire: Either<OwnedReadHalf, tokio::io::ReadHalf<Box<TlsStream<TcpStream>>>>,
-    watch: Watch,
+    peer: Option<IpAddr>,
+    /// A plain connection on which nothing was received yet. The first byte shows whether the peer uses TLS.
+    is_unchecked: bool,
     /// Set for an outbound connection if both kinds are allowed.
     dialled: Option<OutboundConnection>,
 }
@@ -38,33 +40,24 @@ pub struct ReadHalf {
 /// `Left` is a plain connection, `Right` one with TLS.
 pub type WriteHalf = Either<OwnedWriteHalf, tokio::io::WriteHalf<Box<TlsStream<TcpStream>>>>;
 
-/// Detects TLS records on a plain connection, and reports TLS errors.
-#[derive(Clone, Copy)]
-enum Watch {
-    /// Nothing was received yet. The first byte shows whether the peer uses TLS.
-    First(Option<IpAddr>),
-    /// The peer uses the same kind of connection.
-    Usual(Option<IpAddr>),
-}
-
 /// The types of the TLS records that begin or refuse a connection (RFC 8446 section 5.1).
 const ALERT: u8 = 0x15;
 pub const HANDSHAKE: u8 = 0x16;
 
 impl Stream {
     pub(crate) fn plain(socket: TcpStream) -> Stream {
-        let watch = Watch::First(peer(&socket));
+        let peer = peer(&socket);
         let (reading, writing) = socket.into_split();
-        let reading = ReadHalf { wire: Either::Left(reading), watch, dialled: None };
+        let reading = ReadHalf { wire: Either::Left(reading), peer, is_unchecked: true, dialled: None };
         Stream { reading, writing: Either::Left(writing), certificate: None }
     }
 
     pub fn tls(stream: TlsStream<TcpStream>) -> Stream {
         let (socket, session) = stream.get_ref();
-        let watch = Watch::Usual(peer(socket));
+        let peer = peer(socket);
         let certificate = session.peer_certificates().and_then(|shown| shown.first()).cloned();
         let (reading, writing) = tokio::io::split(Box::new(stream));
-        let reading = ReadHalf { wire: Either::Right(reading), watch, dialled: None };
+        let reading = ReadHalf { wire: Either::Right(reading), peer, is_unchecked: false, dialled: None };
         Stream { reading, writing: Either::Right(writing), certificate }
     }
 
@@ -88,42 +81,17 @@ fn peer(socket: &TcpStream) -> Option<IpAddr> {
     socket.peer_addr().ok().map(|peer| peer.ip())
 }
 
-impl Watch {
-    /// Checks the result of a read; `new` is what was received.
-    fn check(
-        &mut self,
-        read: io::Result<()>,
-        new: &[u8],
-        dialled: Option<&OutboundConnection>,
-    ) -> io::Result<()> {
-        match (*self, read) {
-            (Watch::First(peer), Ok(())) => {
-                *self = Watch::Usual(peer);
-                match new.first() {
-                    Some(&(ALERT | HANDSHAKE)) => {
-                        let text = "it uses TLS, and this process has no [tls] in its configuration";
-                        Err(report(peer, Reason::new("tls", text), dialled))
-                    }
-                    _ => Ok(()),
-                }
-            }
-            (Watch::First(peer) | Watch::Usual(peer), Err(error)) => {
-                Err(Reason::of(&error).map_or(error, |reason| report(peer, reason, dialled)))
-            }
-            (Watch::Usual(_), Ok(())) => Ok(()),
+impl ReadHalf {
+    fn report(&self, reason: Reason) -> io::Error {
+        let peer = self.peer.map_or_else(|| "unknown".to_owned(), |peer| peer.to_string());
+        match &self.dialled {
+            Some(dialled) if dialled.record_refusal() => report_fallback(&peer, &reason),
+            // The peer supports TLS since its restart; the next connection uses it.
+            Some(_) => {}
+            None => report_failure(&peer, &reason),
         }
+        reason.into()
     }
-}
-
-fn report(peer: Option<IpAddr>, reason: Reason, dialled: Option<&OutboundConnection>) -> io::Error {
-    let peer = peer.map_or_else(|| "unknown".to_owned(), |peer| peer.to_string());
-    match dialled {
-        Some(dialled) if dialled.record_refusal() => report_fallback(&peer, &reason),
-        // The peer supports TLS since its restart; the next connection uses it.
-        Some(_) => {}
-        None => report_failure(&peer, &reason),
-    }
-    reason.into()
 }
 
 impl AsyncRead for ReadHalf {
@@ -132,10 +100,17 @@ impl AsyncRead for ReadHalf {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let ReadHalf { wire, watch, dialled } = self.get_mut();
-        let before = buffer.filled().len();
-        let read = ready!(Pin::new(wire).poll_read(cx, buffer));
-        Poll::Ready(watch.check(read, &buffer.filled()[before..], dialled.as_ref()))
+        let (half, before) = (self.get_mut(), buffer.filled().len());
+        if let Err(error) = ready!(Pin::new(&mut half.wire).poll_read(cx, buffer)) {
+            return Poll::Ready(Err(Reason::of(&error).map_or(error, |reason| half.report(reason))));
+        }
+        if std::mem::take(&mut half.is_unchecked)
+            && matches!(buffer.filled().get(before), Some(&(ALERT | HANDSHAKE)))
+        {
+            let text = "it uses TLS, and this process has no [tls] in its configuration";
+            return Poll::Ready(Err(half.report(Reason::new("tls", text))));
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

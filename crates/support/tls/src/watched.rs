@@ -44,20 +44,17 @@ impl From<rustls::Error> for BadFiles {
     }
 }
 
-/// A TLS configuration that is built from files.
-pub trait FromFiles: Sized + Send + Sync {
-    /// Builds it again from changed files, in the order of the paths.
-    fn rebuild(&self, files: &[File]) -> Result<Self, BadFiles>;
-
-    /// The certificate whose expiry is reported.
-    fn certificate(&self) -> Option<&Certificate>;
-}
+/// A TLS configuration, with the certificate whose expiry is reported.
+pub type Built<T> = Result<(T, Option<Certificate>), BadFiles>;
+/// Builds a configuration from files, in the order of the paths.
+type Build<T> = Box<dyn Fn(&[File]) -> Built<T> + Send + Sync>;
 
 /// The present configuration, and the files that it is built from.
 pub struct Watched<T> {
     /// Labels log lines and metrics.
     what: &'static str,
     paths: Vec<PathBuf>,
+    build: Build<T>,
     current: ArcSwap<T>,
     checks: Mutex<Checks>,
 }
@@ -68,20 +65,24 @@ struct Checks {
     reported: Option<BadFiles>,
 }
 
-impl<T: FromFiles> Watched<T> {
-    /// Reads the files; `make` builds the first configuration, [`FromFiles::rebuild`] the later ones.
+impl<T: Send + Sync + 'static> Watched<T> {
+    /// Reads the files and builds the first configuration.
     pub fn new(
         what: &'static str,
         paths: Vec<PathBuf>,
-        make: impl FnOnce(&[File]) -> Result<T, BadFiles>,
-    ) -> Result<Watched<T>, BadFiles> {
+        build: impl Fn(&[File]) -> Built<T> + Send + Sync + 'static,
+    ) -> Result<Arc<Watched<T>>, BadFiles> {
         let used = read(&paths)?;
-        let made = make(&used)?;
-        let checks = Checks { seen: used.clone(), used, reported: None };
-        let watched =
-            Watched { what, paths, current: ArcSwap::from_pointee(made), checks: Mutex::new(checks) };
-        watched.report("In use");
-        Ok(watched)
+        let (built, certificate) = build(&used)?;
+        report(what, certificate, "In use");
+        let checks = Mutex::new(Checks { seen: used.clone(), used, reported: None });
+        Ok(Arc::new(Watched {
+            what,
+            paths,
+            build: Box::new(build),
+            current: ArcSwap::from_pointee(built),
+            checks,
+        }))
     }
 
     pub fn current(&self) -> Arc<T> {
@@ -89,10 +90,7 @@ impl<T: FromFiles> Watched<T> {
     }
 
     /// Checks the files every [`EVERY`]. Never returns.
-    pub async fn keep_fresh(self: Arc<Self>)
-    where
-        T: 'static,
-    {
+    pub async fn keep_fresh(self: Arc<Self>) {
         loop {
             tokio::time::sleep(EVERY).await;
             let watched = self.clone();
@@ -104,14 +102,8 @@ impl<T: FromFiles> Watched<T> {
     /// Checks the files once.
     pub fn check_files(&self) {
         let mut checks = self.checks.lock();
-        match self.changed(&mut checks) {
-            Ok(None) => {}
-            Ok(Some(made)) => {
-                self.current.store(Arc::new(made));
-                checks.reported = None;
-                counter!(RELOADS, "outcome" => "used").increment(1);
-                self.report("Changed, and in use for new connections");
-            }
+        match self.reload(&mut checks) {
+            Ok(()) => {}
             // Tried again silently: a file may be half written, or a certificate valid from tomorrow on.
             Err(bad) if checks.reported.as_ref() == Some(&bad) => {}
             Err(bad) => {
@@ -122,24 +114,25 @@ impl<T: FromFiles> Watched<T> {
         }
     }
 
-    fn changed(&self, checks: &mut Checks) -> Result<Option<T>, BadFiles> {
+    fn reload(&self, checks: &mut Checks) -> Result<(), BadFiles> {
         let now = read(&self.paths)?;
         let settled = checks.seen == now;
         checks.seen = now;
-        if !settled || checks.seen == checks.used {
-            return Ok(None);
+        if settled && checks.seen != checks.used {
+            let (built, certificate) = (self.build)(&checks.seen)?;
+            self.current.store(Arc::new(built));
+            (checks.used, checks.reported) = (checks.seen.clone(), None);
+            counter!(RELOADS, "outcome" => "used").increment(1);
+            report(self.what, certificate, "Changed, and in use for new connections");
         }
-        let made = self.current.load().rebuild(&checks.seen)?;
-        checks.used.clone_from(&checks.seen);
-        Ok(Some(made))
+        Ok(())
     }
+}
 
-    fn report(&self, event: &str) {
-        let current = self.current.load();
-        let Some(Certificate { serial, expires, .. }) = current.certificate() else { return };
-        gauge!(EXPIRES, "for" => self.what).set(expires.as_second() as f64);
-        info!(what = self.what, serial, %expires, "{event}");
-    }
+fn report(what: &'static str, certificate: Option<Certificate>, event: &str) {
+    let Some(Certificate { serial, expires, .. }) = certificate else { return };
+    gauge!(EXPIRES, "for" => what).set(expires.as_second() as f64);
+    info!(what, serial, %expires, "{event}");
 }
 
 impl File {
