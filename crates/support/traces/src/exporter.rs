@@ -81,26 +81,18 @@ impl Exporter {
     pub async fn run(mut self, mut queued: mpsc::Receiver<Item>) {
         while let Some(first) = queued.recv().await {
             let (mut spans, mut flushed) = (Vec::new(), None);
-            let mut take = |item| match item {
-                Item::Span(source, span) => spans.push((source, span)),
-                Item::Flush(done) => flushed = Some(done),
-            };
-            let is_flush = matches!(first, Item::Flush(_));
-            take(first);
-            if !is_flush {
-                let gather = async {
-                    for _ in 1..MAX_BATCH {
-                        let Some(item) = queued.recv().await else { return };
-                        let is_flush = matches!(item, Item::Flush(_));
-                        take(item);
-                        if is_flush {
-                            return;
-                        }
+            let gather = async {
+                let mut next = Some(first);
+                while let Some(item) = next {
+                    match item {
+                        Item::Span(source, span) => spans.push((source, span)),
+                        Item::Flush(done) => return flushed = Some(done),
                     }
-                };
-                // On a timeout the spans received so far are sent.
-                let _ = timeout(BATCH_DELAY, gather).await;
-            }
+                    next = if spans.len() < MAX_BATCH { queued.recv().await } else { None };
+                }
+            };
+            // On a timeout the spans received so far are sent.
+            let _ = timeout(BATCH_DELAY, gather).await;
             if !spans.is_empty() {
                 self.send(spans).await;
             }

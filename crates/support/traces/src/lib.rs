@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 pub use exporter::BadCollector;
 use exporter::{Exporter, Item};
 pub use open_requests::OpenRequests;
+pub use proto::otlp::SpanKind;
 
 /// The connection of this process to the collector. Clones share it; the default one drops all spans.
 ///
@@ -67,14 +68,6 @@ pub struct Span {
     pub end: SystemTime,
     pub values: Vec<(&'static str, AttributeValue)>,
     pub is_failure: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SpanKind {
-    Internal,
-    Server,
-    Client,
-    Producer,
 }
 
 #[derive(Clone, Debug)]
@@ -175,18 +168,12 @@ impl Span {
             let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
             u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
         };
-        let kind = match self.kind {
-            SpanKind::Internal => otlp::SpanKind::Internal,
-            SpanKind::Server => otlp::SpanKind::Server,
-            SpanKind::Client => otlp::SpanKind::Client,
-            SpanKind::Producer => otlp::SpanKind::Producer,
-        };
         otlp::Span {
             trace_id: trace.to_vec().into(),
             span_id: self.id.0.to_vec().into(),
             parent_span_id: self.parent.map(|parent| parent.0.to_vec()).unwrap_or_default().into(),
             name: self.name.to_owned(),
-            kind: kind.into(),
+            kind: self.kind.into(),
             start_time_unix_nano: nanoseconds(self.start),
             // The system clock may have been set back.
             end_time_unix_nano: nanoseconds(self.end.max(self.start)),
