@@ -8,15 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
-use proxy::observer::ObserverSettings;
-use proxy::oversize::OversizePolicy;
-use proxy::upstream::UpstreamSettings;
-use proxy::upstream::failover::FailoverSettings;
-use proxy::upstream::health::HealthSettings;
 use proxy::upstream::relay::Path;
-use proxy::upstream::routing_policy::RoutingPolicy;
 use proxy::upstream::servers::{Server, ServerList, Service, Target};
-use proxy::{Note, Proxy, Settings, Unsent, keep_alive, pending_requests, throttle};
+use proxy::{Note, Proxy, Settings, Timings, Unsent};
 use sip::{Instant, Limits, Message, Secret, Transport};
 
 use crate::calls;
@@ -225,60 +219,36 @@ impl proxy::Network for Wires<'_> {
 }
 
 fn settings() -> Settings {
-    Settings {
-        trusted_peers: Vec::new(),
-        message: Limits::default(),
-        pending: pending_requests::PendingSettings {
-            requests: 1_000,
-            bytes: 1 << 20,
-            patience: Duration::from_secs(1),
-            hold: Duration::from_secs(3),
-            pause: Duration::from_millis(500),
-            give_up: Duration::from_secs(32),
-            answered: 1_000,
-        },
-        requests_per_source: throttle::DEFAULT_RATE,
-        refusals_per_source: throttle::RefusalLimits::default(),
-        live: Duration::from_millis(750),
-        retry_after: Duration::from_secs(1),
-        keep_alive: keep_alive::KeepAliveSettings { silence: Duration::ZERO, flows: 0 },
-        oversize_udp: OversizePolicy::Send,
-        reconnects: true,
-        datagram: 1_300,
-        upstream_hold: Duration::ZERO,
-        upstream: Some(upstream()),
-        observer: Some(ObserverSettings {
-            calls: 1_000,
-            phones: 1_000,
-            max_call: Duration::from_secs(7_200),
-        }),
-        incoming: 1_000,
-        keeps_messages: true,
-    }
-}
-
-fn upstream() -> UpstreamSettings {
     let second = Duration::from_secs(1);
-    UpstreamSettings {
+    Settings {
+        has_upstream: true,
         // The phones register at the managers, and desk phones at another domain.
-        policy: RoutingPolicy {
-            registers: false,
-            feature_code: String::new(),
-            events: vec!["presence".into()],
+        upstream_registers: false,
+        upstream_path: Path::Never,
+        keep_alive: Duration::ZERO,
+        limits: proxy::Limits {
+            inner_message: Limits::default(),
+            window: 1_000,
+            window_bytes: 1 << 20,
+            answered: 1_000,
+            relayed: 1_000,
+            relayed_bytes: 1 << 20,
+            relayed_per_source: 1_000,
+            relayed_ways: 1_000,
+            observed_calls: 1_000,
+            observed_phones: 1_000,
+            ..proxy::Limits::default()
         },
-        path: Path::Never,
-        has_tls: false,
-        failover: FailoverSettings {
-            requests: 1_000,
-            bytes: 1 << 20,
-            of_source: 1_000,
-            taken: 1_000,
-            silence: 4 * second,
-            give_up: 32 * second,
+        timings: Timings {
+            retry_after: second,
             ringing: 180 * second,
-            shun: 30 * second,
+            upstream_probe: second,
+            upstream_idle: 30 * second,
+            upstream_silence: 4 * second,
+            upstream_hold: Duration::ZERO,
+            ..Timings::default()
         },
-        health: HealthSettings { probe: second, idle: 30 * second, silence: 4 * second },
+        ..Settings::default()
     }
 }
 

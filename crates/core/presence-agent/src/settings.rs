@@ -1,11 +1,15 @@
 //! The settings of `[manager]` that decide how the agent serves phones.
 
+use serde::Deserialize;
 use sip::digest::Algorithm;
 
-#[derive(Clone, Debug)]
+/// A field without `skip` is a key of `[manager]`; `vedette.toml` explains each key.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 pub struct Settings {
     /// The digest algorithms to offer, one header each in this order. RFC 8760 wants the strongest first, but some
     /// clients (SIPp 3.6 among them) read only the first header and support only MD5.
+    #[serde(skip)]
     pub algorithms: Vec<Algorithm>,
     /// Prefixes of User-Agent values that are offered MD5 alone: these clients fail if any challenge has an
     /// algorithm they do not support.
@@ -22,8 +26,11 @@ pub struct Settings {
     pub expose_remote: bool,
     /// The prefix of a dialled status, such as `*48`; empty disables feature codes.
     pub feature_code: String,
+    #[serde(skip)]
     pub subscribe: Expires,
+    #[serde(skip)]
     pub publish: Expires,
+    #[serde(skip)]
     pub register: Expires,
     /// Whether a watcher waits for approval if a client stored the presentity's rules and no rule matches. `None`: only in a
     /// cluster that was founded at level 3 or later.
@@ -34,7 +41,8 @@ pub struct Settings {
 
 /// Granted lifetimes in seconds. A shorter one than `min` is refused with 423, a longer one than `max` is
 /// shortened.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 pub struct Expires {
     pub min: u32,
     pub default: u32,
@@ -43,14 +51,29 @@ pub struct Expires {
 
 impl Settings {
     pub fn for_tests() -> Settings {
+        let (md5_only, feature_code) = Default::default();
         Settings {
             algorithms: vec![Algorithm::Md5],
-            md5_only: Vec::new(),
+            md5_only,
             trust_asserted_identity: false,
+            feature_code,
+            ..Settings::default()
+        }
+    }
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings {
+            algorithms: vec![Algorithm::Md5, Algorithm::Sha256],
+            // baresip 1.0 answers no challenge if any of them has SHA-256.
+            md5_only: vec!["baresip v0.".into(), "baresip v1.".into()],
+            // Dispatchers remove the header from all requests except those of trusted peers.
+            trust_asserted_identity: true,
             check_nc: false,
             end_on_timeout: false,
             expose_remote: false,
-            feature_code: String::new(),
+            feature_code: "*48".into(),
             subscribe: Expires::default(),
             publish: Expires::default(),
             register: Expires::default(),

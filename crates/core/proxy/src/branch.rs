@@ -205,17 +205,7 @@ pub fn ping_sequence(branch: &str) -> Option<u32> {
 
 /// Returns the keys of the requests that a CANCEL may refer to: it differs from its request only in the method (RFC 3261 9.1).
 pub fn cancelled(cancel: &Message, checked: &Checked, flow: &Flow) -> impl Iterator<Item = Key> {
-    const METHODS: [Method; 8] = [
-        Method::Subscribe,
-        Method::Publish,
-        Method::Register,
-        Method::Options,
-        Method::Message,
-        Method::Notify,
-        Method::Invite,
-        Method::Refer,
-    ];
-    METHODS.iter().map(move |method| key(cancel, checked, method.as_str(), flow))
+    Method::CANCELLABLE.iter().map(move |method| key(cancel, checked, method.as_str(), flow))
 }
 
 /// Returns the To-tag of a response that this proxy creates: the same for every retransmission of the request.

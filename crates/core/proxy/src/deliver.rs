@@ -122,7 +122,7 @@ impl Deliverer {
         if let Some(flow) = local.inner_token(route).and_then(open) {
             return Some(Some(flow));
         }
-        let uri = Uri::parse(NameAddr::parse(route)?.uri).ok()?;
+        let uri = forward::route_uri(route)?;
         let flow = uri.user.and_then(open);
         (flow.is_some() || local.is_local(&uri)).then_some(flow)
     }

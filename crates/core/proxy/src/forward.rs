@@ -65,11 +65,7 @@ impl Forwarder {
         if !has_tag || matches!(request.method(), Method::Register | Method::Publish) {
             return false;
         }
-        let mut routes = request.values(Name::Route).filter_map(NameAddr::parse);
-        routes.any(|route| {
-            let uri = Uri::parse(route.uri).ok();
-            uri.and_then(|uri| uri.user).is_some_and(|token| FlowToken::open(token, &self.flow_key).is_some())
-        })
+        request.values(Name::Route).any(|route| self.has_token(route))
     }
 
     /// Removes the Routes to this proxy. Their tokens are not used: the request arrived over the phone's present flow, and the
@@ -125,15 +121,11 @@ impl Forwarder {
 
     /// Matches this proxy's addresses, and any Route with a valid flow token: that is the inner address of another dispatcher.
     fn is_own_route(&self, route: &[u8], local: &LocalAddresses) -> bool {
-        let Some(uri) = NameAddr::parse(route).and_then(|route| Uri::parse(route.uri).ok()) else {
-            return false;
-        };
-        local.is_local(&uri) || self.has_token(route)
+        route_uri(route).is_some_and(|uri| local.is_local(&uri)) || self.has_token(route)
     }
 
     fn has_token(&self, route: &[u8]) -> bool {
-        let uri = NameAddr::parse(route).and_then(|route| Uri::parse(route.uri).ok());
-        uri.and_then(|uri| uri.user).is_some_and(|token| FlowToken::open(token, &self.flow_key).is_some())
+        route_uri(route).and_then(|uri| FlowToken::open(uri.user?, &self.flow_key)).is_some()
     }
 
     /// Removes P-Asserted-Identity unless the sender is a trusted peer (RFC 3325).
@@ -174,10 +166,14 @@ impl Forwarder {
     }
 }
 
+/// Parses the URI in a Route or Record-Route.
+pub(crate) fn route_uri(route: &[u8]) -> Option<Uri<'_>> {
+    Uri::parse(NameAddr::parse(route)?.uri).ok()
+}
+
 /// Returns whether a Route has a host name and nothing else.
 fn is_host_name(route: &[u8]) -> bool {
-    let uri = NameAddr::parse(route).and_then(|route| Uri::parse(route.uri).ok());
-    uri.is_some_and(|uri| uri.user.is_none() && uri.socket_addr().is_none())
+    route_uri(route).is_some_and(|uri| uri.user.is_none() && uri.socket_addr().is_none())
 }
 
 /// Returns the flow over which a phone gets requests. Some phones on UDP send from another port than they listen on. If no NAT is

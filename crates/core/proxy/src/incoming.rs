@@ -1,8 +1,7 @@
 //! Calls and messages of the upstream to phones, which first go by the rules of the called user.
 //!
-//! A manager answers an OPTIONS as it would answer the call (RFC 3261 section 11.2): 200 lets it ring, 302 names another target,
-//! 480 refuses it. The upstream gets these responses, because it routes and bills. A 200 can name targets for a busy and for an
-//! unanswered phone, in the words of RFC 5806; their calls get the 302 later.
+//! A manager returns a [`CallDecision`]. The upstream gets its 302 or 480, because the upstream routes and bills. A call whose phone is
+//! busy or does not answer gets the 302 later.
 //!
 //! A call is never lost because of this: without an answer within [`PATIENCE`], and without room here, it rings.
 //!
@@ -11,8 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
-use sip::{Contacts, FlowToken, Instant, Message, Method, Name, NameAddr, ResponseWriter};
+use sip::control::{Answer, CallDecision};
+use sip::{FlowToken, Instant, Message, Method, Name, NameAddr};
 
 use crate::branch::Key;
 use crate::local_addresses::Flow;
@@ -60,19 +59,6 @@ enum Phase {
     Diverted { target: String, pause: Duration },
     /// The phone never had it.
     Answered(Answer),
-}
-
-/// The response to the upstream, instead of the phone's.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Answer {
-    Elsewhere {
-        target: String,
-    },
-    Refused {
-        reason: String,
-    },
-    /// The user blocks the sender of a message.
-    Forbidden,
 }
 
 /// What the proxy must do.
@@ -141,39 +127,25 @@ impl Incoming {
         }
     }
 
-    /// Handles the decision of a manager; `None` if no manager can be asked.
-    pub fn decided(&mut self, key: Key, decision: Option<&Message>, now: Instant) -> Step {
+    /// Handles the decision of a manager. Only a call is forwarded, and only a message is forbidden.
+    pub fn decided(&mut self, key: Key, decision: CallDecision, now: Instant) -> Step {
         let Some(held) = self.held.get(&key).filter(|held| held.phase == Phase::Asked) else {
             return Step::Wait;
         };
         let request = held.request.clone();
         let is_call = request.message.method() == Method::Invite;
-        let (mut if_busy, mut if_unanswered, mut always) = (None, None, None);
-        if let Some(Ok(Contacts::List(contacts))) = decision.map(Message::contacts) {
-            for contact in &contacts {
-                let target = Some(contact.uri.to_owned());
-                match contact.param("reason").flatten() {
-                    Some(BUSY) => if_busy = target,
-                    Some(UNANSWERED) => {
-                        let seconds = contact.param("after").flatten().and_then(|after| after.parse().ok());
-                        if_unanswered = target.zip(seconds);
-                    }
-                    _ => always = target,
-                }
+        match (decision, is_call) {
+            (CallDecision::Ring { if_busy, if_unanswered }, true) => {
+                self.deliver(key, if_busy, if_unanswered, now)
+            }
+            (CallDecision::Ring { .. } | CallDecision::Answer(Answer::Elsewhere { .. }), false)
+            | (CallDecision::Answer(Answer::Forbidden), true) => self.deliver(key, None, None, now),
+            (CallDecision::Answer(answer), _) => {
+                self.set(key, Phase::Answered(answer.clone()), now + REPEATS);
+                return Step::Answer(request, answer);
             }
         }
-        let answer = match (decision.and_then(Message::status), always) {
-            (Some(302), Some(target)) if is_call => Answer::Elsewhere { target },
-            (Some(403), _) if !is_call => Answer::Forbidden,
-            (Some(480), _) => Answer::Refused { reason: decision.map_or("", Message::reason).to_owned() },
-            _ => {
-                let only_calls = |target: Option<_>| target.filter(|_| is_call);
-                self.deliver(key, only_calls(if_busy), if_unanswered.filter(|_| is_call), now);
-                return Step::Deliver(request);
-            }
-        };
-        self.set(key, Phase::Answered(answer.clone()), now + REPEATS);
-        Step::Answer(request, answer)
+        Step::Deliver(request)
     }
 
     /// Handles a response of the phone. Returns what the upstream gets: the response, unless there is another answer.
@@ -291,36 +263,12 @@ impl Incoming {
     }
 }
 
-/// The reasons of RFC 5806 section 4.2.
-const BUSY: &str = "user-busy";
-const UNANSWERED: &str = "no-answer";
-
 impl Request {
     /// Returns the URI of the caller as the upstream asserts it, else From.
     pub fn caller(&self) -> &str {
         let asserted = self.message.values(Name::PAssertedIdentity).find_map(NameAddr::parse);
         let caller = asserted.or_else(|| self.message.from().ok());
         caller.map_or("", |caller| caller.uri)
-    }
-}
-
-impl Answer {
-    pub fn status(&self) -> u16 {
-        match self {
-            Answer::Elsewhere { .. } => 302,
-            Answer::Refused { .. } => 480,
-            Answer::Forbidden => 403,
-        }
-    }
-
-    pub fn response(&self, request: &Message, to_tag: &str) -> Bytes {
-        let response = ResponseWriter::new(request, self.status()).to_tag(to_tag);
-        match self {
-            Answer::Elsewhere { target } => response.header("Contact", format_args!("<{target}>")).finish(),
-            Answer::Forbidden => response.finish(),
-            Answer::Refused { reason } if reason.is_empty() => response.finish(),
-            Answer::Refused { reason } => response.reason(reason).finish(),
-        }
     }
 }
 

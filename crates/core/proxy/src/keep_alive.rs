@@ -17,14 +17,6 @@ use sip::Instant;
 /// treat a datagram of length 0 as an error of their socket.
 pub const EMPTY: Bytes = Bytes::from_static(b"\r\n");
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeepAliveSettings {
-    /// A datagram is sent after this time without any; 0: never.
-    pub silence: Duration,
-    /// Flows kept open at most. Further flows are not kept open.
-    pub flows: usize,
-}
-
 /// A phone's address and the public listener that sends to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UdpFlow {
@@ -33,7 +25,9 @@ pub struct UdpFlow {
 }
 
 pub struct KeptFlows {
-    settings: KeepAliveSettings,
+    /// A datagram is sent after this time without any; 0: never.
+    silence: Duration,
+    max_flows: usize,
     flows: BTreeMap<UdpFlow, Kept>,
     /// When to check each flow next.
     due: BTreeSet<(Instant, UdpFlow)>,
@@ -49,8 +43,8 @@ struct Kept {
 }
 
 impl KeptFlows {
-    pub fn new(settings: KeepAliveSettings) -> KeptFlows {
-        KeptFlows { settings, flows: BTreeMap::new(), due: BTreeSet::new(), refused: 0 }
+    pub fn new(silence: Duration, max_flows: usize) -> KeptFlows {
+        KeptFlows { silence, max_flows, flows: BTreeMap::new(), due: BTreeSet::new(), refused: 0 }
     }
 
     /// Records a NOTIFY over this flow, for a subscription that ends after `expires`.
@@ -58,12 +52,12 @@ impl KeptFlows {
         let until = now + expires;
         if let Some(kept) = self.flows.get_mut(&flow) {
             *kept = Kept { last: now, until: kept.until.max(until) };
-        } else if self.settings.silence.is_zero() {
-        } else if self.flows.len() >= self.settings.flows {
+        } else if self.silence.is_zero() {
+        } else if self.flows.len() >= self.max_flows {
             self.refused += 1;
         } else {
             self.flows.insert(flow, Kept { last: now, until });
-            self.due.insert((now + self.settings.silence, flow));
+            self.due.insert((now + self.silence, flow));
         }
     }
 
@@ -83,11 +77,11 @@ impl KeptFlows {
                 self.flows.remove(&flow);
                 continue;
             }
-            let is_silent = now - kept.last >= self.settings.silence;
+            let is_silent = now - kept.last >= self.silence;
             if is_silent {
                 kept.last = now;
             }
-            self.due.insert((kept.last + self.settings.silence, flow));
+            self.due.insert((kept.last + self.silence, flow));
             if is_silent {
                 return Some(flow);
             }
@@ -156,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_silence_of_0_turns_keep_alives_off() {
-        let mut flows = KeptFlows::new(KeepAliveSettings { silence: Duration::ZERO, flows: 10 });
+        let mut flows = KeptFlows::new(Duration::ZERO, 10);
 
         flows.notified(flow(1), HOUR, at(0));
 
@@ -164,7 +158,7 @@ mod tests {
     }
 
     fn flows(most: usize) -> KeptFlows {
-        KeptFlows::new(KeepAliveSettings { silence: SILENCE, flows: most })
+        KeptFlows::new(SILENCE, most)
     }
 
     fn flow(port: u16) -> UdpFlow {

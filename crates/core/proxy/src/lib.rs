@@ -17,8 +17,10 @@ pub mod oversize;
 pub mod pending_requests;
 mod proxy;
 pub mod refusal;
+mod settings;
 pub mod throttle;
 pub mod upstream;
 
 pub use network::{DropReason, Network, Note, Queue, Unsent};
-pub use proxy::{Proxy, Settings};
+pub use proxy::Proxy;
+pub use settings::{Limits, Settings, Timings};

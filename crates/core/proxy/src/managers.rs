@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use placement::{NodeId, PresentityKey, rendezvous};
+pub use sip::control::Pong;
 use sip::{Instant, Message, Method};
 use smallvec::SmallVec;
 
@@ -18,15 +19,6 @@ pub struct Managers {
     known: Vec<Known>,
     /// Leads all groups, according to its last answer to a ping.
     leader: Option<ManagerId>,
-}
-
-/// The answer of a manager to a ping.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pong {
-    Declines,
-    Serves,
-    /// Serves, and leads all groups.
-    Leads,
 }
 
 struct Known {

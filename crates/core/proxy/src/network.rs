@@ -89,7 +89,7 @@ pub enum Note<'a> {
     Retried,
     /// A request got no final response in time.
     TimedOut,
-    /// A request to a phone on UDP exceeds [`crate::Settings::datagram`], and was handled in this way.
+    /// A request to a phone on UDP exceeds [`crate::Limits::datagram`], and was handled in this way.
     Oversize(OversizePolicy),
     /// No server of the upstream answers any longer.
     UpstreamSilent,

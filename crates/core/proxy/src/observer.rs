@@ -15,31 +15,25 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use limits::Cache;
 use placement::PresentityKey;
 use presence::format::dialog_info::Direction;
-use sip::{Instant, Message, Method, RecentTable};
+use sip::{Instant, Message, Method};
 
 use crate::branch::Key;
 use crate::local_addresses::Flow;
+use crate::settings::Settings;
 use call::{Call, CallKey, OtherParty};
 use phones::{Phone, Phones};
-
-/// The limits of what is observed.
-#[derive(Clone, Copy, Debug)]
-pub struct ObserverSettings {
-    /// Calls at most, each counted once per phone. Further ones are not observed.
-    pub calls: usize,
-    /// Registrations that are known at most. Calls of further phones are not observed.
-    pub phones: usize,
-    /// How long a call lasts at most.
-    pub max_call: Duration,
-}
 
 /// Call [`Self::register`], [`Self::registered`], [`Self::request`] and [`Self::response`] for messages after they were handled.
 /// Send what [`Self::poll_report`] returns, and pass in the result: [`Self::confirmed`], [`Self::refuted`] or [`Self::failed`].
 /// Call [`Self::handle_timeout`] at the time that [`Self::poll_timeout`] returns.
 pub struct Observer {
-    settings: ObserverSettings,
+    /// Calls at most, each counted once per phone. Further calls are not observed.
+    max_calls: usize,
+    /// How long a call lasts at most.
+    max_call: Duration,
     phones: Phones,
     calls: BTreeMap<CallKey, Call>,
     /// When each call is due.
@@ -47,7 +41,7 @@ pub struct Observer {
     /// The calls with a report without a response.
     sent: BTreeMap<Key, CallKey>,
     /// Whether the last INVITE within a call holds it. That counts when the INVITE is accepted.
-    offers: RecentTable<CallKey, bool>,
+    offers: Cache<CallKey, bool>,
     reports: VecDeque<Report>,
     next_report: u64,
     refused: u64,
@@ -75,14 +69,15 @@ const OFFERS: usize = 16_384;
 
 impl Observer {
     /// `seed` is random, so that the reports of two dispatchers, and of two starts of one, are never taken for copies.
-    pub fn new(settings: ObserverSettings, seed: u64) -> Observer {
+    pub fn new(settings: &Settings, seed: u64) -> Observer {
         Observer {
-            phones: Phones::new(settings),
-            settings,
+            phones: Phones::new(&settings.limits),
+            max_calls: settings.limits.observed_calls,
+            max_call: settings.max_call_duration,
             calls: BTreeMap::new(),
             timers: BTreeSet::new(),
             sent: BTreeMap::new(),
-            offers: RecentTable::new(OFFERS),
+            offers: Cache::new(OFFERS),
             reports: VecDeque::new(),
             next_report: seed,
             refused: 0,
@@ -120,7 +115,7 @@ impl Observer {
             Method::Invite | Method::Update if by_phone => {
                 if let (Some((call, _)), Some(holds)) = (CallKey::of(request, by_phone), sdp::holds(request))
                 {
-                    self.offers.put(call, holds);
+                    self.offers.insert(call, holds);
                 }
             }
             Method::Bye => self.hang_up(key, request, phone, by_phone, now),
@@ -153,7 +148,7 @@ impl Observer {
             }
             return;
         }
-        let (is_invite, max_call) = (response.method() == Method::Invite, self.settings.max_call);
+        let (is_invite, max_call) = (response.method() == Method::Invite, self.max_call);
         if is_invite
             && status < 300
             && !self.calls.contains_key(&key)
@@ -164,25 +159,19 @@ impl Observer {
             self.add(key.clone(), call);
         }
         match status {
-            // An UPDATE refreshes the session, and says nothing of the INVITE that may still ring.
-            200..300 if !is_invite => {
-                let holds = self.offers.get(&key);
-                self.offers.remove(&key);
+            200..300 => {
+                let holds = self.offers.remove(&key);
                 self.change(&key, now, |call| {
-                    call.refresh(response, max_call, now);
+                    match is_invite {
+                        true => call.answered(other, response, max_call, now),
+                        // An UPDATE refreshes the session, and says nothing of the INVITE that may still ring.
+                        false => call.refresh(response, max_call, now),
+                    }
                     call.hold(holds);
                 });
             }
             _ if !is_invite => {}
             ..200 => self.change(&key, now, |call| call.rings(other, now)),
-            200..300 => {
-                let holds = self.offers.get(&key);
-                self.offers.remove(&key);
-                self.change(&key, now, |call| {
-                    call.answered(other, response, max_call, now);
-                    call.hold(holds);
-                });
-            }
             // The calling phone may try again in the same dialog (RFC 3261 sections 8.1.3.4 and 8.1.3.5, RFC 4028 section 7.3).
             300..=399 | 401 | 407 | 413 | 415 | 416 | 420 | 422 if !by_phone => {
                 self.change(&key, now, |call| call.redirected(now));
@@ -210,7 +199,7 @@ impl Observer {
 
     /// The managers know that the call has ended.
     pub fn refuted(&mut self, key: Key, now: Instant) {
-        let max_call = self.settings.max_call;
+        let max_call = self.max_call;
         match self.sent.remove(&key) {
             Some(call) => self.change(&call, now, |call| {
                 call.end(max_call, now);
@@ -240,7 +229,7 @@ impl Observer {
             if let Some(report) = call.take_unconfirmed(now) {
                 self.sent.remove(&report);
             }
-            match call.expire(self.settings.max_call, now) {
+            match call.expire(self.max_call, now) {
                 true => self.remove(&key),
                 false => self.change(&key, now, |_| {}),
             }
@@ -293,7 +282,7 @@ impl Observer {
             (None, Some(user)) => self.add(key.clone(), Call::new(user, Phone::of(phone), None, other, now)),
             (None, None) => return,
         }
-        let max_call = self.settings.max_call;
+        let max_call = self.max_call;
         self.change(&key, now, |call| call.end(max_call, now));
     }
 
@@ -310,7 +299,7 @@ impl Observer {
         let is_other = |key: &CallKey, call: &Call| {
             call.invite == Some(invite) && call.rings_now() && answered.as_ref() != Some(key)
         };
-        let max_call = self.settings.max_call;
+        let max_call = self.max_call;
         for key in self.calls_where(response.call_id(), is_other) {
             self.change(&key, now, |call| call.end(max_call, now));
         }
@@ -349,7 +338,7 @@ impl Observer {
     }
 
     fn add(&mut self, key: CallKey, call: Call) {
-        if self.calls.len() >= self.settings.calls {
+        if self.calls.len() >= self.max_calls {
             self.refused += 1;
             return;
         }
@@ -365,7 +354,7 @@ impl Observer {
             let report = Key(u128::from(self.next_report));
             self.next_report = self.next_report.wrapping_add(1);
             self.sent.insert(report, key.clone());
-            let change = call.report(key, report, self.settings.max_call, now);
+            let change = call.report(key, report, self.max_call, now);
             self.reports.push_back(Report { key: report, user: call.user.clone(), change });
         }
         let due = call.next_timeout().max(now);

@@ -4,11 +4,11 @@
 //! phones and networks accept a fragmented datagram, so that is the default, and an operator can choose otherwise. Responses are
 //! not affected: they use the transport of their request.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use limits::Cache;
 use serde::Deserialize;
 use sip::Instant;
 
@@ -30,19 +30,19 @@ pub struct OversizeRequests {
     /// Largest size of a normal datagram, in bytes.
     most: usize,
     /// Phones that accepted no connection, and when that was.
-    unreachable: BTreeMap<SocketAddr, Instant>,
+    unreachable: Cache<SocketAddr, Instant>,
 }
 
 /// Time before another connection is tried to a phone that may support no TCP.
 const NO_TCP: Duration = Duration::from_secs(600);
 /// Time before another connection is tried to a phone or proxy that had one: it may be restarting.
 pub const RESTART: Duration = Duration::from_secs(10);
-/// Phones in `unreachable` at most; beyond that one is removed and gets another try.
+/// Phones in `unreachable` at most; beyond that the oldest are removed and get another try.
 const MOST_UNREACHABLE: usize = 16_384;
 
 impl OversizeRequests {
     pub fn new(policy: OversizePolicy, most: usize) -> OversizeRequests {
-        OversizeRequests { policy, most, unreachable: BTreeMap::new() }
+        OversizeRequests { policy, most, unreachable: Cache::new(MOST_UNREACHABLE) }
     }
 
     /// Returns what to do with a request of this length; `None` if it is small enough for a normal datagram.
@@ -55,15 +55,12 @@ impl OversizeRequests {
     }
 
     pub fn record_unreachable(&mut self, phone: SocketAddr, now: Instant) {
-        if self.unreachable.len() >= MOST_UNREACHABLE {
-            self.unreachable.pop_first();
-        }
         self.unreachable.insert(phone, now);
     }
 
     /// Returns whether the phone has accepted no connection within this time.
     pub fn was_unreachable(&self, phone: SocketAddr, within: Duration, now: Instant) -> bool {
-        self.unreachable.get(&phone).is_some_and(|at| now < *at + within)
+        self.unreachable.peek(&phone).is_some_and(|at| now < *at + within)
     }
 
     /// Returns whether a request of this length is sent over TCP for its size.

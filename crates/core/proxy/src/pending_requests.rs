@@ -5,7 +5,7 @@
 //! its sender has given up. Retries are harmless, because managers repeat their first response.
 //!
 //! If a manager refuses and still answers pings with 200, it is overloaded, and the sender soon gets 503. If no manager serves, as
-//! while the last one is replaced, a request waits for the first that does; after [`PendingSettings::hold`] the sender gets 503.
+//! while the last one is replaced, a request waits for the first that does; after [`Timings::hold`] the sender gets 503.
 //!
 //! The keys of answered requests are kept while their senders may retransmit them ([`answered`]): a retransmission that crossed the
 //! response is never answered 503.
@@ -22,6 +22,7 @@ use sip::Instant;
 
 use crate::branch::Key;
 use crate::managers::{ManagerHealths, ManagerId, Order};
+use crate::settings::{Limits, Timings};
 
 mod answered;
 mod pending_request;
@@ -30,29 +31,14 @@ use answered::Answered;
 use pending_request::PendingRequest;
 
 pub struct PendingRequests {
-    settings: PendingSettings,
+    limits: Limits,
+    timings: Timings,
     entries: BTreeMap<Key, PendingRequest>,
     answered: Answered,
     bytes: usize,
     admitted: u64,
     timers: BTreeSet<(Instant, Key)>,
     outputs: VecDeque<Output>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct PendingSettings {
-    pub requests: usize,
-    pub bytes: usize,
-    /// Time without a response after which the next manager is tried.
-    pub patience: Duration,
-    /// A request that no manager accepts is refused after this time.
-    pub hold: Duration,
-    /// Time between a refusal by all managers and the 503: a manager that stops has declined a ping by then.
-    pub pause: Duration,
-    /// Time after which a request is removed, and the key of an answered one.
-    pub give_up: Duration,
-    /// Keys of answered requests at most. Beyond that the oldest is removed, and a retransmission of it counts as new.
-    pub answered: usize,
 }
 
 /// What the caller must do.
@@ -79,14 +65,15 @@ pub enum Priority {
 pub struct Full;
 
 impl PendingRequests {
-    pub fn new(settings: PendingSettings) -> PendingRequests {
+    pub fn new(limits: &Limits, timings: &Timings) -> PendingRequests {
         // Pauses of 0 would repeat rounds without end.
         let at_least = |wait: Duration| wait.max(Duration::from_millis(1));
-        let (patience, pause) = (at_least(settings.patience), at_least(settings.pause));
+        let (patience, pause) = (at_least(timings.patience), at_least(timings.pause));
         PendingRequests {
-            settings: PendingSettings { patience, pause, ..settings },
+            limits: *limits,
+            timings: Timings { patience, pause, ..*timings },
             entries: BTreeMap::new(),
-            answered: Answered::new(settings.answered, settings.give_up),
+            answered: Answered::new(limits.answered, timings.give_up),
             bytes: 0,
             admitted: 0,
             timers: BTreeSet::new(),
@@ -183,7 +170,7 @@ impl PendingRequests {
                 return;
             }
             match self.entries.get_mut(&key) {
-                Some(entry) if entry.gives_up_at(&self.settings) > now => {
+                Some(entry) if entry.gives_up_at(&self.timings) > now => {
                     entry.begin_round();
                     self.advance(key, healths, now);
                 }
@@ -211,8 +198,8 @@ impl PendingRequests {
 
     fn is_full_for(&self, priority: Priority, length: usize) -> bool {
         let (requests, bytes) = match priority {
-            Priority::InDialog => (self.settings.requests, self.settings.bytes),
-            Priority::New => (self.settings.requests / 10 * 9, self.settings.bytes / 10 * 9),
+            Priority::InDialog => (self.limits.window, self.limits.window_bytes),
+            Priority::New => (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9),
         };
         self.entries.len() >= requests || self.bytes + length > bytes
     }
@@ -242,16 +229,16 @@ impl PendingRequests {
         let wait = match entry.next(healths) {
             Some((manager, request)) => {
                 self.outputs.push_back(Output::Send { key, manager, request, retry });
-                self.settings.patience
+                self.timings.patience
             }
-            None if !entry.is_refused() => entry.rest(self.settings.patience),
-            None => match entry.wait(healths, &self.settings, now) {
+            None if !entry.is_refused() => entry.rest(self.timings.patience),
+            None => match entry.wait(healths, &self.timings, now) {
                 Some(wait) => wait,
                 None => return self.refuse(key),
             },
         };
         self.timers.remove(&(entry.due, key));
-        entry.due = (now + wait).min(entry.gives_up_at(&self.settings).max(now));
+        entry.due = (now + wait).min(entry.gives_up_at(&self.timings).max(now));
         self.timers.insert((entry.due, key));
     }
 

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ipnet::IpNet;
-use sip::{Instant, Limits, Message, Method, Name, OwnRequests, Rate, Secret, Transport};
+use sip::{Instant, Message, Method, Name, OwnRequests, Secret, Transport};
 use smallvec::SmallVec;
 
 use crate::branch;
@@ -16,13 +15,13 @@ use crate::keep_alive::{KeptFlows, UdpFlow};
 use crate::local_addresses::{Flow, LocalAddresses};
 use crate::managers::Managers;
 use crate::network::{DropReason, Network, Note, Queue, Unsent};
-use crate::observer::{Observer, ObserverSettings};
+use crate::observer::Observer;
 use crate::oversize::{self, OversizePolicy, OversizeRequests};
 use crate::pending_requests::PendingRequests;
 use crate::refusal::{self, Refusal};
+use crate::settings::Settings;
 use crate::throttle::{Admission, Credentials, Excess, Source, Throttle};
-use crate::upstream::{self, Upstream};
-use crate::{keep_alive, pending_requests, throttle};
+use crate::upstream::Upstream;
 use undelivered::{Sender, Undelivered};
 
 mod called_users;
@@ -67,55 +66,24 @@ pub struct Proxy {
     is_draining: bool,
 }
 
-/// The settings of a proxy.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// Networks whose P-Asserted-Identity is trusted (RFC 3325) and whose requests are not throttled.
-    pub trusted_peers: Vec<IpNet>,
-    /// Limits of a message after the proxy has added its headers.
-    pub message: Limits,
-    pub pending: pending_requests::PendingSettings,
-    pub requests_per_source: Rate,
-    pub refusals_per_source: throttle::RefusalLimits,
-    /// A manager gets new requests for this time after it last answered a ping with 200.
-    pub live: Duration,
-    /// The value of Retry-After in a 503, and in the 480 of a throttled source.
-    pub retry_after: Duration,
-    pub keep_alive: keep_alive::KeepAliveSettings,
-    pub oversize_udp: OversizePolicy,
-    /// Whether a TCP connection that a phone has closed is opened again.
-    pub reconnects: bool,
-    /// Largest size in bytes of a normal datagram to a phone; see `oversize_udp`.
-    pub datagram: usize,
-    /// While the upstream is silent, a request waits for this time and is then answered 504.
-    pub upstream_hold: Duration,
-    pub upstream: Option<upstream::UpstreamSettings>,
-    /// Observes the calls to and from the upstream.
-    pub observer: Option<ObserverSettings>,
-    /// Calls from the upstream that go by the rules of the called user at most, at a time; further ones ring. 0: none does.
-    pub incoming: usize,
-    /// Managers keep the messages that the upstream does not deliver.
-    pub keeps_messages: bool,
-}
-
 impl Proxy {
     /// `secret` signs flow tokens and branches; `probe_key` is random, and makes the requests of this proxy different from others.
     pub fn new(settings: Settings, local: Arc<LocalAddresses>, secret: &Secret, probe_key: u64) -> Proxy {
-        let upstream = settings.upstream.clone().map(|settings| Upstream::new(settings, secret, probe_key));
+        let (Settings { limits, timings, .. }, has_upstream) = (&settings, settings.has_upstream);
+        let seed = probe_key ^ placement::hash(local.inner_via().as_bytes());
         Proxy {
             forwarder: Forwarder::new(secret, &settings.trusted_peers),
             deliverer: Deliverer::new(secret),
             managers: Managers::default(),
-            pending: PendingRequests::new(settings.pending),
-            throttle: Throttle::new(settings.requests_per_source, settings.refusals_per_source),
-            oversize: OversizeRequests::new(settings.oversize_udp, settings.datagram),
-            kept_flows: KeptFlows::new(settings.keep_alive),
-            observer: settings.observer.filter(|_| upstream.is_some()).map(|settings| {
-                Observer::new(settings, probe_key ^ placement::hash(local.inner_via().as_bytes()))
-            }),
-            incoming: (settings.incoming > 0).then(|| Incoming::new(settings.incoming)),
-            undelivered: settings.keeps_messages.then(Undelivered::new),
-            upstream,
+            pending: PendingRequests::new(limits, timings),
+            throttle: Throttle::new(limits.requests_per_source, limits.refusals_per_source),
+            oversize: OversizeRequests::new(settings.oversize_udp, limits.datagram),
+            kept_flows: KeptFlows::new(settings.keep_alive, limits.kept_flows),
+            upstream: has_upstream.then(|| Upstream::new(&settings, secret, probe_key)),
+            observer: (has_upstream && settings.observe_calls).then(|| Observer::new(&settings, seed)),
+            incoming: (settings.call_rules && limits.observed_calls > 0)
+                .then(|| Incoming::new(limits.observed_calls)),
+            undelivered: (has_upstream && settings.keeps_messages).then(Undelivered::new),
             own_requests: OwnRequests::new(secret),
             level: 0,
             is_draining: false,
@@ -241,7 +209,7 @@ impl Proxy {
             Err(refusal) => return self.refuse(request, from, refusal, network),
         };
         if sender == Sender::VerifiedByUpstream
-            && let Ok(message) = Message::parse(forwarded.bytes.clone(), &self.settings.message)
+            && let Some(message) = self.parse(forwarded.bytes.clone())
         {
             forwarded.bytes = self.own_requests.sign(&message);
         }
@@ -317,7 +285,7 @@ impl Proxy {
         network.note(Note::Throttled { excess, is_answered });
         if is_answered {
             // Many phones that were refused together do not come back together.
-            let wait = self.settings.retry_after.as_secs();
+            let wait = self.settings.timings.retry_after.as_secs();
             let spread = placement::hash(request.call_id().as_bytes()) % (wait + 1);
             let refusal = Refusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
             self.refuse(request, from, refusal, network);
@@ -363,8 +331,13 @@ impl Proxy {
         }
     }
 
+    /// Parses a message that this proxy has written or edited.
+    fn parse(&self, bytes: Bytes) -> Option<Message> {
+        Message::parse(bytes, &self.settings.limits.inner_message).ok()
+    }
+
     fn unavailable(&self) -> Refusal {
-        Refusal::Unavailable(self.settings.retry_after)
+        Refusal::Unavailable(self.settings.timings.retry_after)
     }
 
     fn refuse(&self, request: &Message, from: &Flow, refusal: Refusal, network: &mut dyn Network) {
@@ -381,7 +354,7 @@ impl Proxy {
         network: &mut dyn Network,
         response: impl FnOnce(&Message) -> Option<Bytes>,
     ) {
-        let noted = forward::with_source(request, from.remote, &self.settings.message);
+        let noted = forward::with_source(request, from.remote, &self.settings.limits.inner_message);
         let Some((noted, response)) =
             noted.and_then(|noted| response(&noted).map(|response| (noted, response)))
         else {
@@ -461,7 +434,7 @@ impl Proxy {
     }
 
     fn keeps_flows(&self) -> bool {
-        !self.settings.keep_alive.silence.is_zero()
+        !self.settings.keep_alive.is_zero()
     }
 }
 

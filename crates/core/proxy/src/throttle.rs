@@ -15,12 +15,10 @@
 //!
 //! Beyond [`RefusalLimits::sources`] the sources that were idle for longest are forgotten, with their counts.
 
-use sip::{Instant, LeakyBucket, Method, Rate, RecentTable, SourceNetwork};
+use limits::Cache;
+use sip::{Instant, LeakyBucket, Method, Rate, SourceNetwork};
 
 use crate::local_addresses::Flow;
-
-/// The default rate of requests of a source.
-pub const DEFAULT_RATE: Rate = Rate { per_second: 20_000.0, burst: 200_000 };
 
 /// Limits the refused requests of each source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +72,8 @@ pub enum Admission {
 pub struct Throttle {
     rate: Rate,
     limits: RefusalLimits,
-    refusals: RecentTable<Source, Count>,
-    requests: RecentTable<Source, Count>,
+    refusals: Cache<Source, Count>,
+    requests: Cache<Source, Count>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -115,7 +113,7 @@ impl Source {
 
 impl Throttle {
     pub fn new(rate: Rate, limits: RefusalLimits) -> Throttle {
-        let (refusals, requests) = (RecentTable::new(limits.sources), RecentTable::new(limits.sources));
+        let (refusals, requests) = (Cache::new(limits.sources), Cache::new(limits.sources));
         Throttle { rate, limits, refusals, requests }
     }
 
@@ -125,32 +123,26 @@ impl Throttle {
         if per_second == 0.0 {
             return Admission::Pass;
         }
-        let mut count = self.requests.get(&source).unwrap_or_default();
-        let admission = match count.requests.has_room(burst.into(), per_second, now) {
-            true => {
-                count.requests.raise(burst.into(), per_second, now);
-                Admission::Pass
-            }
-            false => refuse_or_drop(&mut count.answers, self.limits.answers, now),
-        };
-        self.requests.put(source, count);
-        admission
+        let count = self.requests.get_or_default(source);
+        if !count.requests.has_room(burst.into(), per_second, now) {
+            return refuse_or_drop(&mut count.answers, self.limits.answers, now);
+        }
+        count.requests.raise(burst.into(), per_second, now);
+        Admission::Pass
     }
 
     /// Returns whether a request outside a dialog is admitted.
     pub fn check_refusals(&mut self, source: Source, credentials: Credentials, now: Instant) -> Admission {
-        let Some(mut count) = self.refusals.get(&source) else { return Admission::Pass };
-        let most = match credentials {
+        let max = match credentials {
             Credentials::Absent => f64::from(self.limits.burst),
             Credentials::Present => self.ceiling(),
         };
-        if count.requests.has_room(most, f64::from(self.limits.per_second), now) {
-            return Admission::Pass;
+        // A dropped request counts as a use too, so that an active source is not forgotten.
+        let Some(count) = self.refusals.get(&source) else { return Admission::Pass };
+        match count.requests.has_room(max, f64::from(self.limits.per_second), now) {
+            true => Admission::Pass,
+            false => refuse_or_drop(&mut count.answers, self.limits.answers, now),
         }
-        let admission = refuse_or_drop(&mut count.answers, self.limits.answers, now);
-        // Also for dropped requests, so that an active source is not forgotten.
-        self.refusals.put(source, count);
-        admission
     }
 
     /// Counts a response to this source.
@@ -159,16 +151,13 @@ impl Throttle {
         if rate == 0.0 {
             return;
         }
-        let known = self.refusals.get(&source);
         if counts_as_refusal(status) {
-            let mut count = known.unwrap_or_default();
-            count.requests.raise(self.ceiling(), rate, now);
-            self.refusals.put(source, count);
+            let ceiling = self.ceiling();
+            self.refusals.get_or_default(source).requests.raise(ceiling, rate, now);
         } else if proves_identity(status, method)
-            && let Some(mut count) = known
+            && let Some(count) = self.refusals.get(&source)
         {
             count.requests.lower(rate, now);
-            self.refusals.put(source, count);
         }
     }
 
@@ -222,8 +211,10 @@ pub(crate) mod tests {
     /// The traffic of one defective phone. With a burst of 1,000, 3,200 requests are admitted, 210 refused and 29,860 dropped.
     #[test]
     fn of_33270_requests_in_22_seconds_a_tenth_is_admitted_and_few_are_refused() {
-        let mut throttle =
-            Throttle::new(DEFAULT_RATE, RefusalLimits { burst: 1_000, ..RefusalLimits::default() });
+        let mut throttle = Throttle::new(
+            crate::Limits::default().requests_per_source,
+            RefusalLimits { burst: 1_000, ..RefusalLimits::default() },
+        );
         let (mut admitted, mut refused, mut dropped) = (0, 0, 0);
         for n in 0..33_270 {
             let now = at(n * 22_000 / 33_270);

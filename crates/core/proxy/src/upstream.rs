@@ -13,9 +13,10 @@ use sip::{Instant, Message, RequestWriter, Scheme, Secret, Transport};
 use crate::branch::Key;
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
+use crate::settings::Settings;
 use failover::Failover;
 use health::UpstreamHealth;
-use relay::{Path, Relay, Relayed};
+use relay::{Relay, Relayed};
 use routing_policy::RoutingPolicy;
 use servers::{ServerList, Target, Targets};
 
@@ -40,25 +41,14 @@ pub struct Upstream {
     probes: u32,
 }
 
-/// The settings of the upstream.
-#[derive(Clone, Debug)]
-pub struct UpstreamSettings {
-    pub policy: RoutingPolicy,
-    pub path: Path,
-    /// Whether any server can be reached over TLS.
-    pub has_tls: bool,
-    pub failover: failover::FailoverSettings,
-    pub health: health::HealthSettings,
-}
-
 impl Upstream {
     /// `probe_key` is random.
-    pub fn new(settings: UpstreamSettings, secret: &Secret, probe_key: u64) -> Upstream {
+    pub fn new(settings: &Settings, secret: &Secret, probe_key: u64) -> Upstream {
         Upstream {
-            policy: settings.policy,
-            relay: Relay::new(secret, settings.path, settings.has_tls),
-            failover: Failover::new(settings.failover),
-            health: UpstreamHealth::new(settings.health, Instant(0)),
+            policy: RoutingPolicy::new(settings),
+            relay: Relay::new(secret, settings.upstream_path, settings.has_upstream_tls),
+            failover: Failover::new(&settings.limits, settings.timings),
+            health: UpstreamHealth::new(settings.timings, Instant(0)),
             servers: ServerList::default(),
             probe_key,
             probes: 0,

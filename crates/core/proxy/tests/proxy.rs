@@ -7,15 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
-use proxy::observer::ObserverSettings;
-use proxy::oversize::OversizePolicy;
-use proxy::upstream::UpstreamSettings;
-use proxy::upstream::failover::FailoverSettings;
-use proxy::upstream::health::HealthSettings;
 use proxy::upstream::relay::Path;
-use proxy::upstream::routing_policy::RoutingPolicy;
 use proxy::upstream::servers::{Server, ServerList, Service, Target};
-use proxy::{Network, Note, Proxy, Settings, Unsent, keep_alive, pending_requests, throttle};
+use proxy::{Network, Note, Proxy, Settings, Timings, Unsent};
 use sip::{FlowToken, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
 const PUBLIC: &str = "192.0.2.1:5060";
@@ -139,7 +133,7 @@ fn a_phone_that_registers_before_the_level_is_known_is_observed() {
 
 #[test]
 fn a_call_of_the_upstream_goes_by_the_decision_of_a_manager() {
-    let (mut proxy, mut sent) = (proxy_with(Some(upstream())), Sent::default());
+    let (mut proxy, mut sent) = (proxy_with(true), Sent::default());
     let servers = vec![Server::only(vec![address(SERVER)])];
     proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
     proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
@@ -308,7 +302,7 @@ fn a_sender_that_the_upstream_has_authenticated_needs_no_credentials_of_the_mana
 
 /// Returns a proxy with a live manager and a server of the upstream, and the flow of that server.
 fn proxy_with_server() -> (Proxy, Sent, Flow) {
-    let (mut proxy, mut sent) = (proxy_with(Some(upstream())), Sent::default());
+    let (mut proxy, mut sent) = (proxy_with(true), Sent::default());
     let servers = vec![Server::only(vec![address(SERVER)])];
     proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
     proxy.set_level(2);
@@ -316,63 +310,33 @@ fn proxy_with_server() -> (Proxy, Sent, Flow) {
     (proxy, sent, Flow { remote: address(SERVER), ..phone() })
 }
 
-fn upstream() -> UpstreamSettings {
-    let second = Duration::from_secs(1);
-    UpstreamSettings {
-        policy: RoutingPolicy {
-            registers: true,
-            feature_code: String::new(),
-            events: vec!["presence".into()],
-        },
-        path: Path::Never,
-        has_tls: false,
-        failover: FailoverSettings {
-            requests: 10,
-            bytes: 100_000,
-            of_source: 10,
-            taken: 10,
-            silence: 4 * second,
-            give_up: 32 * second,
-            ringing: 180 * second,
-            shun: 30 * second,
-        },
-        health: HealthSettings { probe: second, idle: 30 * second, silence: 4 * second },
-    }
-}
-
 fn proxy() -> Proxy {
-    proxy_with(None)
+    proxy_with(false)
 }
 
 /// Returns a proxy with one connected manager.
-fn proxy_with(upstream: Option<UpstreamSettings>) -> Proxy {
+fn proxy_with(has_upstream: bool) -> Proxy {
     let listeners = [(address(PUBLIC), ListenerProtocol::UdpAndTcp)];
     let local = LocalAddresses::new(address("10.0.0.1:7060"), &listeners, &["lab.test".to_owned()]);
+    let second = Duration::from_secs(1);
     let settings = Settings {
-        trusted_peers: Vec::new(),
-        message: Limits::default(),
-        pending: pending_requests::PendingSettings {
-            requests: 10,
-            bytes: 100_000,
-            patience: Duration::from_secs(1),
-            hold: Duration::from_secs(3),
-            pause: Duration::from_millis(500),
-            give_up: Duration::from_secs(32),
+        has_upstream,
+        upstream_path: Path::Never,
+        limits: proxy::Limits {
+            window: 10,
             answered: 10,
+            relayed: 10,
+            relayed_per_source: 10,
+            ..proxy::Limits::default()
         },
-        requests_per_source: throttle::DEFAULT_RATE,
-        refusals_per_source: throttle::RefusalLimits::default(),
-        live: Duration::from_millis(750),
-        retry_after: Duration::from_secs(5),
-        keep_alive: keep_alive::KeepAliveSettings { silence: Duration::from_secs(25), flows: 10 },
-        oversize_udp: OversizePolicy::Send,
-        reconnects: true,
-        datagram: 1_300,
-        upstream_hold: Duration::ZERO,
-        upstream,
-        observer: Some(ObserverSettings { calls: 10, phones: 10, max_call: Duration::from_secs(7_200) }),
-        incoming: 10,
-        keeps_messages: true,
+        timings: Timings {
+            upstream_probe: second,
+            upstream_idle: 30 * second,
+            upstream_silence: 4 * second,
+            upstream_hold: Duration::ZERO,
+            ..Timings::default()
+        },
+        ..Settings::default()
     };
     let mut proxy = Proxy::new(settings, Arc::new(local), &secret(), 0);
     proxy.set_managers([("manager-0", ManagerId(1))]);

@@ -5,6 +5,7 @@
 //! There is no tree of typed headers: a message keeps its received bytes, and headers are parsed when they are used.
 
 mod check;
+pub mod control;
 mod dialog;
 pub mod digest;
 pub mod digits;
@@ -19,10 +20,8 @@ mod leaky_bucket;
 mod line_ends;
 mod message;
 mod method;
-mod own_request;
 mod partial_head;
 mod rate_limiter;
-mod recent_table;
 mod request_key;
 mod secret;
 mod source_network;
@@ -35,6 +34,7 @@ mod wire;
 mod write;
 
 pub use check::Checked;
+pub use control::{ASKED_METHOD, LEADS, OwnRequests};
 pub use dialog::{Addressing, DialogId, route_set};
 pub use edit::Edit;
 pub use fault::{Fault, NotSip};
@@ -44,9 +44,7 @@ pub use header::{CSeq, Contacts, Event, Name, NameAddr, Params, SubscriptionStat
 pub use leaky_bucket::LeakyBucket;
 pub use message::Message;
 pub use method::Method;
-pub use own_request::{ASKED_METHOD, LEADS, OwnRequests};
 pub use rate_limiter::{Rate, RateLimiter, TooOften};
-pub use recent_table::RecentTable;
 pub use request_key::{RequestKey, RequestKeys, Sampling};
 pub use secret::{Secret, SigningKey, equal_in_constant_time, hex};
 pub use source_network::SourceNetwork;

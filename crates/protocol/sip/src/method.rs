@@ -3,68 +3,58 @@
 //! Methods are case-sensitive: `subscribe` is an unknown method. A request with an unknown method can be answered
 //! (405, 501), so it is a value and not an error; `Message::method_text` returns its text.
 
-/// The methods that the server uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Method {
-    Invite,
-    Ack,
-    Bye,
-    Cancel,
-    Options,
-    Register,
-    Subscribe,
-    Notify,
-    Publish,
-    Message,
-    Info,
-    Refer,
-    Update,
-    Prack,
-    Other,
+macro_rules! methods {
+    ($($variant:ident = $name:literal;)*) => {
+        /// The methods that the server uses.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Method {
+            $($variant,)*
+            Other,
+        }
+
+        impl Method {
+            /// Parses a method; `Other` if it is unknown.
+            pub fn parse(text: &str) -> Method {
+                match text {
+                    $($name => Method::$variant,)*
+                    _ => Method::Other,
+                }
+            }
+
+            /// Returns the name; empty for `Other`.
+            pub fn as_str(&self) -> &'static str {
+                match self {
+                    $(Method::$variant => $name,)*
+                    Method::Other => "",
+                }
+            }
+        }
+    };
+}
+
+methods! {
+    Invite = "INVITE";
+    Ack = "ACK";
+    Bye = "BYE";
+    Cancel = "CANCEL";
+    Options = "OPTIONS";
+    Register = "REGISTER";
+    Subscribe = "SUBSCRIBE";
+    Notify = "NOTIFY";
+    Publish = "PUBLISH";
+    Message = "MESSAGE";
+    Info = "INFO";
+    Refer = "REFER";
+    Update = "UPDATE";
+    Prack = "PRACK";
 }
 
 impl Method {
-    /// Parses a method; `Other` if it is unknown.
-    pub fn parse(text: &str) -> Method {
-        match text {
-            "INVITE" => Method::Invite,
-            "ACK" => Method::Ack,
-            "BYE" => Method::Bye,
-            "CANCEL" => Method::Cancel,
-            "OPTIONS" => Method::Options,
-            "REGISTER" => Method::Register,
-            "SUBSCRIBE" => Method::Subscribe,
-            "NOTIFY" => Method::Notify,
-            "PUBLISH" => Method::Publish,
-            "MESSAGE" => Method::Message,
-            "INFO" => Method::Info,
-            "REFER" => Method::Refer,
-            "UPDATE" => Method::Update,
-            "PRACK" => Method::Prack,
-            _ => Method::Other,
-        }
-    }
-
-    /// Returns the name; empty for `Other`.
-    pub fn as_str(&self) -> &'static str {
-        match self {
-            Method::Invite => "INVITE",
-            Method::Ack => "ACK",
-            Method::Bye => "BYE",
-            Method::Cancel => "CANCEL",
-            Method::Options => "OPTIONS",
-            Method::Register => "REGISTER",
-            Method::Subscribe => "SUBSCRIBE",
-            Method::Notify => "NOTIFY",
-            Method::Publish => "PUBLISH",
-            Method::Message => "MESSAGE",
-            Method::Info => "INFO",
-            Method::Refer => "REFER",
-            Method::Update => "UPDATE",
-            Method::Prack => "PRACK",
-            Method::Other => "",
-        }
-    }
+    /// The methods of the requests that a CANCEL may refer to.
+    pub const CANCELLABLE: [Method; 8] = {
+        use Method::{Invite, Message, Notify, Options, Publish, Refer, Register, Subscribe};
+        [Subscribe, Publish, Register, Options, Message, Notify, Invite, Refer]
+    };
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Limits a rate for each key, for a limited number of keys.
 
+use limits::Cache;
+
 use crate::leaky_bucket::LeakyBucket;
-use crate::recent_table::RecentTable;
 use crate::time::Instant;
 
 /// A rate and the burst allowed above it.
@@ -16,7 +17,7 @@ pub struct Rate {
 /// have their whole burst again.
 pub struct RateLimiter<K> {
     rate: Rate,
-    levels: RecentTable<K, LeakyBucket>,
+    levels: Cache<K, LeakyBucket>,
 }
 
 /// The key has reached its rate.
@@ -28,7 +29,7 @@ pub struct TooOften {
 
 impl<K: Ord> RateLimiter<K> {
     pub fn new(rate: Rate, keys: usize) -> RateLimiter<K> {
-        RateLimiter { rate, levels: RecentTable::new(keys) }
+        RateLimiter { rate, levels: Cache::new(keys) }
     }
 
     /// Counts an event if the rate allows it.
@@ -37,24 +38,22 @@ impl<K: Ord> RateLimiter<K> {
         if per_second == 0.0 {
             return Ok(());
         }
-        let mut level = self.levels.get(&key).unwrap_or_default();
+        let mut level = self.levels.peek(&key).copied().unwrap_or_default();
         if !level.has_room(burst, per_second, now) {
             return Err(TooOften { retry_after: level.seconds_until_room(burst, per_second, now) });
         }
         level.raise(burst, per_second, now);
-        self.levels.put(key, level);
+        self.levels.insert(key, level);
         Ok(())
     }
 
     /// Takes back the last event of the key.
     pub fn refund(&mut self, key: K, now: Instant) {
-        let Some(mut level) = self.levels.get(&key) else { return };
+        let Some(level) = self.levels.get(&key) else { return };
         level.lower(self.rate.per_second, now);
         if level.is_empty(self.rate.per_second, now) {
             // Otherwise invented keys would evict those that have events.
             self.levels.remove(&key);
-        } else {
-            self.levels.put(key, level);
         }
     }
 

@@ -9,6 +9,8 @@ mod comparison;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
+use percent_encoding::percent_decode_str;
+
 use crate::header::lex;
 use crate::header::params::Params;
 use crate::host;
@@ -154,24 +156,7 @@ impl Scheme {
 /// Decodes escapes: `%41` becomes `A`. Text whose escapes are not UTF-8 is returned unchanged, so that replacement
 /// characters never make two URIs equal.
 pub fn unescape(text: &str) -> Cow<'_, str> {
-    if !text.contains('%') {
-        return Cow::Borrowed(text);
-    }
-    let bytes = text.as_bytes();
-    let (mut plain, mut at) = (Vec::with_capacity(bytes.len()), 0);
-    while at < bytes.len() {
-        match escape(&bytes[at..]) {
-            Some(byte) => {
-                plain.push(byte);
-                at += 3;
-            }
-            None => {
-                plain.push(bytes[at]);
-                at += 1;
-            }
-        }
-    }
-    String::from_utf8(plain).map_or(Cow::Borrowed(text), Cow::Owned)
+    percent_decode_str(text).decode_utf8().unwrap_or(Cow::Borrowed(text))
 }
 
 /// Returns the text before and after the first `separator`, which must be ASCII.

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Deserialize;
+use settings::{milliseconds, seconds};
 use tls::{ExternalTlsFiles, InternalTls};
 
 use crate::accounts::Accounts;
 use crate::backend::http_json;
-use crate::breaker;
+use crate::breaker::BreakerRules;
 use crate::request::Method;
 
 pub struct Config {
@@ -34,19 +35,34 @@ pub enum AccountSource {
     Http { config: Box<http_json::Config>, files: ExternalTlsFiles, life: Duration },
 }
 
-/// The limits of calls to the back end, and the fallback.
-#[derive(Clone, Debug)]
+/// The limits of calls to the back end, and the fallback: the keys of `[auth]` besides the address and the source of the accounts.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 pub struct Rules {
     /// The timeout of a call. After it the fallback applies.
+    #[serde(rename = "deadline_ms", deserialize_with = "milliseconds")]
     pub deadline: Duration,
     /// Cached answers. At the limit the least recently used are evicted, which costs further calls.
     pub cache_entries: usize,
+    /// How long the answers of a file or an HTTP server are valid; a gRPC server sets its own time.
+    #[serde(rename = "cache_seconds", deserialize_with = "seconds")]
+    pub life: Duration,
     /// The time for which an expired answer is used while billing fails.
+    #[serde(rename = "stale_seconds", deserialize_with = "seconds")]
     pub stale_for: Duration,
     /// Concurrent calls. At the limit the fallback applies at once.
     pub in_flight: usize,
-    pub breaker: breaker::BreakerRules,
+    #[serde(with = "BreakerKeys")]
+    pub breaker: BreakerRules,
     pub when_down: WhenDown,
+}
+
+#[derive(Deserialize)]
+#[serde(remote = "BreakerRules", deny_unknown_fields, default = "BreakerRules::default")]
+struct BreakerKeys {
+    failures: u32,
+    #[serde(rename = "open_ms", deserialize_with = "milliseconds")]
+    open: Duration,
 }
 
 /// The fallback while billing fails and there is no cached answer, by method.
@@ -73,11 +89,18 @@ impl Default for Rules {
         Rules {
             deadline: Duration::from_millis(300),
             cache_entries: 100_000,
+            life: Duration::from_secs(60),
             stale_for: Duration::from_secs(3600),
             in_flight: 256,
-            breaker: breaker::BreakerRules { failures: 5, open: Duration::from_secs(1) },
+            breaker: BreakerRules::default(),
             when_down: WhenDown::default(),
         }
+    }
+}
+
+impl Default for BreakerRules {
+    fn default() -> BreakerRules {
+        BreakerRules { failures: 5, open: Duration::from_secs(1) }
     }
 }
 

@@ -9,8 +9,8 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
-use proxy::{DropReason, Proxy, Queue};
-use sip::{Frame, Transport};
+use proxy::{Proxy, Queue};
+use sip::{Message, Transport};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
-use crate::config::{Config, Endpoint, Listener, Manager};
+use crate::config::{Config, Endpoint};
 use crate::health::Health;
 use crate::inbound_links::InboundLinks;
 use crate::members::Members;
@@ -27,68 +27,85 @@ use crate::outbox::Outbox;
 use crate::receiver::Receiver;
 use crate::status::Status;
 use crate::tracer::Tracer;
-use crate::transport::connections::{self, Connections};
+use crate::transport::connections::Connections;
 use crate::transport::descriptors::Descriptors;
 use crate::transport::outbound_connections::{ConnectRequest, OutboundConnections};
-use crate::transport::phone::{PhoneListener, StreamProtocol};
-use crate::transport::udp::UdpPort;
-use crate::transport::{self, BindError, stream};
+use crate::transport::phone::PhoneListener;
+use crate::transport::{self, BindError};
 use crate::upstream::Upstream;
 
 /// A dispatcher with bound sockets; [`Dispatcher::serve_until`] runs it.
 pub struct Dispatcher {
     receiver: Arc<Receiver>,
     phone_listeners: Vec<PhoneListener>,
-    phone_tls: Option<tls::PhoneTls>,
     inner: TcpListener,
     listeners: Vec<SocketAddr>,
     inner_address: SocketAddr,
-    managers: watch::Receiver<Vec<Manager>>,
-    live: watch::Receiver<bool>,
     connect_requests: mpsc::Receiver<ConnectRequest>,
 }
 
 impl Dispatcher {
     /// Binds all configured addresses. Nothing is read or sent yet.
-    pub async fn bind(config: Config) -> Result<Dispatcher, BindError> {
+    pub async fn bind(mut config: Config) -> Result<Dispatcher, BindError> {
         Dispatcher::check(&config)?;
         let mut phone_listeners = Vec::new();
         let mut ports = Vec::new();
         let mut listeners = Vec::new();
         let mut advertised = Vec::new();
         for (position, listener) in config.listeners.iter().enumerate() {
-            let (phone_listener, port) = open(position, listener, &config)?;
-            let bound = bound(&phone_listener.listener, &listener.endpoint)?;
+            let address = listener.endpoint.bind;
+            let (socket, port) = match listener.protocol {
+                ListenerProtocol::UdpAndTcp => {
+                    transport::pair(address, &config.limits).map(|(tcp, udp)| (tcp, Some(udp)))?
+                }
+                secure if secure.over_tls() && config.phone_tls.is_none() => {
+                    return Err(BindError::NoCertificate(address));
+                }
+                _ => (transport::listener(address)?, None),
+            };
+            let bound = bound(&socket, &listener.endpoint)?;
             listeners.push(bound);
             let known_as = known_as(&listener.endpoint, bound);
             if advertised.iter().any(|(address, _)| *address == known_as) {
                 return Err(BindError::AdvertisedTwice(known_as));
             }
             advertised.push((known_as, listener.protocol));
-            phone_listeners.push(phone_listener);
+            phone_listeners.push(PhoneListener { listener: socket, position });
             ports.push(port);
         }
         let inner = transport::listener(config.inner.bind)?;
         let inner_address = bound(&inner, &config.inner)?;
         let inner_name = known_as(&config.inner, inner_address);
         let local = Arc::new(LocalAddresses::new(inner_name, &advertised, &config.domains));
-        let managers = config.managers.clone();
         let upstream = upstream(&config, &local)?;
-        let phone_tls = config.phone_tls.clone();
-        let (live, liveness) = watch::channel(false);
+        config.proxy.has_upstream = upstream.is_some();
+        config.proxy.has_upstream_tls =
+            config.upstream.as_ref().is_some_and(|upstream| upstream.tls.is_some());
+        let probe_key = RandomState::new().hash_one(0);
+        let mut proxy = Proxy::new(config.proxy.clone(), local.clone(), &config.secret, probe_key);
+        if let Some(upstream) = &upstream {
+            proxy.set_servers(upstream.known());
+        }
         let (outbound_connections, connect_requests) = OutboundConnections::new();
-        let receiver = receiver(config, local, ports, upstream, outbound_connections, live);
-        Ok(Dispatcher {
-            receiver: Arc::new(receiver),
-            phone_listeners,
-            phone_tls,
-            inner,
-            listeners,
-            inner_address,
-            managers,
-            live: liveness,
-            connect_requests,
-        })
+        let receiver = Arc::new(Receiver {
+            members: ArcSwap::from_pointee(Members::none()),
+            inbound_links: InboundLinks::default(),
+            proxy: Mutex::new(proxy),
+            connections: Connections::new(config.limits),
+            descriptors: Descriptors::new(config.descriptors, config.limits.reserved_descriptors),
+            health: Health::new(),
+            metrics: Metrics::registered(),
+            tracer: Tracer::new(config.traces.clone()),
+            leaving: AtomicBool::new(false),
+            started: Instant::now(),
+            port_check: Mutex::default(),
+            local,
+            ports,
+            upstream,
+            outbound_connections,
+            config,
+        });
+        Ok(Dispatcher { receiver, phone_listeners, inner, listeners, inner_address, connect_requests })
     }
 
     /// Checks a configuration without binding its addresses.
@@ -115,7 +132,7 @@ impl Dispatcher {
 
     /// Whether at least one manager serves.
     pub fn live(&self) -> watch::Receiver<bool> {
-        self.live.clone()
+        self.receiver.health.live()
     }
 
     /// Returns the status for probes.
@@ -133,27 +150,28 @@ impl Dispatcher {
             open_connections(self.connect_requests, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(outbound_connections));
         tasks.spawn(closing.clone().run_until_cancelled_owned(keep_upstream(receiver.clone())));
-        let members = keep_members(self.managers, receiver.clone(), tasks.clone(), closing.clone());
+        let members = keep_members(receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(members));
         let inner = serve_managers(self.inner, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(inner));
-        if let Some(phone_tls) = self.phone_tls {
+        if let Some(phone_tls) = receiver.config.phone_tls.clone() {
             tasks.spawn(closing.clone().run_until_cancelled_owned(phone_tls.keep_fresh()));
         }
         for phone_listener in self.phone_listeners {
-            spawn_udp(phone_listener.position, &receiver, &tasks, &closing);
+            let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
+            tasks.spawn(closing.clone().run_until_cancelled_owned(datagrams));
             let phones = phone_listener.serve(receiver.clone(), tasks.clone(), closing.clone());
             tasks.spawn(ending.clone().run_until_cancelled_owned(phones));
         }
         tasks.spawn(closing.clone().run_until_cancelled_owned(keep_time(receiver.clone())));
-        if !receiver.timings.keep_alive.is_zero() {
+        if !receiver.config.proxy.keep_alive.is_zero() {
             tasks.spawn(closing.clone().run_until_cancelled_owned(keep_flows(receiver.clone())));
         }
         if receiver.upstream.is_some() {
             receiver.metrics.upstream_live(true);
         }
         info!(listeners = ?self.listeners, inner = %self.inner_address, "The dispatcher is started");
-        let (possible, wanted) = (receiver.descriptors.for_phones(), receiver.limits.connections);
+        let (possible, wanted) = (receiver.descriptors.for_phones(), receiver.config.limits.connections);
         if possible < wanted {
             info!(
                 possible,
@@ -171,31 +189,13 @@ impl Dispatcher {
         }
         receiver.proxy.lock().drain();
         ending.cancel();
-        let is_answered = timeout(receiver.timings.last_answers, all_answered(&receiver)).await.is_ok();
+        let is_answered =
+            timeout(receiver.config.timings.last_answers, all_answered(&receiver)).await.is_ok();
         info!(is_answered, left = receiver.proxy.lock().pending(), "The dispatcher stops");
         closing.cancel();
         tasks.close();
         tasks.wait().await;
     }
-}
-
-fn open(
-    position: usize,
-    listener: &Listener,
-    config: &Config,
-) -> Result<(PhoneListener, Option<UdpPort>), BindError> {
-    let address = listener.endpoint.bind;
-    let protocol = StreamProtocol::of(listener.protocol, config.phone_tls.as_ref());
-    let protocol = protocol.ok_or(BindError::NoCertificate(address))?;
-    let (listener, port) = match listener.protocol {
-        ListenerProtocol::UdpAndTcp => {
-            transport::pair(address, &config.limits).map(|(tcp, udp)| (tcp, Some(udp)))?
-        }
-        ListenerProtocol::Tls | ListenerProtocol::Ws | ListenerProtocol::Wss => {
-            (transport::listener(address)?, None)
-        }
-    };
-    Ok((PhoneListener { listener, position, protocol }, port))
 }
 
 fn bound(socket: &TcpListener, endpoint: &Endpoint) -> Result<SocketAddr, BindError> {
@@ -216,90 +216,26 @@ fn upstream(config: &Config, local: &LocalAddresses) -> Result<Option<Upstream>,
     if wanted.destination.over_tls() && wanted.tls.is_none() {
         return Err(BindError::UpstreamTrust);
     }
-    let upstream = Upstream::new(wanted, &config.limits, &config.timings)?;
+    let upstream = Upstream::new(wanted, &config.limits)?;
     match upstream.unfaced(local) {
         Some(address) => Err(BindError::UpstreamFamily(address)),
         None => Ok(Some(upstream)),
     }
 }
 
-fn receiver(
-    config: Config,
-    local: Arc<LocalAddresses>,
-    ports: Vec<Option<UdpPort>>,
-    upstream: Option<Upstream>,
-    outbound_connections: OutboundConnections,
-    live: watch::Sender<bool>,
-) -> Receiver {
-    let probe_key = RandomState::new().hash_one(0);
-    let mut proxy = Proxy::new(config.proxy(), local.clone(), &config.secret, probe_key);
-    if let Some(upstream) = &upstream {
-        proxy.set_servers(upstream.known());
-    }
-    let (limits, timings) = (config.limits, config.timings);
-    Receiver {
-        cluster: config.cluster,
-        members: ArcSwap::from_pointee(Members::none()),
-        inbound_links: InboundLinks::default(),
-        proxy: Mutex::new(proxy),
-        connections: Connections::new(connections::ConnectionLimits {
-            total: limits.connections,
-            per_source: limits.connections_per_source,
-            queue: limits.connection_queue,
-            outbound_queue: limits.link_queue,
-            queues: limits.connection_queues,
-            partial_messages: limits.partial_messages,
-        }),
-        descriptors: Descriptors::new(config.descriptors, limits.reserved_descriptors),
-        health: Health::new(live),
-        metrics: Metrics::registered(),
-        tracer: Tracer::new(config.traces),
-        leaving: AtomicBool::new(false),
-        started: Instant::now(),
-        local,
-        ports,
-        upstream,
-        outbound_connections,
-        origins: config.origins,
-        proxies: config.proxies,
-        port_check: Mutex::default(),
-        internal_tls: config.internal_tls,
-        limits,
-        timings,
-    }
-}
-
-/// Starts the tasks for the UDP sockets of a public listener, if it has any.
-fn spawn_udp(position: usize, receiver: &Arc<Receiver>, tasks: &TaskTracker, closing: &CancellationToken) {
-    let sockets = receiver.ports[position].as_ref().map_or(0, UdpPort::sockets);
-    for socket in 0..sockets {
-        let receiver = receiver.clone();
-        let receive = async move {
-            let Some(port) = &receiver.ports[position] else { return };
-            let take = |bytes: Bytes, remote| {
-                let flow = Flow { transport: Transport::Udp, listener: position, remote, connection: 0 };
-                receiver.receive_from_phone(bytes.into(), &flow);
-            };
-            port.receive(socket, receiver.limits.batch, || receiver.batch(), take).await;
-        };
-        tasks.spawn(closing.clone().run_until_cancelled_owned(receive));
-    }
-    let receiver = receiver.clone();
-    let flush = async move {
-        if let Some(port) = &receiver.ports[position] {
-            port.flush().await;
-        }
+/// Receives at the UDP port of a public listener, if it has one.
+async fn receive_datagrams(listener: usize, receiver: Arc<Receiver>) {
+    let Some(port) = &receiver.ports[listener] else { return };
+    let take = |bytes: Bytes, remote| {
+        let flow = Flow { transport: Transport::Udp, listener, remote, connection: 0 };
+        receiver.receive_from_phone(bytes.into(), &flow);
     };
-    tasks.spawn(closing.clone().run_until_cancelled_owned(flush));
+    tokio::join!(port.receive(receiver.config.limits.batch, || receiver.batch(), take), port.flush());
 }
 
 /// Applies changes of the managers. When their sender is dropped, the last ones stay in use.
-async fn keep_members(
-    mut managers: watch::Receiver<Vec<Manager>>,
-    receiver: Arc<Receiver>,
-    tasks: TaskTracker,
-    closing: CancellationToken,
-) {
+async fn keep_members(receiver: Arc<Receiver>, tasks: TaskTracker, closing: CancellationToken) {
+    let mut managers = receiver.config.managers.clone();
     loop {
         let wanted = managers.borrow_and_update().clone();
         for link in receiver.set_members(&wanted) {
@@ -318,8 +254,8 @@ async fn serve_managers(
     tasks: TaskTracker,
     closing: CancellationToken,
 ) {
-    let room = Arc::new(Semaphore::new(receiver.limits.inner_connections));
-    let mut incoming = receiver.internal_tls.accept(listener, tls::Protocol::Sip);
+    let room = Arc::new(Semaphore::new(receiver.config.limits.inner_connections));
+    let mut incoming = receiver.config.internal_tls.accept(listener, tls::Protocol::Sip);
     loop {
         let (stream, remote) = incoming.accept().await;
         receiver.retry_connection(remote.ip());
@@ -336,31 +272,15 @@ async fn serve_managers(
 }
 
 async fn serve_manager(connection: tls::Stream, ip: IpAddr, receiver: &Receiver) {
-    let (reading, writing) = connection.into_split();
-    let mut link = receiver.inbound_links.connected(ip, Outbox::new(receiver.limits.inner_queue));
+    let mut link = receiver.inbound_links.connected(ip, Outbox::new(receiver.config.limits.inner_queue));
     let outbox = link.outbox.clone();
-    let take = |frame| {
-        let framed = match frame {
-            Frame::Message(framed) => framed,
-            Frame::KeepAlive => {
-                let _ = outbox.push(stream::PONG);
-                return true;
-            }
-        };
-        let Ok(message) = framed.parse(&receiver.limits.inner_message) else {
-            receiver.metrics.dropped(DropReason::NotSip);
-            return false;
-        };
+    let take = |message: Message| {
         if message.is_request() {
             link.record_address(&message);
         }
         receiver.receive_from_manager(&message, None, ip, &outbox);
-        true
     };
-    tokio::select! {
-        _ = stream::read(reading, &receiver.limits.inner_message, None, || receiver.batch(), take) => {}
-        _ = outbox.write_to(writing) => {}
-    }
+    receiver.exchange_with_manager(connection, &outbox, take).await;
 }
 
 /// Opens the requested connections.
@@ -402,10 +322,10 @@ async fn keep_flows(receiver: Arc<Receiver>) {
 /// get time to detect that this dispatcher is not ready, or they would send the phones back.
 async fn dismiss_phones(receiver: &Receiver) {
     const STEPS: u32 = 64;
-    let (notice, closing) = (receiver.timings.drain * 3 / 10, receiver.timings.drain * 7 / 10);
+    let (notice, closing) = (receiver.config.timings.drain * 3 / 10, receiver.config.timings.drain * 7 / 10);
     info!(
         connections = receiver.connections.len(),
-        "Draining: not ready, but serving for another {:?}", receiver.timings.drain
+        "Draining: not ready, but serving for another {:?}", receiver.config.timings.drain
     );
     sleep(notice).await;
     for steps_left in (1..=STEPS).rev() {
@@ -416,6 +336,6 @@ async fn dismiss_phones(receiver: &Receiver) {
 
 async fn all_answered(receiver: &Receiver) {
     while receiver.proxy.lock().pending() > 0 {
-        sleep(receiver.timings.last_answers / 100).await;
+        sleep(receiver.config.timings.last_answers / 100).await;
     }
 }

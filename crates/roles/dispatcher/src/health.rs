@@ -57,14 +57,14 @@ const LEAST_DURATION: Duration = Duration::from_secs(1);
 const START_TIME: Duration = Duration::from_secs(30);
 
 impl Health {
-    /// `live` is true while a manager serves.
-    pub fn new(live: watch::Sender<bool>) -> Health {
-        Health { seen: Mutex::new(Seen { live: BTreeMap::new(), outage_log: OutageLog::new() }), live }
+    pub fn new() -> Health {
+        let seen = Mutex::new(Seen { live: BTreeMap::new(), outage_log: OutageLog::new() });
+        Health { seen, live: watch::Sender::new(false) }
     }
 
-    /// Whether a manager serves.
-    pub fn is_live(&self) -> bool {
-        *self.live.borrow()
+    /// Returns whether a manager serves, as it changes.
+    pub fn live(&self) -> watch::Receiver<bool> {
+        self.live.subscribe()
     }
 
     /// Updates logs, metrics and probes. `serving` returns the managers that serve.

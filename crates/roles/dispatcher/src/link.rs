@@ -12,8 +12,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proxy::managers::{ManagerId, Pong};
-use proxy::{DropReason, Unsent, branch};
-use sip::{Frame, Framed, Message, Method, RequestWriter};
+use proxy::{Unsent, branch};
+use sip::control::Origin;
+use sip::{Message, Method};
 use tokio::sync::{Notify, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -21,7 +22,6 @@ use tracing::{debug, info};
 
 use crate::outbox::Outbox;
 use crate::receiver::Receiver;
-use crate::transport::stream::{self, PONG};
 
 /// Time for an attempt to connect.
 const CONNECT: Duration = Duration::from_secs(1);
@@ -121,7 +121,7 @@ impl Link {
     }
 
     async fn keep_at(&self, address: SocketAddr, receiver: &Receiver) {
-        let (shortest, longest) = receiver.timings.reconnect;
+        let (shortest, longest) = receiver.config.timings.reconnect;
         let mut wait = shortest;
         loop {
             match timeout(CONNECT, self.connect(address, receiver)).await {
@@ -149,34 +149,29 @@ impl Link {
 
     /// Verifies the certificate against the host in the directory, or else against the address.
     async fn connect(&self, address: SocketAddr, receiver: &Receiver) -> io::Result<tls::Stream> {
-        match receiver.cluster.host_of(&self.name) {
-            Some(host) => receiver.internal_tls.connect_as(&host, address).await,
-            None => receiver.internal_tls.connect(address).await,
+        match receiver.config.cluster.host_of(&self.name) {
+            Some(host) => receiver.config.internal_tls.connect_as(&host, address).await,
+            None => receiver.config.internal_tls.connect(address).await,
         }
     }
 
     fn not_reached(&self, why: impl ToString, receiver: &Receiver) {
         self.record_failure(why);
         // The host may have another address now.
-        receiver.cluster.look_up_again(&self.name);
+        receiver.config.cluster.look_up_again(&self.name);
     }
 
     async fn serve(&self, stream: tls::Stream, address: SocketAddr, receiver: &Receiver) {
-        let (reading, writing) = stream.into_split();
         let outbox = Arc::new(Outbox::new(self.queue));
         receiver.proxy.lock().manager_connected(self.id);
         *self.outbox.lock() = Some(outbox.clone());
 
-        let take = |frame| match frame {
-            Frame::Message(framed) => self.take(framed, receiver, &outbox),
-            Frame::KeepAlive => {
-                let _ = outbox.push(PONG);
-                true
-            }
+        let take = |message| match is_pong(&message) {
+            true => self.handle_pong(&message, receiver),
+            false => receiver.receive_from_manager(&message, Some(self.id), self.address().ip(), &outbox),
         };
         let failure = tokio::select! {
-            _ = stream::read(reading, &receiver.limits.inner_message, None, || receiver.batch(), take) => "the connection broke",
-            _ = outbox.write_to(writing) => "the connection broke",
+            () = receiver.exchange_with_manager(stream, &outbox, take) => "the connection broke",
             () = self.ping(address, receiver, &outbox) => "no answer to pings",
         };
         self.record_failure(failure);
@@ -188,39 +183,23 @@ impl Link {
         receiver.manager_disconnected(self.id);
     }
 
-    fn take(&self, framed: Framed, receiver: &Receiver, outbox: &Outbox) -> bool {
-        let Ok(message) = framed.parse(&receiver.limits.inner_message) else {
-            receiver.metrics.dropped(DropReason::NotSip);
-            return false;
-        };
-        match is_pong(&message) {
-            true => self.handle_pong(&message, receiver),
-            false => receiver.receive_from_manager(&message, Some(self.id), self.address().ip(), outbox),
-        }
-        true
-    }
-
     fn handle_pong(&self, answer: &Message, receiver: &Receiver) {
-        let pong = match answer.status() {
-            Some(200) if answer.extension(sip::LEADS).is_some() => Pong::Leads,
-            Some(200) => Pong::Serves,
-            _ => Pong::Declines,
-        };
-        if pong == Pong::Declines {
-            self.record_failure(format_args!("a ping was answered {}", status_line(answer)));
+        let pong = Pong::of(answer);
+        if let (Pong::Declines, Some(status)) = (pong, answer.status()) {
+            self.record_failure(format_args!("a ping was answered {status} {}", answer.reason()));
         }
         receiver.manager_answered(self.id, pong);
     }
 
     /// Sends pings; returns when the manager has not answered for too long.
     async fn ping(&self, address: SocketAddr, receiver: &Receiver, outbox: &Outbox) {
-        let mut ticks = interval(receiver.timings.ping);
+        let mut ticks = interval(receiver.config.timings.ping);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let connected = receiver.now();
         loop {
             ticks.tick().await;
             let last_answer = receiver.proxy.lock().last_answer(self.id).unwrap_or(connected);
-            if receiver.now() - last_answer >= receiver.timings.link_silence {
+            if receiver.now() - last_answer >= receiver.config.timings.link_silence {
                 return;
             }
             // If the queue is full no ping is sent, and the missing answer has the same effect.
@@ -231,24 +210,13 @@ impl Link {
 
     fn ping_request(&self, manager: SocketAddr, receiver: &Receiver) -> Bytes {
         let sequence = self.pings.fetch_add(1, Ordering::Relaxed) & 0x7fff_ffff;
-        let us = receiver.local.inner();
-        let ping = RequestWriter::new("OPTIONS", &format!("sip:ping@{manager}"))
-            .header("Via", format_args!("{}{}", receiver.local.inner_via(), branch::ping(sequence)));
-        let contacts = receiver.local.contacts();
-        let ping = if contacts.is_empty() { ping } else { ping.header("Contact", contacts) };
-        ping.header("Max-Forwards", 70)
-            .header("From", format_args!("<sip:dispatcher@{us}>;tag=ping"))
-            .header("To", format_args!("<sip:ping@{manager}>"))
-            .header("Call-ID", format_args!("ping-{sequence}@{us}"))
-            .header("CSeq", format_args!("{sequence} OPTIONS"))
-            .finish()
+        let via = [receiver.local.inner_via(), &branch::ping(sequence)].concat();
+        Origin { via, number: sequence.into() }.ping(
+            receiver.local.inner(),
+            manager,
+            receiver.local.contacts(),
+        )
     }
-}
-
-/// Returns the status and the reason phrase.
-fn status_line(answer: &Message) -> String {
-    let line = answer.bytes().split(|byte| *byte == b'\r').next().unwrap_or_default();
-    String::from_utf8_lossy(line.strip_prefix(b"SIP/2.0 ").unwrap_or(line)).into_owned()
 }
 
 fn is_pong(message: &Message) -> bool {

@@ -125,9 +125,6 @@ impl Metrics {
     }
 
     pub fn full_often(&self, queue: Queue, times: u64) {
-        if times == 0 {
-            return;
-        }
         let queue = match queue {
             Queue::PendingRequests => "window",
             Queue::Link => "link",

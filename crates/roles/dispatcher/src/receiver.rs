@@ -9,17 +9,15 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use ipnet::IpNet;
 use parking_lot::Mutex;
 use proxy::local_addresses::{Flow, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::servers::Target;
 use proxy::{DropReason, Proxy, Queue};
-use sip::{Framed, Instant, Message, Transport};
+use sip::{Frame, Framed, Instant, Message, Transport};
 use tracing::{debug, info, trace};
 
-use crate::config::{Limits, Manager, Timings};
-use crate::directory::cluster::Cluster;
+use crate::config::{Config, Manager};
 use crate::health::Health;
 use crate::inbound_links::InboundLinks;
 use crate::link::Link;
@@ -30,39 +28,33 @@ use crate::sender::Sender;
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
 use crate::transport::descriptors::Descriptors;
-use crate::transport::origins::Origins;
 use crate::transport::outbound_connections::OutboundConnections;
-use crate::transport::stun;
 use crate::transport::udp::UdpPort;
+use crate::transport::{stream, stun};
 use crate::upstream::Upstream;
 use crate::upstream::port_check::PortCheck;
 
 pub struct Receiver {
     /// Locked for one message at a time, so messages are sent in the order of their arrival.
-    pub(crate) proxy: Mutex<Proxy>,
+    pub proxy: Mutex<Proxy>,
     pub local: Arc<LocalAddresses>,
-    pub limits: Limits,
-    pub timings: Timings,
-    pub internal_tls: tls::InternalTls,
+    pub config: Config,
     pub metrics: Metrics,
-    pub(crate) tracer: Tracer,
+    pub tracer: Tracer,
     pub connections: Connections,
-    pub(crate) descriptors: Descriptors,
+    pub descriptors: Descriptors,
     /// Connections that this dispatcher opened.
-    pub(crate) outbound_connections: OutboundConnections,
-    pub origins: Origins,
-    pub(crate) proxies: Vec<IpNet>,
-    /// The UDP sockets of each public listener, if it has any.
-    pub(crate) ports: Vec<Option<UdpPort>>,
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) members: ArcSwap<Members>,
-    pub(crate) inbound_links: InboundLinks,
-    pub(crate) upstream: Option<Upstream>,
-    pub(crate) port_check: Mutex<PortCheck>,
+    pub outbound_connections: OutboundConnections,
+    /// The UDP port of each public listener, if it has one.
+    pub ports: Vec<Option<UdpPort>>,
+    pub members: ArcSwap<Members>,
+    pub inbound_links: InboundLinks,
+    pub upstream: Option<Upstream>,
+    pub port_check: Mutex<PortCheck>,
     /// Set when the dispatcher drains; it still serves.
-    pub(crate) leaving: AtomicBool,
-    pub(crate) health: Health,
-    pub(crate) started: tokio::time::Instant,
+    pub leaving: AtomicBool,
+    pub health: Health,
+    pub started: tokio::time::Instant,
 }
 
 /// Flows that became silent at the same time are handled in at least this many rounds.
@@ -98,7 +90,7 @@ impl Receiver {
             self.with_proxy(|proxy, now, sender| proxy.handle_keep_alive(flow, response, now, sender));
             return true;
         }
-        let message = match framed.parse(&self.limits.message) {
+        let message = match framed.parse(&self.config.limits.message) {
             Ok(message) => message,
             Err(reason) => {
                 self.with_proxy(|proxy, now, _| proxy.handle_datagram(flow, now));
@@ -113,6 +105,31 @@ impl Receiver {
         trace!(remote = %flow.remote, ?message, "From a phone");
         self.with_proxy(|proxy, now, sender| proxy.handle_phone_message(&message, flow, now, sender));
         true
+    }
+
+    /// Reads and writes a connection with a manager until it breaks or carries something other than SIP.
+    pub async fn exchange_with_manager(
+        &self,
+        stream: tls::Stream,
+        outbox: &Outbox,
+        mut take: impl FnMut(Message),
+    ) {
+        let ((reading, writing), limits) = (stream.into_split(), &self.config.proxy.limits.inner_message);
+        let take = |frame| match frame {
+            Frame::Message(framed) => framed
+                .parse(limits)
+                .map(&mut take)
+                .inspect_err(|_| self.metrics.dropped(DropReason::NotSip))
+                .is_ok(),
+            Frame::KeepAlive => {
+                let _ = outbox.push(stream::PONG);
+                true
+            }
+        };
+        tokio::select! {
+            _ = stream::read(reading, limits, None, || self.batch(), take) => {}
+            _ = outbox.write_to(writing) => {}
+        }
     }
 
     /// Handles a message from a manager at this address. `manager` is `None` for a connection that the manager opened.
@@ -154,18 +171,18 @@ impl Receiver {
         self.leaving.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_leaving(&self) -> bool {
+    pub fn is_leaving(&self) -> bool {
         self.leaving.load(Ordering::Relaxed)
     }
 
     /// Whether connections from this address begin with a PROXY protocol header.
     pub fn is_proxy(&self, source: IpAddr) -> bool {
-        self.proxies.iter().any(|network| network.contains(&source.to_canonical()))
+        self.config.proxies.iter().any(|network| network.contains(&source.to_canonical()))
     }
 
     /// Replaces the members. Returns the new links, which the caller must run.
     pub fn set_members(&self, managers: &[Manager]) -> Vec<Arc<Link>> {
-        let change = self.members.load().changed_to(managers, self.limits.link_queue);
+        let change = self.members.load().changed_to(managers, self.config.limits.link_queue);
         let members = Arc::new(change.members);
         self.members.store(members.clone());
         self.proxy.lock().set_managers(members.links().map(|link| (link.name.as_str(), link.id)));
@@ -185,30 +202,30 @@ impl Receiver {
     }
 
     /// The connection to a manager broke: its requests go to others.
-    pub(crate) fn manager_disconnected(&self, manager: ManagerId) {
+    pub fn manager_disconnected(&self, manager: ManagerId) {
         self.with_proxy(|proxy, now, sender| proxy.manager_disconnected(manager, now, sender));
         self.update_health();
     }
 
     /// A manager answered a ping.
-    pub(crate) fn manager_answered(&self, manager: ManagerId, pong: Pong) {
+    pub fn manager_answered(&self, manager: ManagerId, pong: Pong) {
         self.with_proxy(|proxy, now, sender| proxy.manager_answered(manager, pong, now, sender));
         self.update_health();
     }
 
     /// Updates logs, metrics and probes.
-    pub(crate) fn update_health(&self) {
+    pub fn update_health(&self) {
         let now = self.now();
         self.health.update(&self.members, || self.proxy.lock().live_managers(now), now, &self.metrics);
     }
 
     /// Returns the domain of the upstream, for logs and probes.
-    pub(crate) fn upstream_name(&self) -> String {
+    pub fn upstream_name(&self) -> String {
         self.upstream.as_ref().map(Upstream::name).unwrap_or_default()
     }
 
     /// A connection that this dispatcher opened has ended. `unsent`: its messages, if it could not be opened.
-    pub(crate) fn connection_ended(&self, target: Target, number: u64, unsent: Option<Vec<Bytes>>) {
+    pub fn connection_ended(&self, target: Target, number: u64, unsent: Option<Vec<Bytes>>) {
         // Otherwise a newer one has replaced it and has the requests.
         if self.outbound_connections.ended(target, number) {
             self.with_proxy(|proxy, now, sender| {
@@ -227,12 +244,12 @@ impl Receiver {
         self.update_health();
         self.metrics.in_flight.set(at_managers as f64);
         self.metrics.queued.set(self.connections.queued() as f64);
-        let latest = self.now() + self.timings.patience.min(self.timings.pause);
+        let latest = self.now() + self.config.proxy.timings.patience.min(self.config.proxy.timings.pause);
         due.map_or(latest, |due| due.min(latest))
     }
 
     /// Sends one round of empty datagrams to silent phones. Phones that became silent at the same time are all handled within a
-    /// fifth of `Timings::keep_alive`.
+    /// fifth of `Settings::keep_alive`.
     pub fn keep_flows_open(&self) {
         // Load balancers have moved its phones to other dispatchers, which learn the flows from their NOTIFYs.
         if self.is_leaving() {
@@ -248,12 +265,12 @@ impl Receiver {
 
     /// Returns the pause between two rounds.
     pub fn keep_alive_pause(&self) -> Duration {
-        self.timings.keep_alive / (5 * ROUNDS as u32)
+        self.config.proxy.keep_alive / (5 * ROUNDS as u32)
     }
 
     fn with_proxy<T>(&self, act: impl FnOnce(&mut Proxy, Instant, &mut Sender<'_>) -> T) -> T {
         let (mut proxy, now) = (self.proxy.lock(), self.now());
-        proxy.set_level(self.cluster.level());
+        proxy.set_level(self.config.cluster.level());
         act(&mut proxy, now, &mut Sender(self))
     }
 }

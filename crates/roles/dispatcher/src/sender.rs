@@ -89,7 +89,7 @@ impl Network for Sender<'_> {
     fn note(&mut self, note: Note<'_>) {
         let (receiver, metrics) = (self.0, &self.0.metrics);
         match note {
-            Note::Forwarded { key, request } => receiver.tracer.begin(key, request, &receiver.cluster),
+            Note::Forwarded { key, request } => receiver.tracer.begin(key, request, &receiver.config.cluster),
             Note::Pending(phone) => receiver.connections.request_pending(phone),
             Note::Responded { key, status } => receiver.tracer.end(key, status),
             Note::Completed(phone) => receiver.connections.request_completed(phone),
@@ -128,8 +128,7 @@ impl Sender<'_> {
     }
 
     fn datagram(&self, listener: usize, bytes: Bytes, to: SocketAddr) -> Result<(), Unsent> {
-        let port = self.0.ports[listener].as_ref().ok_or(Unsent::Gone)?;
-        port.send(bytes, to).map_err(|_| Unsent::Full)
+        self.0.ports[listener].as_ref().ok_or(Unsent::Gone)?.send(bytes, to)
     }
 
     fn counted_to_phone(&self, sent: Result<(), Unsent>) -> Result<(), Unsent> {

@@ -14,13 +14,13 @@ impl Status {
         if self.0.is_leaving() {
             return Err("the dispatcher is draining".to_owned());
         }
-        let is_told = self.0.cluster.level() > 0 || self.0.members.load().links().next().is_some();
+        let is_told = self.0.config.cluster.level() > 0 || self.0.members.load().links().next().is_some();
         if is_told { Ok(()) } else { self.serves() }
     }
 
     /// Returns why no manager serves, if none does.
     pub fn serves(&self) -> Result<(), String> {
-        match self.0.health.is_live() {
+        match *self.0.health.live().borrow() {
             true => Ok(()),
             false => Err(format!("no manager serves: {}", self.0.members.load().failures())),
         }

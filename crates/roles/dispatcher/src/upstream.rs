@@ -34,14 +34,10 @@ const LIFE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(
 const AGAIN: Duration = Duration::from_secs(2);
 
 impl Upstream {
-    pub fn new(
-        config: &config::Upstream,
-        limits: &config::Limits,
-        timings: &config::Timings,
-    ) -> Result<Upstream, NoDns> {
+    pub fn new(config: &config::Upstream, limits: &config::Limits) -> Result<Upstream, NoDns> {
         let dns = match config.destination.is_literal() {
             true => None,
-            false => Some(Dns::new(&config.name_servers, limits.dns(timings))?),
+            false => Some(Dns::new(&config.name_servers, limits)?),
         };
         Ok(Upstream { destination: config.destination.clone(), dns, tls: config.tls.clone() })
     }

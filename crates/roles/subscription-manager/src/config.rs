@@ -1,63 +1,28 @@
 //! The configuration of a manager.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::{DeclaredMember, Timings};
+use cluster::NodeConfig;
 use presence_agent::Tenants;
-use presence_agent::config::{AgentLimits, Expires};
+use presence_agent::config::{AgentLimits, Settings};
 use sip::Secret;
-use sip::digest::Algorithm;
 
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The name of this manager in the cluster.
-    pub name: String,
+    /// Its name, data folder and advertised addresses, and the founders of the cluster.
+    pub node: NodeConfig,
     /// The address for connections of dispatchers. Internal: loopback or a closed network.
     pub sip: SocketAddr,
-    /// The `host:port` for dispatchers.
-    pub advertise_sip: String,
     /// The address for other managers, the HTTP role and operators. Internal too.
     pub grpc: SocketAddr,
-    /// The `host:port` by which the other managers know this one.
-    pub known_grpc: String,
-    /// The `host:port` that other managers connect to first; `None` uses `known_grpc` only.
-    pub advertise_grpc: Option<String>,
-    /// The folder of the log, the snapshots and the node's identity.
-    pub data: PathBuf,
-    /// TLS for all internal connections, in both directions.
-    pub internal_tls: tls::InternalTls,
-    /// The managers that bootstrap a cluster. A manager that is not listed joins an existing one.
-    pub members: Vec<DeclaredMember>,
-    /// The number of presence groups, set when the cluster is bootstrapped.
-    pub groups: u32,
     pub domains: Vec<String>,
     /// Which users may watch which across domains.
     pub tenants: Tenants,
     pub secret: Secret,
     pub auth: Auth,
-    /// The digest algorithms to offer, in this order.
-    pub algorithms: Vec<Algorithm>,
-    /// Prefixes of User-Agent values that are offered MD5 alone.
-    pub md5_only: Vec<String>,
-    /// The prefix of a dialled status; empty disables feature codes.
-    pub feature_code: String,
-    /// Whether P-Asserted-Identity is trusted.
-    pub trust_asserted_identity: bool,
-    /// Whether a digest with a used `nc` is challenged again.
-    pub check_nc: bool,
-    /// Whether a NOTIFY without a response ends the subscription.
-    pub end_on_timeout: bool,
-    /// Whether watchers of the same domain see the other party of a call.
-    pub expose_remote: bool,
-    pub subscribe: Expires,
-    pub publish: Expires,
-    pub register: Expires,
+    pub agent: Settings,
     pub agent_limits: AgentLimits,
-    pub cluster_limits: cluster::Limits,
-    pub levels: cluster::Levels,
-    pub timings: Timings,
     pub limits: LinkLimits,
     pub room: RoomLimits,
     /// What the permanent record of presence changes keeps; with 0 days there is none.

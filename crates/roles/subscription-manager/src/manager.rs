@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
-use cluster::{Declared, DiskSpace, Group, GroupEvents, Keys, Members, Node, NodeConfig, Startup};
+use cluster::{DiskSpace, Group, GroupEvents, Members, Node, Startup};
 use history::Recorder;
 use placement::{GroupId, rendezvous};
 use proto::v1::admin_server::AdminServer;
@@ -78,18 +78,18 @@ impl Manager {
                 warn!("auth = \"open\": NO AUTHENTICATION, everything is allowed to everyone");
                 None
             }
-            Auth::Adapters(urls) => {
-                Some(AuthLink::new(urls, config.limits, &config.internal_tls).map_err(BindError::Config)?)
-            }
+            Auth::Adapters(urls) => Some(
+                AuthLink::new(urls, config.limits, &config.node.internal_tls).map_err(BindError::Config)?,
+            ),
         };
-        let startup = Startup::open(node_config(&config)).await?;
+        let startup = Startup::open(config.node.clone()).await?;
         let (api, demux, members) = (ApiLink::new(), Arc::default(), Arc::default());
         Ok(Manager { config, startup, auth, api, demux, members, sip, grpc })
     }
 
     /// Checks the configuration without binding ports or opening files.
     pub fn check(config: &Config) -> anyhow::Result<()> {
-        node_config(config).check().context("`manager.members`")?;
+        config.node.check().context("`manager.members`")?;
         match &config.auth {
             Auth::Open => Ok(()),
             Auth::Adapters(urls) => AuthLink::check(urls),
@@ -127,7 +127,7 @@ impl Manager {
             .add_service(RecordServer::new(self.api.clone()))
             .add_service(ConnectorsServer::new(self.api.clone()))
             .add_service(AdminServer::new(self.api.clone()));
-        let incoming = self.config.internal_tls.accept(self.grpc, Protocol::Grpc);
+        let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
         let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
         let entered = tokio::select! {
             () = shutdown.cancelled() => None,
@@ -173,20 +173,20 @@ impl ActiveManager {
     ) -> anyhow::Result<()> {
         let (senders, receivers) = queues(&groups, self.config.limits.inputs);
         let recorder = self.open_record().await;
-        let internal_tls = self.config.internal_tls.clone();
+        let internal_tls = self.config.node.internal_tls.clone();
         let flow_key = self.config.secret.derive("flow");
         let links =
             Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone(), senders.clone());
         let connectors = KnownConnectors::new(self.config.connectors.clone());
         self.api.open(Api {
-            name: self.config.name.clone(),
+            name: self.config.node.name.clone(),
             directory: self.node.directory(),
             system: self.node.system(),
             upgrade: self.node.upgrade(),
             backups: self.node.backups(),
             members: self.node.members(),
             domains: self.config.domains.clone(),
-            feature_code: self.config.feature_code.clone(),
+            feature_code: self.config.agent.feature_code.clone(),
             demux: self.demux.clone(),
             groups: groups.iter().map(|(group, _)| group.clone()).collect(),
             drivers: senders.clone(),
@@ -205,7 +205,7 @@ impl ActiveManager {
             self.auth.clone().map(|auth| tokio::spawn(auth.follow(senders.values().cloned().collect())));
         let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
         let (sender, shortage) = watch::channel(None);
-        tokio::spawn(shortage::monitor(self.config.data.clone(), self.config.room, sender));
+        tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.config.room, sender));
         let neighbours = Neighbours {
             directory: self.node.directory(),
             drivers: senders,
@@ -260,7 +260,7 @@ impl ActiveManager {
 
     /// Opens the permanent record. Without it the manager serves presence, and the changes are a gap at the next start.
     async fn open_record(&self) -> Option<Recorder> {
-        let (data, mut limits) = (self.config.data.clone(), self.config.record);
+        let (data, mut limits) = (self.config.node.data.clone(), self.config.record);
         let (folder, cluster) = (data.join(RECORD), self.node.directory().borrow().cluster.0);
         let opened = tokio::task::spawn_blocking(move || {
             if limits.keep_days == 0 {
@@ -276,7 +276,7 @@ impl ActiveManager {
             Recorder::open(&folder, cluster, limits).map(Some)
         });
         opened.await.map_err(std::io::Error::other).flatten().unwrap_or_else(|error| {
-            let folder = self.config.data.join(RECORD);
+            let folder = self.config.node.data.join(RECORD);
             error!(%error, folder = %folder.display(), "Cannot open the record of presence changes; they are not recorded here until the next start");
             None
         })
@@ -309,47 +309,16 @@ fn agent_config(config: &Config, directory: &Directory, group: &Group) -> presen
         level: directory.level,
         slots: directory.slots.clone(),
         node: group.node(),
-        rank: rendezvous::rank_of(&config.name),
+        rank: rendezvous::rank_of(&config.node.name),
         group: group.id(),
         incarnation: group.incarnation(),
         domains: config.domains.clone(),
         tenants: config.tenants.clone(),
         secret: config.secret.clone(),
         open: matches!(config.auth, Auth::Open),
-        sent_by: config.advertise_sip.clone(),
-        settings: presence_agent::config::Settings {
-            algorithms: config.algorithms.clone(),
-            md5_only: config.md5_only.clone(),
-            feature_code: config.feature_code.clone(),
-            trust_asserted_identity: config.trust_asserted_identity,
-            end_on_timeout: config.end_on_timeout,
-            expose_remote: config.expose_remote,
-            check_nc: config.check_nc,
-            subscribe: config.subscribe,
-            publish: config.publish,
-            register: config.register,
-            confirm_unlisted_watchers: None,
-            separate_tenants: None,
-        },
+        sent_by: config.node.sip.clone(),
+        settings: config.agent.clone(),
         limits: config.agent_limits,
-    }
-}
-
-fn node_config(config: &Config) -> NodeConfig {
-    NodeConfig {
-        name: config.name.clone(),
-        grpc: config.known_grpc.clone(),
-        keys: Keys::new(config.secret.derive("members").keys().map(|key| key.sign(&[]))),
-        declared: Declared { members: config.members.clone(), groups: config.groups },
-        sip: config.advertise_sip.clone(),
-        secrets: config.secret.ids(),
-        advertise: config.advertise_grpc.clone(),
-        data: config.data.clone(),
-        detours: [].into(),
-        internal_tls: config.internal_tls.clone(),
-        timings: config.timings.clone(),
-        limits: config.cluster_limits.clone(),
-        levels: config.levels.clone(),
     }
 }
 

@@ -10,8 +10,8 @@ use dispatcher::Dispatcher;
 use tracing::Level;
 use web::Web;
 
-use crate::config::{NOWHERE, Problems, RoleArgs, Settings};
-use crate::{roles, up};
+use crate::config::{Problems, RoleArgs, STAND_IN, Settings};
+use crate::up;
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -95,18 +95,18 @@ fn has_settings(role: Role, settings: &Settings) -> bool {
 fn check(role: Role, settings: &Settings) -> anyhow::Result<()> {
     let mut problems = Problems::default();
     let own = match role {
-        Role::Dispatcher => roles::dispatcher_settings(settings).and_then(|mut config| {
+        Role::Dispatcher => settings.dispatcher_config().and_then(|mut config| {
             // `advertise` may be a host name, and a check needs no DNS.
             config.inner.advertise = settings.advertise.as_ref().map(|_| (Ipv4Addr::LOCALHOST, 0).into());
             Dispatcher::check(&config).context("`dispatcher`")
         }),
-        Role::Manager => roles::manager_config(settings).and_then(|config| {
-            if config.data.is_file() {
-                bail!("`manager.data`: {} is a file: write the path of a folder", config.data.display());
+        Role::Manager => settings.manager_config().and_then(|config| {
+            if config.node.data.is_file() {
+                bail!("`manager.data`: {} is a file: write the path of a folder", config.node.data.display());
             }
             Ok(())
         }),
-        Role::Auth => roles::auth_config(settings).and_then(|config| Ok(AuthAdapter::check(config)?)),
+        Role::Auth => settings.auth_config().and_then(|config| Ok(AuthAdapter::check(config)?)),
         Role::Http | Role::All | Role::Up => settings
             .http
             .listen
@@ -115,9 +115,7 @@ fn check(role: Role, settings: &Settings) -> anyhow::Result<()> {
     };
     problems.take(own, ());
     if role == Role::Http || !settings.http.managers.is_empty() {
-        let listen = settings.http.listen.unwrap_or(NOWHERE);
-        let config =
-            roles::web_config(settings, listen, roles::always_ready(), std::sync::Arc::new(String::new));
+        let config = settings.web_config(settings.http.listen.unwrap_or(STAND_IN));
         problems.take(config.and_then(|config| Ok(Web::check(config)?)), ());
     }
     problems.end()

@@ -1,6 +1,9 @@
 //! The settings of a role, from a file, `VEDETTE_*` variables and `--set` (see `sources`).
 //!
 //! An unknown key is an error: a typing mistake must not become a default.
+//!
+//! Each section has the keys that need to be checked against others or resolved: addresses, files, networks. Its field `"*"` is the
+//! role's own struct, into which all other keys are read.
 
 mod advertise;
 mod auth;
@@ -10,11 +13,12 @@ pub mod home;
 mod http;
 mod limits;
 mod log;
+mod manager;
+mod networks;
 mod problems;
 mod secrets;
 mod sources;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
@@ -27,13 +31,12 @@ pub use dispatcher::Dispatcher;
 pub use http::{Http, Tenant};
 pub use limits::Limits;
 pub use log::{Log, LogFormat};
-pub use problems::Problems;
+pub use manager::{Manager, Member};
+use networks::networks;
+pub use problems::{Problems, STAND_IN};
 
 /// The variable with the settings file if there is no `--config`, also for `ctl`.
 pub const FILE: &str = ctl::CONFIG_VARIABLE;
-
-/// Replaces an address that was refused, so that the other settings can be checked.
-pub const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 /// Flags of the roles that run as processes of their own.
 #[derive(clap::Args)]
@@ -47,7 +50,7 @@ pub struct RoleArgs {
 }
 
 /// All settings. Each role reads its own part.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
     /// The domains served, in lower case.
@@ -88,63 +91,6 @@ pub struct Settings {
     pub internal_tls: tls::InternalTls,
 }
 
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Manager {
-    /// Its name in the cluster.
-    pub name: String,
-    /// The address for dispatchers.
-    pub sip: Option<SocketAddr>,
-    /// `host:port` for dispatchers, if it differs from `sip`.
-    pub advertise_sip: Option<String>,
-    /// The address for managers and the HTTP role.
-    pub grpc: Option<SocketAddr>,
-    #[serde(deserialize_with = "home::setting")]
-    pub data: Option<PathBuf>,
-    /// The initial managers, the same list at each of them: all must run to create the cluster. Later managers use the list to find
-    /// the cluster.
-    pub members: Vec<Member>,
-    /// The number of Raft groups that share the presentities, fixed when the cluster is created.
-    pub groups: u32,
-    /// "open", or the URLs of auth-adapters.
-    pub auth: Vec<String>,
-    /// The algorithms of challenges, in this order: "MD5", "SHA-256", "SHA-512-256".
-    pub algorithms: Vec<String>,
-    /// User-Agents, by their first characters, that get a challenge with MD5 only.
-    pub md5_only: Vec<String>,
-    /// The prefix of feature codes, such as `*48`; empty turns them off.
-    pub feature_code: String,
-    /// Whether P-Asserted-Identity replaces the digest.
-    pub trust_asserted_identity: bool,
-    /// Whether a digest with a repeated `nc` is challenged again.
-    pub check_nc: bool,
-    /// Whether an unanswered NOTIFY ends the subscription.
-    pub end_on_timeout: bool,
-    /// Whether watchers of the same domain see the other party of a call.
-    pub expose_remote: bool,
-    /// Other systems that get the states of presentities.
-    pub connectors: Vec<connectors::Settings>,
-    /// Addresses and networks besides public ones to which they may connect.
-    pub connector_networks: Vec<String>,
-    /// Addresses and networks besides public ones from which the calendars of users are read.
-    pub calendar_networks: Vec<String>,
-    /// The CA of the TLS certificates of both, a PEM file; the default is the system's CAs.
-    #[serde(deserialize_with = "home::setting")]
-    pub connector_ca: Option<PathBuf>,
-    /// The StatefulSet of this manager's pod, which leaves the cluster when it is removed by a scale-down.
-    pub kubernetes: Option<String>,
-    /// The time after which the feature level is raised automatically once all managers run a newer release; 0: never.
-    pub finish_upgrade_seconds: u64,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Member {
-    pub name: String,
-    /// `host:port` for the other managers.
-    pub grpc: String,
-}
-
 /// Mutual TLS on every connection between the roles: PEM files, reloaded when they change.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -178,21 +124,9 @@ pub enum TlsMode {
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AllExpires {
-    #[serde(with = "Lifetimes")]
     pub subscribe: Expires,
-    #[serde(with = "Lifetimes")]
     pub publish: Expires,
-    #[serde(with = "Lifetimes")]
     pub register: Expires,
-}
-
-/// The keys of [`Expires`].
-#[derive(Deserialize)]
-#[serde(remote = "Expires", deny_unknown_fields, default = "Expires::default")]
-struct Lifetimes {
-    min: u32,
-    default: u32,
-    max: u32,
 }
 
 /// The recorded changes of each presentity.
@@ -209,64 +143,6 @@ pub struct History {
 pub struct Messages {
     /// The days that a message is kept; 0 keeps none.
     pub keep_days: u32,
-}
-
-impl Default for Settings {
-    fn default() -> Settings {
-        Settings {
-            domains: vec!["vedette.test".into()],
-            domains_named: false,
-            secret: String::new(),
-            secrets: Vec::new(),
-            secret_file: None,
-            advertise: None,
-            dispatcher: Dispatcher::default(),
-            manager: Manager::default(),
-            auth: Auth::default(),
-            http: Http::default(),
-            tls: Tls::default(),
-            tenants: Vec::new(),
-            expires: AllExpires::default(),
-            history: History::default(),
-            messages: Messages::default(),
-            limits: Limits::default(),
-            log: Log::default(),
-            traces: traces::Collector::default(),
-            warnings: Vec::new(),
-            internal_tls: tls::InternalTls::plain(),
-        }
-    }
-}
-
-impl Default for Manager {
-    fn default() -> Manager {
-        Manager {
-            name: String::new(),
-            sip: None,
-            advertise_sip: None,
-            grpc: None,
-            data: None,
-            members: Vec::new(),
-            groups: 1,
-            auth: Vec::new(),
-            // RFC 8760 requires the strongest first, but some clients (SIPp 3.6) read only the first header.
-            algorithms: vec!["MD5".into(), "SHA-256".into()],
-            // baresip 1.0 answers no challenge if any of them has SHA-256.
-            md5_only: vec!["baresip v0.".into(), "baresip v1.".into()],
-            feature_code: "*48".into(),
-            // Dispatchers remove the header from all requests except those of trusted peers.
-            trust_asserted_identity: true,
-            end_on_timeout: false,
-            expose_remote: false,
-            check_nc: false,
-            connectors: Vec::new(),
-            connector_networks: Vec::new(),
-            calendar_networks: Vec::new(),
-            connector_ca: None,
-            kubernetes: None,
-            finish_upgrade_seconds: 3600,
-        }
-    }
 }
 
 impl Default for History {
@@ -310,7 +186,7 @@ pub fn load(file: Option<&PathBuf>, overrides: &[String]) -> anyhow::Result<Sett
 }
 
 /// More refused values mean that the whole file is wrong.
-const MOST_PROBLEMS: usize = 50;
+const MAX_PROBLEMS: usize = 50;
 
 fn read(file: Option<&PathBuf>, overrides: &[String]) -> anyhow::Result<(Settings, Problems)> {
     let mut warnings = Vec::new();
@@ -319,14 +195,17 @@ fn read(file: Option<&PathBuf>, overrides: &[String]) -> anyhow::Result<(Setting
     let name = file.map_or("the settings".into(), |file| file.display().to_string());
     let mut problems = Problems::default();
     // A refused value is removed, and the rest is read again.
-    let read = (0..MOST_PROBLEMS).find_map(|_| match Settings::deserialize(given.clone()) {
+    let read = (0..MAX_PROBLEMS).find_map(|_| match Settings::deserialize(given.clone()) {
         Ok(settings) => Some(settings),
         Err(problem) => {
             problems.refuse(problem.key(), problem.in_file(&name));
             (!given.remove(&problem)).then(Settings::default)
         }
     });
-    let settings = Settings { domains_named, warnings, ..read.unwrap_or_default() };
+    let mut settings = Settings { domains_named, warnings, ..read.unwrap_or_default() };
+    if settings.domains.is_empty() {
+        settings.domains.push("vedette.test".into());
+    }
     for (name, expires) in [
         ("subscribe", settings.expires.subscribe),
         ("publish", settings.expires.publish),
@@ -362,8 +241,8 @@ impl Tls {
 impl History {
     /// Returns how long memory keeps a change, in seconds.
     pub fn in_memory(self) -> u32 {
-        let most = presence_agent::config::AgentLimits::default().history_seconds;
-        self.keep_days.saturating_mul(DAY).min(most)
+        let max = presence_agent::config::AgentLimits::default().history_seconds;
+        self.keep_days.saturating_mul(DAY).min(max)
     }
 }
 
@@ -490,7 +369,7 @@ mod tests {
         let spoken = |text: &str| {
             let read = settings::toml(&format!("listeners = [{text}]")).ok()?;
             let dispatcher = Dispatcher::deserialize(read).ok()?;
-            Some(dispatcher.listeners.iter().map(|each| each.listener().protocol).collect::<Vec<_>>())
+            Some(dispatcher.listeners.iter().map(|each| each.transport).collect::<Vec<_>>())
         };
 
         let both = spoken("{ transport = 'wss', bind = '[::1]:443' }, { bind = '127.0.0.1:5070' }").unwrap();
@@ -501,7 +380,7 @@ mod tests {
 
     #[test]
     fn a_certificate_for_phones_needs_its_key() {
-        let front = |overrides: &[&str]| with(overrides).unwrap().dispatcher.front();
+        let front = |overrides: &[&str]| with(overrides).unwrap().dispatcher.phone_tls();
 
         assert!(front(&[]).unwrap().is_none());
         let half = front(&["dispatcher.cert=a.crt"]).unwrap_err().to_string();

@@ -6,11 +6,10 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use ctl::LocalApi;
 use tokio_util::sync::CancellationToken;
-use web::{CallState, Rates, Rights, TokenSecret, Web};
+use web::{Rights, TokenSecret, Web};
 
 use crate::USAGE;
 use crate::config::{self, Settings};
@@ -36,19 +35,12 @@ async fn start(config: Option<&PathBuf>) -> anyhow::Result<Option<LocalApi>> {
     let token = format!("{:032x}", rand::random::<u128>());
     let operator = web::Token { secret: TokenSecret::Plain(token.clone()), rights: Rights::Everything };
     let api = Web::bind(web::Config {
-        listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
         managers,
         internal_tls: settings.tls.internal_tls()?,
         tokens: vec![operator],
         open_reads: Some(false),
-        rates: Rates::default(),
-        trusted_proxies: Vec::new(),
-        call_state: CallState::default(),
         domains: settings.domains,
-        event_streams: web::DEFAULT_EVENT_STREAMS,
-        ready: Arc::new(|| Ok(())),
-        needs_manager: true,
-        metrics: Arc::new(String::new),
+        ..web::Config::default()
     });
     let api = api.await?;
     let address = api.address();

@@ -60,7 +60,7 @@ pub fn start(default: &str, settings: &mut Settings) -> anyhow::Result<Metrics> 
         warn!("{key} is ignored: {mistake}");
     }
     settings.warnings.iter().for_each(|warning| warn!("{warning}"));
-    settings.traces = settings.log.collector(settings.limits.traces())?;
+    settings.traces = settings.log.collector(settings.limits.traces)?;
     let _ = TRACES.set(settings.traces.clone());
     let handle = PrometheusBuilder::new()
         .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS)?

@@ -78,31 +78,30 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let _lock = ports::lock(folder.path())?;
     let (inner, _reserved) = Inner::of(folder.path(), usize::from(args.managers))?;
     let accounts = accounts(&args, &mut settings)?;
-    let rules = settings.auth.rules()?;
+    settings.auth.check_rules()?;
     fill(&mut settings, &args, &inner);
     let http = settings.http.listen.unwrap_or(HTTP);
     let minted = settings.http.token.is_none();
     let token = settings.http.token.take().map_or_else(|| ports::token(folder.path()), Ok)?;
     settings.http.token = Some(token.clone());
 
-    settings.dispatcher.look_up().await?;
     let (managers, edge) = (CancellationToken::new(), CancellationToken::new());
     let (mut tasks, auth) = (JoinSet::new(), CancellationToken::new());
-    let dispatcher = Dispatcher::bind(roles::dispatcher_config(&settings)?).await?;
+    let dispatcher = Dispatcher::bind(settings.connect_dispatcher().await?).await?;
     let ready = roles::cluster_ready(&dispatcher);
-    let web = Web::bind(roles::web_config(&settings, http, ready.clone(), metrics)?).await?;
+    let web = Web::bind(web::Config { ready: ready.clone(), metrics, ..settings.web_config(http)? }).await?;
     if let Some(source) = accounts {
-        let (listen, internal_tls) = (inner.auth, settings.internal_tls.clone());
-        let domains = settings.domains.clone();
-        let config = auth_adapter::Config { listen, internal_tls, source, rules, domains };
+        let config = auth_adapter::Config {
+            domains: settings.domains.clone(),
+            ..settings.auth_config_with(inner.auth, source)
+        };
         let adapter = AuthAdapter::bind(config).await?;
         let stop = auth.clone();
         tasks.spawn(async move { adapter.serve(stop).await.context("auth-adapter") });
     }
     let mut all_ready = Vec::new();
     for (index, ports) in inner.managers.iter().enumerate() {
-        let manager =
-            Manager::bind(roles::manager_config(&member(&settings, index, ports, folder.path()))?).await?;
+        let manager = Manager::bind(member(&settings, index, ports, folder.path()).manager_config()?).await?;
         all_ready.push(manager.ready());
         let stop = managers.clone();
         tasks.spawn(manager.serve(stop));
@@ -186,7 +185,7 @@ fn accounts(args: &Args, settings: &mut Settings) -> anyhow::Result<Option<Accou
         settings.domains.clone_from(&args.domain);
         settings.domains_named = true;
     }
-    let (auth, life) = (&settings.auth, settings.auth.life());
+    let (auth, life) = (&settings.auth, settings.auth.rules.life);
     let source = match (&args.auth, &args.accounts) {
         (Some(_), _) => return Ok(None),
         (None, Some(file)) => AccountSource::File { path: file.clone(), life },
@@ -300,7 +299,7 @@ fn command(me: &Path, path: Option<OsString>) -> String {
 /// Returns the addresses for phones, one per line.
 fn reached_at(dispatcher: &config::Dispatcher) -> String {
     let listen = dispatcher.listen.iter().map(|address| (*address, ListenerProtocol::UdpAndTcp));
-    let listeners = dispatcher.listeners.iter().map(|each| (each.bind, each.listener().protocol));
+    let listeners = dispatcher.listeners.iter().map(|each| (each.bind, each.transport));
     let places =
         listen.chain(listeners).map(|(address, protocol)| format!("{address} over {}", spoken(protocol)));
     places.collect::<Vec<_>>().join("\n            ")

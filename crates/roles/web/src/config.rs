@@ -1,36 +1,92 @@
 //! The settings of the role.
 
-use std::net::SocketAddr;
+use std::fmt;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
 
 use ipnet::IpNet;
+use serde::{Deserialize, Deserializer};
 
 use crate::{CallState, Rates, Token, health};
 
-/// The default limit of presentities that the event streams of one process follow. Beyond it the answer is 503.
-pub const DEFAULT_EVENT_STREAMS: usize = 1024;
-
-/// The settings of the role.
+/// The settings of the role. A field without `skip` is a key of `[http]`; `"*"` stands for the keys of another struct.
+#[derive(Clone, Deserialize)]
+#[serde(default)]
 pub struct Config {
+    #[serde(skip)]
     pub listen: SocketAddr,
     /// The gRPC addresses of managers, `host:port`. One address of any of them is enough: managers return those of
     /// all members.
+    #[serde(skip)]
     pub managers: Vec<String>,
     /// Connects to managers.
+    #[serde(skip)]
     pub internal_tls: tls::InternalTls,
     /// The accepted tokens. Without tokens, writes are refused.
+    #[serde(skip)]
     pub tokens: Vec<Token>,
     /// Whether reading needs no token. Default: only for clients on this machine, and if the API listens on a loopback address.
+    #[serde(skip)]
     pub open_reads: Option<bool>,
+    #[serde(skip)]
     pub rates: Rates,
     /// The reverse proxies whose X-Forwarded-For is used.
+    #[serde(skip)]
     pub trusted_proxies: Vec<IpNet>,
+    #[serde(rename = "*", with = "CallStateKeys")]
     pub call_state: CallState,
+    /// The presentities that the event streams of one process follow. Beyond the limit the answer is 503.
     pub event_streams: usize,
     /// The served domains. The first one is used in examples.
+    #[serde(skip)]
     pub domains: Vec<String>,
     /// The readiness of the process, for `/readyz`.
+    #[serde(skip)]
     pub ready: health::Ready,
     /// Whether `/readyz` also needs a manager that serves. Not set if the API is a secondary function of the process.
+    #[serde(skip)]
     pub needs_manager: bool,
+    #[serde(skip)]
     pub metrics: health::Metrics,
+}
+
+#[derive(Deserialize)]
+#[serde(remote = "CallState", deny_unknown_fields, default = "CallState::default")]
+struct CallStateKeys {
+    #[serde(deserialize_with = "seconds")]
+    max_call_duration: Duration,
+    expose_remote: bool,
+}
+
+/// An API on a free loopback port, without managers and tokens.
+impl Default for Config {
+    fn default() -> Config {
+        Config {
+            listen: (Ipv4Addr::LOCALHOST, 0).into(),
+            managers: Vec::new(),
+            internal_tls: tls::InternalTls::plain(),
+            tokens: Vec::new(),
+            open_reads: None,
+            rates: Rates::default(),
+            trusted_proxies: Vec::new(),
+            call_state: CallState::default(),
+            event_streams: 1024,
+            domains: Vec::new(),
+            ready: Arc::new(|| Ok(())),
+            needs_manager: true,
+            metrics: Arc::new(String::new),
+        }
+    }
+}
+
+/// Prints no token.
+impl fmt::Debug for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Config").finish_non_exhaustive()
+    }
+}
+
+fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    u64::deserialize(deserializer).map(Duration::from_secs)
 }

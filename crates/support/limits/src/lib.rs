@@ -43,12 +43,19 @@ impl<K: Ord, V> Cache<K, V> {
         self.young.get_mut(key)
     }
 
+    /// Returns an entry as [`Cache::get`] does; a missing entry is inserted first.
+    pub fn get_or_default(&mut self, key: K) -> &mut V
+    where
+        V: Default,
+    {
+        let old = self.old.remove(&key);
+        self.make_room(&key);
+        self.young.entry(key).or_insert_with(|| old.unwrap_or_default())
+    }
+
     pub fn insert(&mut self, key: K, value: V) {
         self.old.remove(&key);
-        if self.young.len() >= self.generation_size && !self.young.contains_key(&key) {
-            self.evictions += u64::from(!self.old.is_empty());
-            self.age();
-        }
+        self.make_room(&key);
         self.young.insert(key, value);
     }
 
@@ -96,6 +103,13 @@ impl<K: Ord, V> Cache<K, V> {
     pub fn take_evictions(&mut self) -> u64 {
         std::mem::take(&mut self.evictions)
     }
+
+    fn make_room(&mut self, key: &K) {
+        if self.young.len() >= self.generation_size && !self.young.contains_key(key) {
+            self.evictions += u64::from(!self.old.is_empty());
+            self.age();
+        }
+    }
 }
 
 #[cfg(test)]
@@ -128,6 +142,17 @@ mod tests {
         cache.remove_range(2..3);
 
         assert_eq!(cache.range(..).collect::<Vec<_>>(), [(&3, &"old")]);
+    }
+
+    #[test]
+    fn an_entry_that_is_created_by_default_keeps_its_value_in_the_next_generation() {
+        let mut cache = Cache::<_, u32>::new(10);
+        *cache.get_or_default("key") += 1;
+        cache.age();
+
+        *cache.get_or_default("key") += 1;
+
+        assert_eq!((cache.peek("key"), cache.len()), (Some(&2), 1));
     }
 
     #[test]

@@ -2,12 +2,17 @@
 //!
 //! The type decides what a text means: `"600"` is 600 for a number, and `0123` stays `0123` for a string. A number for a
 //! string is rejected, because its leading zeros may be lost already.
+//!
+//! A struct with `#[serde(rename = "*")]` on a field passes all keys that it does not know to the struct in that field. Serde's own
+//! `flatten` cannot be used: it reads values before their types are known, and loses their lines.
+
+use std::time::Duration;
 
 use serde::de::value::StringDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
-use serde::forward_to_deserialize_any;
+use serde::{Deserialize, forward_to_deserialize_any};
 
-use crate::problem::{Problem, Step, quotable};
+use crate::problem::{Problem, REST, Step, quotable};
 use crate::unquoted;
 use crate::value::{Kind, Origin, Table, Value};
 
@@ -134,18 +139,21 @@ impl<'de> Deserializer<'de> for Value {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Problem> {
+        let origin = self.origin.clone();
+        let mut entries = self.into_table()?;
+        if fields.contains(&REST) {
+            let is_other = |key: &String, _: &mut Value| key == REST || !fields.contains(&key.as_str());
+            let rest = Kind::Table(entries.extract_if(.., is_other).collect());
+            entries.insert(REST.to_owned(), Value::new(rest, &origin));
+        }
         // `Entries` skips null values, so serde does not check their keys.
-        let unset = match &self.kind {
-            Kind::Table(entries) => entries
-                .iter()
-                .find(|(key, value)| value.kind == Kind::Null && !fields.contains(&key.as_str())),
-            _ => None,
-        };
+        let unset =
+            entries.iter().find(|(key, value)| value.kind == Kind::Null && !fields.contains(&key.as_str()));
         if let Some((key, value)) = unset {
             let problem = Problem::unknown_field(key, fields);
             return Err(problem.at(&value.origin).under(Step::Unknown(key.clone())));
         }
-        self.deserialize_map(visitor)
+        visitor.visit_map(Entries::of(entries)).map_err(|problem| problem.beside(fields).at(&origin))
     }
 
     /// Variants are compared without case.
@@ -184,6 +192,16 @@ impl<'de> Deserializer<'de> for Value {
     forward_to_deserialize_any! {
         bytes byte_buf unit unit_struct tuple_struct identifier ignored_any
     }
+}
+
+/// Reads a whole number of seconds, for `#[serde(deserialize_with)]`.
+pub fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    u64::deserialize(deserializer).map(Duration::from_secs)
+}
+
+/// Reads a whole number of milliseconds, for `#[serde(deserialize_with)]`.
+pub fn milliseconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    u64::deserialize(deserializer).map(Duration::from_millis)
 }
 
 struct Values(std::iter::Enumerate<std::vec::IntoIter<Value>>);
@@ -251,7 +269,7 @@ fn whole_number(text: &str) -> Result<i64, Problem> {
     let with_exponent = text.contains(['e', 'E']).then(|| text.parse().ok()).flatten();
     match with_exponent.and_then(whole) {
         Some(number) => Ok(number),
-        None => Err(match milliseconds(text) {
+        None => Err(match in_milliseconds(text) {
             Some(milliseconds) => Problem::time(text, milliseconds),
             None => invalid(text, "not a whole number: write its digits alone"),
         }),
@@ -269,7 +287,7 @@ fn has_zeros(text: &str) -> bool {
 }
 
 /// Converts a number with a unit of time.
-fn milliseconds(text: &str) -> Option<u64> {
+fn in_milliseconds(text: &str) -> Option<u64> {
     let digits = text.find(|char: char| !char.is_ascii_digit())?;
     let (number, unit) = text.split_at(digits);
     let unit = match unit.trim().to_ascii_lowercase().as_str() {
@@ -306,7 +324,6 @@ mod tests {
     use std::net::SocketAddr;
 
     use proptest::prelude::*;
-    use serde::Deserialize;
 
     use super::*;
     use crate::{Origin, toml};
@@ -443,6 +460,36 @@ mod tests {
             ),
         ] {
             assert_eq!(read.unwrap_err(), expected);
+        }
+    }
+
+    #[test]
+    fn a_table_is_read_into_two_structs_with_the_errors_of_one() {
+        #[derive(Debug, Default, Deserialize)]
+        #[serde(default)]
+        struct Outer {
+            first: u32,
+            #[serde(rename = "*")]
+            rest: Inner,
+            last: u32,
+        }
+        #[derive(Debug, Default, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        struct Inner {
+            seconds: u32,
+        }
+        let read = |text| toml(text).and_then(Outer::deserialize).map_err(|problem| problem.in_file("f"));
+
+        let both = read("first = 1\nseconds = '2'\nlast = 3").unwrap();
+
+        assert_eq!((both.first, both.rest.seconds, both.last), (1, 2, 3));
+        for (text, expected) in [
+            ("\nseconds = 'x'", "f:2: seconds: \"x\" is not a whole number: write its digits alone"),
+            ("\nfirts = 1", "f:2: unknown field `firts`: did you mean `first`?"),
+            ("other = 1", "f:1: unknown field `other`: there are `first`, `seconds` and `last`"),
+            ("'*' = {seconds = 1}", "f:1: unknown field `*`: there are `first`, `seconds` and `last`"),
+        ] {
+            assert_eq!(read(text).unwrap_err(), expected);
         }
     }
 

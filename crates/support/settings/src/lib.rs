@@ -24,6 +24,7 @@ mod unquoted;
 mod value;
 mod yaml;
 
+pub use deserialize::{milliseconds, seconds};
 pub use encoding::{Decoded, decode};
 pub use file::{Lines, parse, toml};
 pub use home::in_home;

@@ -28,6 +28,11 @@ pub(crate) enum Step {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Reason {
     Text(String),
+    /// A key that none of the `known` ones equals.
+    UnknownKey {
+        found: String,
+        known: Vec<&'static str>,
+    },
     /// A number with a unit of time. The remedy converts it to the unit of its key.
     Time {
         given: String,
@@ -35,6 +40,8 @@ enum Reason {
     },
 }
 
+/// The name of the field that gets the keys which its struct does not know.
+pub(crate) const REST: &str = "*";
 /// The shortest tokens and secrets have 16 characters.
 const MAX_QUOTED_CHARS: usize = 15;
 /// Jaro-Winkler similarity from which a known key is suggested: that of `pasword` and `password`.
@@ -99,6 +106,19 @@ impl Problem {
         self.steps.push(step);
         self
     }
+
+    /// Places a problem of the field [`REST`] in the table that has these `fields` too.
+    pub(crate) fn beside(mut self, fields: &[&'static str]) -> Problem {
+        let is_of_rest = self.steps.pop_if(|step| matches!(step, Step::Key(key) if key == REST)).is_some();
+        if let (true, [_], Reason::UnknownKey { known, .. }) = (is_of_rest, &self.steps[..], &mut self.reason)
+        {
+            *known = fields
+                .iter()
+                .flat_map(|field| if *field == REST { known.clone() } else { vec![*field] })
+                .collect();
+        }
+        self
+    }
 }
 
 impl std::error::Error for Problem {}
@@ -108,6 +128,14 @@ impl Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (given, milliseconds) = match &self.reason {
             Reason::Text(text) => return f.write_str(text),
+            Reason::UnknownKey { found, known } => {
+                write!(f, "unknown field `{found}`: ")?;
+                return match closest(found, known) {
+                    Some(known) => write!(f, "did you mean `{known}`?"),
+                    None if known.len() > MAX_LISTED => f.write_str("check how it is written"),
+                    None => write!(f, "there are {}", listed(known, "and")),
+                };
+            }
             Reason::Time { given, milliseconds } => (given, milliseconds),
         };
         let key = self.keys().next_back().unwrap_or_default();
@@ -163,13 +191,8 @@ impl Error for Problem {
     }
 
     fn unknown_field(found: &str, expected: &'static [&'static str]) -> Problem {
-        Problem::new(match closest(found, expected) {
-            Some(known) => format!("unknown field `{found}`: did you mean `{known}`?"),
-            None if expected.len() > MAX_LISTED => {
-                format!("unknown field `{found}`: check how it is written")
-            }
-            None => format!("unknown field `{found}`: there are {}", listed(expected, "and")),
-        })
+        let reason = Reason::UnknownKey { found: found.to_owned(), known: expected.to_vec() };
+        Problem { reason, ..Problem::new("") }
     }
 
     fn missing_field(field: &'static str) -> Problem {

@@ -1,3 +1,4 @@
+use bytes::Bytes;
 use sip::{Limits, Transport};
 
 use super::*;
@@ -48,7 +49,7 @@ fn decided(method: &str, line: &str, headers: &str) -> (Incoming, Vec<String>) {
     assert_eq!(named(incoming.receive(KEY, request(method), START)), ["ask"]);
     assert_eq!(named(incoming.receive(KEY, request(method), START)), ["wait"], "a retransmission");
     let decision = response("OPTIONS", line, headers);
-    let step = incoming.decided(KEY, Some(&decision), START);
+    let step = incoming.decided(KEY, CallDecision::of(&decision), START);
     (incoming, named([step]))
 }
 
@@ -92,7 +93,7 @@ fn a_call_rings_without_a_decision_and_without_room() {
     assert_eq!(incoming.poll_timeout(), Some(START + PATIENCE));
     assert_eq!(named(incoming.handle_timeout(START + PATIENCE)), ["deliver INVITE"]);
     let late = response("OPTIONS", "480 Do not disturb", "");
-    assert_eq!(named([incoming.decided(KEY, Some(&late), START + PATIENCE)]), ["wait"]);
+    assert_eq!(named([incoming.decided(KEY, CallDecision::of(&late), START + PATIENCE)]), ["wait"]);
 }
 
 #[test]

@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
+use limits::Cache;
 use placement::PresentityKey;
 use sip::header::{Contacts, NameAddr};
-use sip::{Instant, Message, RecentTable, Uri, digest};
+use sip::{Instant, Message, Uri, digest};
 
-use super::{Change, ObserverSettings};
+use super::Change;
 use crate::branch::Key;
 use crate::local_addresses::Flow;
+use crate::settings::Limits;
 use crate::upstream::relay;
 
 pub struct Phones {
@@ -20,11 +21,11 @@ pub struct Phones {
     /// When each binding is due.
     timers: BTreeSet<(Instant, BindingKey)>,
     /// The contacts in REGISTERs without a response yet, and whether they are removed. The response has those of other phones too.
-    asked: RecentTable<Key, Arc<[(String, bool)]>>,
+    asked: Cache<Key, Vec<(String, bool)>>,
     /// The users of calls whose first INVITE has no final response yet.
-    invited: RecentTable<Key, PresentityKey>,
+    invited: Cache<Key, PresentityKey>,
     /// The bindings whose report has no response yet.
-    sent: RecentTable<Key, BindingKey>,
+    sent: Cache<Key, BindingKey>,
     changed: BTreeSet<BindingKey>,
     /// Users who have removed all their contacts.
     cleared: Vec<(BindingKey, Change)>,
@@ -76,14 +77,14 @@ const RETRY: Duration = Duration::from_secs(40);
 const ALL: &str = "*";
 
 impl Phones {
-    pub fn new(settings: ObserverSettings) -> Phones {
+    pub fn new(limits: &Limits) -> Phones {
         Phones {
-            most: settings.phones,
+            most: limits.observed_phones,
             known: BTreeMap::new(),
             timers: BTreeSet::new(),
-            asked: RecentTable::new(ASKED),
-            invited: RecentTable::new(settings.calls),
-            sent: RecentTable::new(ASKED),
+            asked: Cache::new(ASKED),
+            invited: Cache::new(limits.observed_calls),
+            sent: Cache::new(ASKED),
             changed: BTreeSet::new(),
             cleared: Vec::new(),
             refused: 0,
@@ -108,16 +109,15 @@ impl Phones {
             Ok(Contacts::Star) => [(ALL.to_owned(), true)].into(),
             Err(_) => return,
         };
-        self.asked.put(key, contacts);
+        self.asked.insert(key, contacts);
     }
 
     /// Handles the response to a REGISTER.
     pub fn answered(&mut self, key: Key, response: &Message, flow: &Flow, is_upstream: bool, now: Instant) {
-        let asked = self.asked.get(&key);
         if response.status() != Some(200) {
             return;
         }
-        self.asked.remove(&key);
+        let asked = self.asked.remove(&key);
         let user = response.to().ok().and_then(|to| PresentityKey::of(to.uri));
         let (Some(asked), Some(user), Ok(granted)) = (asked, user, response.contacts()) else { return };
         let granted = if let Contacts::List(granted) = &granted { granted.as_slice() } else { &[] };
@@ -160,7 +160,7 @@ impl Phones {
             false => self.called_user(invite, flow),
         };
         if let Some(user) = user {
-            self.invited.put(key, user);
+            self.invited.insert(key, user);
         }
     }
 
@@ -182,7 +182,7 @@ impl Phones {
     /// Returns the user whose phone sent or got this first INVITE of a call. Some phones respond from another port than they
     /// listen on, so their address does not tell.
     pub fn invited_user(&self, invite: Key) -> Option<PresentityKey> {
-        self.invited.get(&invite)
+        self.invited.peek(&invite).cloned()
     }
 
     /// Returns the user whose phone takes part in an earlier call. `from_phone`: From is the phone's side of this message.
@@ -235,20 +235,17 @@ impl Phones {
 
     /// A report about this binding is on its way.
     pub fn reported(&mut self, report: Key, binding: BindingKey) {
-        self.sent.put(report, binding);
+        self.sent.insert(report, binding);
     }
 
     pub fn confirmed(&mut self, report: Key) {
-        let binding = self.sent.get(&report).and_then(|key| self.known.get_mut(&key));
-        self.sent.remove(&report);
-        if let Some(binding) = binding {
+        if let Some(binding) = self.sent.remove(&report).and_then(|key| self.known.get_mut(&key)) {
             binding.retry_at = None;
         }
     }
 
     pub fn failed(&mut self, report: Key, now: Instant) {
-        let Some(key) = self.sent.get(&report) else { return };
-        self.sent.remove(&report);
+        let Some(key) = self.sent.remove(&report) else { return };
         if let Some(binding) = self.known.get_mut(&key) {
             binding.retry_at = Some(now + RETRY);
             self.schedule(&key, now);

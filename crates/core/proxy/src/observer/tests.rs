@@ -54,8 +54,9 @@ impl Lab {
 
     /// Returns an observer that has seen no message.
     fn restarted() -> Lab {
-        let settings = ObserverSettings { calls: 3, phones: 3, max_call: 120 * MINUTE };
-        Lab { observer: Observer::new(settings, 7), now: Instant(1_000) }
+        let limits = crate::Limits { observed_calls: 3, observed_phones: 3, ..crate::Limits::default() };
+        let settings = Settings { limits, max_call_duration: 120 * MINUTE, ..Settings::default() };
+        Lab { observer: Observer::new(&settings, 7), now: Instant(1_000) }
     }
 
     /// Registers alice's phone at the upstream, and returns the bindings that managers must learn.

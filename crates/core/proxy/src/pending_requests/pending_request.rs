@@ -5,9 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use sip::Instant;
 
-use super::PendingSettings;
 use crate::branch::{self, Key};
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Order};
+use crate::settings::Timings;
 
 pub(super) struct PendingRequest {
     key: Key,
@@ -106,18 +106,13 @@ impl PendingRequest {
     }
 
     /// Returns how long to wait for a manager that accepts, after all have refused; `None` if the request is to be refused now.
-    pub fn wait(
-        &mut self,
-        healths: &ManagerHealths,
-        settings: &PendingSettings,
-        now: Instant,
-    ) -> Option<Duration> {
+    pub fn wait(&mut self, healths: &ManagerHealths, timings: &Timings, now: Instant) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
         let (held, at_rest) = (now - self.arrived_at, now - since);
         // The 503 of a manager that stops does not count; after `pause` it has declined a ping.
-        let is_final = at_rest >= settings.pause && self.was_refused_by_live_manager(healths);
-        (held < settings.hold && !is_final).then(|| settings.pause.min(settings.hold - held))
+        let is_final = at_rest >= timings.pause && self.was_refused_by_live_manager(healths);
+        (held < timings.hold && !is_final).then(|| timings.pause.min(timings.hold - held))
     }
 
     /// Forgets an earlier refusal of a manager that serves again. Returns whether the request waits for a manager.
@@ -156,8 +151,8 @@ impl PendingRequest {
         had_copy && self.at == Some(position)
     }
 
-    pub fn gives_up_at(&self, settings: &PendingSettings) -> Instant {
-        self.arrived_at + settings.give_up
+    pub fn gives_up_at(&self, timings: &Timings) -> Instant {
+        self.arrived_at + timings.give_up
     }
 
     pub fn is_new(&self) -> bool {

@@ -376,7 +376,7 @@ fn the_last_tenth_of_the_room_is_for_requests_within_dialogs() {
 
 #[test]
 fn the_bytes_of_the_requests_are_limited_too() {
-    let mut pending = PendingRequests::new(PendingSettings { bytes: 10, ..bounds() });
+    let mut pending = PendingRequests::new(&Limits { window_bytes: 10, ..limits() }, &Timings::default());
     admit(&mut pending, Key(1), &all(Live), START);
 
     let second = pending.admit(Key(2), request(), order(), Priority::InDialog, &all(Live), START);
@@ -384,20 +384,12 @@ fn the_bytes_of_the_requests_are_limited_too() {
     assert_eq!(second, Err(Full));
 }
 
-fn bounds() -> PendingSettings {
-    PendingSettings {
-        requests: 10,
-        bytes: 1_000,
-        patience: SECOND,
-        hold: 3 * SECOND,
-        pause: HALF,
-        give_up: 32 * SECOND,
-        answered: 8,
-    }
+fn limits() -> Limits {
+    Limits { window: 10, window_bytes: 1_000, answered: 8, ..Limits::default() }
 }
 
 fn pending() -> PendingRequests {
-    PendingRequests::new(bounds())
+    PendingRequests::new(&limits(), &Timings::default())
 }
 
 /// Returns a pending request that arrived at `START`.

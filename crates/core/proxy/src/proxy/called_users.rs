@@ -1,15 +1,14 @@
 //! Asks managers about the calls of the upstream to phones; see [`crate::incoming`].
 
-use bytes::Bytes;
 use placement::PresentityKey;
-use sip::{Instant, Message, Method, RequestWriter};
+use sip::control::CallDecision;
+use sip::{Instant, Message, Method};
 
 use super::{Proxy, full};
-use crate::branch::{self as inner, InnerBranch, Key};
+use crate::branch::{self as inner, Key};
 use crate::deliver;
 use crate::incoming::{Request, Step};
 use crate::network::{Network, Queue};
-use crate::pending_requests::Priority;
 use crate::upstream::acknowledge::cancellation;
 use crate::upstream::branch;
 use crate::upstream::relay;
@@ -42,11 +41,11 @@ impl Proxy {
         true
     }
 
-    /// Handles the decision of a manager about a call; `None` if there is none.
+    /// Handles the decision of a manager about a call.
     pub(super) fn call_decided(
         &mut self,
         key: Key,
-        decision: Option<&Message>,
+        decision: CallDecision,
         now: Instant,
         network: &mut dyn Network,
     ) {
@@ -68,7 +67,7 @@ impl Proxy {
             match step {
                 Step::Ask(request) => {
                     if !self.ask_about(&request, now, network) {
-                        self.call_decided(request.key(), None, now, network);
+                        self.call_decided(request.key(), CallDecision::RING, now, network);
                     }
                 }
                 Step::Deliver(request) => {
@@ -84,12 +83,11 @@ impl Proxy {
                         None => self.refuse(&request.message, &request.from, refusal, network),
                     }
                 }
-                // The upstream has sent none, so it gets no refusal.
+                // The upstream did not send this request, so no response goes to the upstream.
                 Step::Cancel(request) => {
-                    let cancel = cancellation(&request.message);
-                    let cancel =
-                        cancel.and_then(|cancel| Message::parse(cancel, &self.settings.message).ok());
-                    if let Some(message) = cancel {
+                    if let Some(message) =
+                        cancellation(&request.message).and_then(|cancel| self.parse(cancel))
+                    {
                         let _ = self.try_phone(&Request { message, ..request }, now, network);
                     }
                 }
@@ -106,16 +104,10 @@ impl Proxy {
     /// Returns whether a manager was asked.
     fn ask_about(&mut self, request: &Request, now: Instant, network: &mut dyn Network) -> bool {
         let Some(user) = self.called_user(request) else { return false };
-        let question = Message::parse(self.question(request, &user), &self.settings.message);
-        let Ok(question) = question else { return false };
-        let (bytes, order) = (self.own_requests.sign(&question), self.managers.order(&question));
-        let admitted = self.with_pending(now, network, |pending, managers, now| {
-            pending.admit(request.key(), bytes, order, Priority::New, managers, now)
-        });
-        if admitted.is_err() {
-            full(network, Queue::PendingRequests, 1);
-        }
-        admitted.is_ok()
+        let (origin, message) = (self.origin(request.key()), &request.message);
+        let question =
+            origin.call_question(request.caller(), &user.uri(), message.call_id(), message.method());
+        self.send_own_request(request.key(), question, now, network)
     }
 
     fn called_user(&self, request: &Request) -> Option<PresentityKey> {
@@ -124,21 +116,6 @@ impl Proxy {
             Some(observer) => observer.called_user(&request.message, &phone),
             None => relay::user_of(&request.message),
         }
-    }
-
-    /// Writes the OPTIONS that stands for this call.
-    fn question(&self, request: &Request, user: &PresentityKey) -> Bytes {
-        let branch = InnerBranch { key: request.key(), listener: 0, connection: 0 }.text();
-        let uri = user.uri();
-        RequestWriter::new(Method::Options.as_str(), &uri)
-            .header("Via", [self.local.inner_via(), &branch].concat())
-            .header("Max-Forwards", 70)
-            .header("From", format_args!("<{}>;tag={:x}", request.caller(), request.key().0 as u64))
-            .header("To", format_args!("<{uri}>"))
-            .header("Call-ID", request.message.call_id())
-            .header("CSeq", "1 OPTIONS")
-            .header(sip::ASKED_METHOD, request.message.method_text())
-            .finish()
     }
 }
 

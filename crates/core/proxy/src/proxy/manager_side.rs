@@ -43,7 +43,7 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        // Until now, a manager whose previous answer is older than `Settings::live` was not live.
+        // Until now, a manager whose previous answer is older than `Timings::live` was not live.
         self.offer_pending(now, network);
         self.managers.answered(manager, pong, now);
         self.offer_pending(now, network);
@@ -56,7 +56,7 @@ impl Proxy {
 
     /// Returns the managers that serve.
     pub fn live_managers(&self, now: Instant) -> Vec<ManagerId> {
-        let healths = self.managers.healths(self.settings.live, now);
+        let healths = self.managers.healths(self.settings.timings.live, now);
         healths.managers().filter(|manager| healths.of(*manager) == ManagerHealth::Live).collect()
     }
 
@@ -135,7 +135,7 @@ impl Proxy {
 
     /// Sends waiting requests to managers that have begun to serve.
     pub(super) fn offer_pending(&mut self, now: Instant, network: &mut dyn Network) {
-        for manager in self.managers.take_newly_live(self.settings.live, now) {
+        for manager in self.managers.take_newly_live(self.settings.timings.live, now) {
             self.with_pending(now, network, |pending, managers, now| pending.serving(manager, managers, now));
         }
     }
@@ -164,7 +164,7 @@ impl Proxy {
         network: &mut dyn Network,
         change: impl FnOnce(&mut PendingRequests, &ManagerHealths, Instant) -> T,
     ) -> T {
-        let managers = self.managers.healths(self.settings.live, now);
+        let managers = self.managers.healths(self.settings.timings.live, now);
         let result = change(&mut self.pending, &managers, now);
         let mut refused = Refused::new();
         while let Some(output) = self.pending.poll_output() {
@@ -180,8 +180,9 @@ impl Proxy {
                 Output::Refuse { request } => refused.push(request),
                 Output::GaveUp { request } => {
                     network.note(Note::TimedOut);
-                    let request = Message::parse(request, &self.settings.message).ok();
-                    let back = request.and_then(|request| forward::return_path(&request, &self.local).ok());
+                    let back = self
+                        .parse(request)
+                        .and_then(|request| forward::return_path(&request, &self.local).ok());
                     if let Some(back) = back {
                         network.note(Note::Completed(&back.to));
                     }
@@ -202,7 +203,7 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        let healths = self.managers.healths(self.settings.live, now);
+        let healths = self.managers.healths(self.settings.timings.live, now);
         let order = self.managers.order(message);
         let live = order.iter().find(|manager| healths.of(**manager) == ManagerHealth::Live);
         let is_sent = live.is_some_and(|manager| network.request_manager(*manager, edited).is_ok());
@@ -215,14 +216,11 @@ impl Proxy {
     /// of a manager.
     fn refuse_forwarded(&mut self, request: Bytes, now: Instant, network: &mut dyn Network) {
         let refusal = self.unavailable();
-        let limits = self.settings.message;
-        let parse = |bytes| Message::parse(bytes, &limits).ok();
-        let Some(request) = parse(request) else { return };
+        let Some(request) = self.parse(request) else { return };
         if self.is_report_refused(&request, now, network) {
             return;
         }
-        let response = refusal.response(&request).and_then(parse);
-        let Some(response) = response else { return };
+        let Some(response) = refusal.response(&request).and_then(|bytes| self.parse(bytes)) else { return };
         network.note(Note::Answered(refusal.status()));
         match forward::return_path(&response, &self.local) {
             Ok(back) => {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use sip::{Instant, Message, Method, Name, RequestWriter};
+use sip::control::{CallDecision, Origin};
+use sip::{Instant, Message, Method, Name};
 
 use super::{Proxy, full};
 use crate::branch::{InnerBranch, Key};
@@ -59,7 +60,7 @@ impl Proxy {
             self.refused(response, key, manager, now, network);
         } else if matches!(status, 200..=502 | 504..) && self.pending.answered(key, now) {
             if response.method() == Method::Options {
-                self.call_decided(key, Some(response), now, network);
+                self.call_decided(key, CallDecision::of(response), now, network);
                 return true;
             }
             let wait = response.retry_after().map_or(FAILED, |seconds| Duration::from_secs(seconds.into()));
@@ -82,7 +83,7 @@ impl Proxy {
     ) -> bool {
         let Some(key) = self.report_of(request) else { return false };
         if request.method() == Method::Options {
-            self.call_decided(key, None, now, network);
+            self.call_decided(key, CallDecision::RING, now, network);
             return true;
         }
         self.observe(now, network, |observer| observer.failed(key, FAILED, now));
@@ -96,57 +97,49 @@ impl Proxy {
         vias.next().is_none().then_some(branch.key)
     }
 
-    fn send_report(&mut self, report: &Report, now: Instant, network: &mut dyn Network) {
-        let request = Message::parse(self.request_of(report), &self.settings.message).ok();
-        let Some(request) = request else { return };
-        let (bytes, order) = (self.own_requests.sign(&request), self.managers.order(&request));
-        let admitted = self.with_pending(now, network, |pending, managers, now| {
-            pending.admit(report.key, bytes, order, Priority::New, managers, now)
-        });
-        if admitted.is_err() {
-            full(network, Queue::PendingRequests, 1);
-            if let Some(observer) = &mut self.observer {
-                observer.failed(report.key, FAILED, now);
+    fn send_report(
+        &mut self,
+        Report { key, user, change }: &Report,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let (origin, uri) = (self.origin(*key), user.uri());
+        let report = match change {
+            Change::Call { source, document, expires } => {
+                origin.call_report(&uri, source, document.as_deref(), *expires)
             }
+            Change::Binding { contact, expires, call_id, cseq, phone } => origin
+                .binding_report(&uri, user.domain(), contact, call_id, *cseq)
+                .header("Path", self.forwarder.route_to(phone, &self.local))
+                .header("Expires", expires.as_secs())
+                .finish(),
+        };
+        if !self.send_own_request(*key, report, now, network)
+            && let Some(observer) = &mut self.observer
+        {
+            observer.failed(*key, FAILED, now);
         }
     }
 
-    /// Writes a PUBLISH for a call and a REGISTER for a binding.
-    fn request_of(&self, Report { key, user, change }: &Report) -> Bytes {
-        let via =
-            [self.local.inner_via(), &InnerBranch { key: *key, listener: 0, connection: 0 }.text()].concat();
-        let (uri, Key(number)) = (user.uri(), key);
-        let begin = |method, target: &str, call_id: &str, cseq: u32| {
-            RequestWriter::new(method, target)
-                .header("Via", &via)
-                .header("Max-Forwards", 70)
-                .header("From", format_args!("<{uri}>;tag={:x}", *number as u64))
-                .header("To", format_args!("<{uri}>"))
-                .header("Call-ID", call_id)
-                .header("CSeq", format_args!("{cseq} {method}"))
-        };
-        match change {
-            Change::Call { source, document, expires } => {
-                let cseq = (number & 0x7fff_ffff) as u32;
-                let request = begin("PUBLISH", &uri, source, cseq).header("Event", "dialog");
-                match document {
-                    Some(document) => request
-                        .header("Expires", expires.as_secs().max(1))
-                        .body("application/dialog-info+xml", document)
-                        .finish(),
-                    None => request.header("Expires", 0).finish(),
-                }
-            }
-            Change::Binding { contact, expires, call_id, cseq, phone } => {
-                let domain = format!("sip:{}", user.domain());
-                let request = begin("REGISTER", &domain, call_id, *cseq);
-                let request = match contact.as_str() {
-                    "*" => request.header("Contact", "*"),
-                    uri => request.header("Contact", format_args!("<{uri}>")),
-                };
-                let path = self.forwarder.route_to(phone, &self.local);
-                request.header("Path", path).header("Expires", expires.as_secs()).finish()
-            }
-        }
+    pub(super) fn origin(&self, key: Key) -> Origin {
+        let branch = InnerBranch { key, listener: 0, connection: 0 }.text();
+        Origin { via: [self.local.inner_via(), &branch].concat(), number: key.0 as u64 }
+    }
+
+    /// Signs a request of this proxy and sends it to the managers. Returns whether the request is pending.
+    pub(super) fn send_own_request(
+        &mut self,
+        key: Key,
+        request: Bytes,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> bool {
+        let Some(request) = self.parse(request) else { return false };
+        let (bytes, order) = (self.own_requests.sign(&request), self.managers.order(&request));
+        let admitted = self.with_pending(now, network, |pending, managers, now| {
+            pending.admit(key, bytes, order, Priority::New, managers, now)
+        });
+        full(network, Queue::PendingRequests, admitted.is_err().into());
+        admitted.is_ok()
     }
 }

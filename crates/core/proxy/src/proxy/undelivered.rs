@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use sip::{Instant, Method, RecentTable, Uri};
+use limits::Cache;
+use sip::{Instant, Method, Uri};
 
 use super::Proxy;
 use crate::branch::Key;
@@ -19,9 +20,9 @@ const KEEPS_MESSAGES: u32 = 2;
 
 pub(super) struct Undelivered {
     /// The messages that were sent to the upstream. They stay here after the response, for retransmissions.
-    sent: RecentTable<Key, Arc<Relayed>>,
+    sent: Cache<Key, Arc<Relayed>>,
     /// The Call-IDs of messages whose credentials the upstream has demanded.
-    challenged: RecentTable<String, ()>,
+    challenged: Cache<String, ()>,
 }
 
 /// Whether the sender of a request is authenticated.
@@ -35,7 +36,7 @@ pub(super) enum Sender {
 
 impl Undelivered {
     pub fn new() -> Undelivered {
-        Undelivered { sent: RecentTable::new(WAITING), challenged: RecentTable::new(WAITING) }
+        Undelivered { sent: Cache::new(WAITING), challenged: Cache::new(WAITING) }
     }
 }
 
@@ -53,7 +54,7 @@ impl Proxy {
             && is_first()
             && is_served();
         if let Some(undelivered) = self.undelivered.as_mut().filter(|_| is_keepable) {
-            undelivered.sent.put(key, relayed.clone());
+            undelivered.sent.insert(key, relayed.clone());
         }
     }
 
@@ -67,20 +68,18 @@ impl Proxy {
     ) -> bool {
         // Many PBXs take no messages at all, and many registrars answer 404 for a user who is offline.
         let is_undelivered = matches!(status, 404 | 405 | 408 | 480 | 500..=504);
-        let undelivered = self.undelivered.as_mut().filter(|_| self.level >= KEEPS_MESSAGES);
-        let Some((undelivered, relayed)) =
-            undelivered.and_then(|undelivered| undelivered.sent.get(&key).map(|sent| (undelivered, sent)))
-        else {
+        let Some(undelivered) = self.undelivered.as_mut().filter(|_| self.level >= KEEPS_MESSAGES) else {
             return false;
         };
+        let Some(relayed) = undelivered.sent.peek(&key).cloned() else { return false };
         let call_id = relayed.request.call_id();
         if matches!(status, 401 | 407) {
-            undelivered.challenged.put(call_id.to_owned(), ());
+            undelivered.challenged.insert(call_id.to_owned(), ());
         }
         if !is_undelivered {
             return false;
         }
-        let is_challenged = undelivered.challenged.get(&call_id.to_owned()).is_some();
+        let is_challenged = undelivered.challenged.peek(call_id).is_some();
         let sender = match phones::authenticated(&relayed.request) {
             Some(_) if is_challenged => Sender::VerifiedByUpstream,
             _ => Sender::Unverified,

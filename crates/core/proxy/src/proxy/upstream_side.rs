@@ -53,7 +53,7 @@ impl Proxy {
         let Some(unsent) = unsent else { return };
         self.oversize.record_unreachable(target.address, now);
         let phone = Flow { transport: target.transport, listener: 0, remote: target.address, connection: 0 };
-        let parse = |bytes| Message::parse(bytes, &self.settings.message).ok();
+        let parse = |bytes| self.parse(bytes);
         // A request that was too large for a datagram is repeated by its sender, and then sent as one.
         let requests = unsent.into_iter().filter(|request| !self.oversize.avoids_datagram(request.len()));
         let is_for_phone =
@@ -181,7 +181,7 @@ impl Proxy {
             Ok(()) => return self.perform_failover(now, network),
             Err(NoRoom::Total) => (Queue::Relayed, self.unavailable()),
             Err(NoRoom::PerSource) => {
-                let wait = self.settings.retry_after;
+                let wait = self.settings.timings.retry_after;
                 (Queue::RelayedOfSource, Refusal::Throttled("Too Many Unanswered Requests", wait))
             }
         };
@@ -296,7 +296,7 @@ impl Proxy {
         let NextHop { target, attempt } = next_hop;
         let sent = upstream.relay.to_upstream(relayed, key, attempt, &target, &self.local, &self.forwarder);
         let ack = sent.and_then(|(listener, invite)| {
-            let invite = Message::parse(invite, &self.settings.message).ok()?;
+            let invite = self.parse(invite)?;
             Some((listener, acknowledgement(&invite, refusal)?))
         });
         if let Some((listener, bytes)) = ack {
@@ -332,7 +332,7 @@ impl Proxy {
             network.note(Note::UpstreamSilent);
         }
         if let Some(since) = upstream.health.refuses_since() {
-            upstream.failover.refuse_waiting(since, self.settings.upstream_hold, now);
+            upstream.failover.refuse_waiting(since, self.settings.timings.upstream_hold, now);
             self.perform_failover(now, network);
         }
     }

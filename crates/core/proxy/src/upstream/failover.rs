@@ -1,7 +1,7 @@
 //! Requests to the upstream: which server has each, and when to try the next (RFC 3263 4.3).
 //!
-//! The next server is tried if one cannot be reached, answers 503, or does not respond within [`FailoverSettings::silence`]; the
-//! failed server is tried last for [`FailoverSettings::shun`]. Until the first response the request is retransmitted over UDP,
+//! The next server is tried if one cannot be reached, answers 503, or does not respond within [`Timings::silence`]; the
+//! failed server is tried last for [`Timings::shun`]. Until the first response the request is retransmitted over UDP,
 //! because its sender may use a connection. After that only its next hop is kept, for retransmissions, the CANCEL and the ACK.
 //!
 //! If no server responds, the sender gets no response either: 408 is not allowed for other methods than INVITE (RFC 4320), and an
@@ -19,10 +19,13 @@ use sip::Instant;
 use super::servers::{Target, Targets};
 use super::shares::{NoRoom, Shares};
 use crate::branch::Key;
+use crate::settings::{Limits, Timings};
 use crate::throttle::Source;
 
 pub struct Failover<R> {
-    settings: FailoverSettings,
+    timings: Timings,
+    /// Requests with a response whose next hop is kept. Beyond that the entry that ends first is removed.
+    max_taken: usize,
     entries: BTreeMap<Key, Entry<R>>,
     /// Of requests without a response.
     timers: BTreeSet<(Instant, Key)>,
@@ -31,27 +34,6 @@ pub struct Failover<R> {
     shares: Shares,
     shunned: BTreeMap<Target, Instant>,
     outputs: VecDeque<FailoverOutput<R>>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct FailoverSettings {
-    /// Requests without any response, at most. A further request is answered 503.
-    pub requests: usize,
-    /// Bytes of these requests, with the same answer.
-    pub bytes: usize,
-    /// Requests of one source among them, and the same share of the bytes. A further request is answered 480.
-    pub of_source: usize,
-    /// Requests with a response whose next hop is kept. Beyond that the entry that ends first is removed, and a retransmission
-    /// counts as new.
-    pub taken: usize,
-    /// Time without a response after which the next server is tried.
-    pub silence: Duration,
-    /// Time after which an unanswered request is removed, and the next hop of an answered one.
-    pub give_up: Duration,
-    /// Time after which a call without a final response is removed (Timer C).
-    pub ringing: Duration,
-    /// Time for which a failed server is tried last.
-    pub shun: Duration,
 }
 
 /// What the caller must do.
@@ -140,13 +122,14 @@ const BETWEEN_REPEATS: Duration = Duration::from_millis(200);
 const SHUNNED: usize = 64;
 
 impl<R: Clone> Failover<R> {
-    pub fn new(settings: FailoverSettings) -> Failover<R> {
+    pub fn new(limits: &Limits, timings: Timings) -> Failover<R> {
         Failover {
-            settings,
+            timings,
+            max_taken: limits.relayed_ways,
             entries: BTreeMap::new(),
             timers: BTreeSet::new(),
             endings: BTreeSet::new(),
-            shares: Shares::new(settings.requests, settings.bytes, settings.of_source),
+            shares: Shares::new(limits.relayed, limits.relayed_bytes, limits.relayed_per_source),
             shunned: BTreeMap::new(),
             outputs: VecDeque::new(),
         }
@@ -182,7 +165,7 @@ impl<R: Clone> Failover<R> {
             return Err(NoRoom::Total);
         }
         self.shares.take(cost)?;
-        let ends_at = now + self.settings.give_up;
+        let ends_at = now + self.timings.give_up;
         let state = State::Tried { request, cost, silent_at: now, ends_at, pause: FIRST_PAUSE };
         self.timers.insert((now, key));
         self.entries.insert(key, Entry { targets, at: 0, reached: 0, state, due: now });
@@ -281,7 +264,7 @@ impl<R: Clone> Failover<R> {
 
     /// The upstream has been silent since `silent_since`: refuses the requests that have waited for `patience` since then.
     pub fn refuse_waiting(&mut self, silent_since: Instant, patience: Duration, now: Instant) {
-        let give_up = self.settings.give_up;
+        let give_up = self.timings.give_up;
         let waited = |entry: &Entry<R>| match &entry.state {
             // `ends_at` is `give_up` after the request was added.
             State::Tried { ends_at, .. } => {
@@ -344,7 +327,7 @@ impl<R: Clone> Failover<R> {
 
     /// Sends the request to the server at this position.
     fn attempt(&mut self, key: Key, at: usize, now: Instant) {
-        let silence = self.settings.silence;
+        let silence = self.timings.silence;
         let Some(entry) = self.entries.get_mut(&key) else { return };
         entry.at = at;
         entry.reached = entry.reached.max(at);
@@ -378,7 +361,7 @@ impl<R: Clone> Failover<R> {
     /// Keeps only the next hop of a request that got a response.
     fn settle(&mut self, key: Key, response: Response, now: Instant) {
         let is_final = response.status >= 200;
-        let life = if is_final { self.settings.give_up } else { self.settings.ringing };
+        let life = if is_final { self.timings.give_up } else { self.timings.ringing };
         let Some(entry) = self.entries.get_mut(&key) else { return };
         let before = (entry.due, key);
         let empty = State::Taken { answered: is_final, kept: None, repeated: None };
@@ -409,7 +392,7 @@ impl<R: Clone> Failover<R> {
         let Some(entry) = self.entries.get_mut(&key) else { return };
         entry.due = now + life;
         self.endings.insert((entry.due, key));
-        if self.endings.len() > self.settings.taken
+        if self.endings.len() > self.max_taken
             && let Some((_, oldest)) = self.endings.pop_first()
         {
             self.remove(oldest);
@@ -420,7 +403,7 @@ impl<R: Clone> Failover<R> {
         let Some(target) = target else { return };
         self.shunned.retain(|_, until| now < *until);
         if self.shunned.len() < SHUNNED {
-            self.shunned.insert(target, now + self.settings.shun);
+            self.shunned.insert(target, now + self.timings.shun);
         }
     }
 

@@ -12,18 +12,10 @@ use std::time::Duration;
 
 use sip::Instant;
 
-#[derive(Clone, Copy, Debug)]
-pub struct HealthSettings {
-    /// While requests wait: OPTIONS are sent after this time without a message, and again after each such time.
-    pub probe: Duration,
-    /// The same while no request waits.
-    pub idle: Duration,
-    /// The upstream counts as silent when the first unanswered message has waited for at least this time.
-    pub silence: Duration,
-}
+use crate::settings::Timings;
 
 pub struct UpstreamHealth {
-    settings: HealthSettings,
+    timings: Timings,
     received_at: Instant,
     /// Whether any message was received.
     was_there: bool,
@@ -57,9 +49,9 @@ pub enum Received {
 const SEVERAL: u32 = 3;
 
 impl UpstreamHealth {
-    pub fn new(settings: HealthSettings, now: Instant) -> UpstreamHealth {
+    pub fn new(timings: Timings, now: Instant) -> UpstreamHealth {
         UpstreamHealth {
-            settings,
+            timings,
             received_at: now,
             was_there: false,
             asked_at: None,
@@ -109,10 +101,10 @@ impl UpstreamHealth {
 
     /// Returns whether to check the port now, and records the check.
     pub fn is_check_due(&mut self, now: Instant) -> bool {
-        let (waited, pause) = (self.asked_at.map(|asked_at| now - asked_at), self.settings.probe / 4);
+        let (waited, pause) = (self.asked_at.map(|asked_at| now - asked_at), self.timings.upstream_probe / 4);
         let is_due = match waited {
             Some(waited) if waited >= pause => now - self.checked_at >= pause,
-            _ => self.was_there && !self.was_open && now - self.checked_at >= self.settings.idle,
+            _ => self.was_there && !self.was_open && now - self.checked_at >= self.timings.upstream_idle,
         };
         if is_due {
             self.checked_at = now;
@@ -136,9 +128,9 @@ impl UpstreamHealth {
     /// Returns whether to send OPTIONS now, and records them. `waits`: a request waits for a response.
     pub fn is_probe_due(&mut self, waits: bool, now: Instant) -> bool {
         let (since, pause) = match self.asked_at {
-            Some(asked_at) => (asked_at, self.settings.probe),
-            None if waits => (self.received_at, self.settings.probe),
-            None => (self.received_at, self.settings.idle),
+            Some(asked_at) => (asked_at, self.timings.upstream_probe),
+            None if waits => (self.received_at, self.timings.upstream_probe),
+            None => (self.received_at, self.timings.upstream_idle),
         };
         let is_due = now - since >= pause && now - self.probed_at >= pause;
         // An upstream that ignores OPTIONS gets them only while it is silent: it may have been replaced.
@@ -161,7 +153,7 @@ impl UpstreamHealth {
     pub fn falls_silent(&mut self, now: Instant) -> bool {
         let Some(asked_at) = self.asked_at.filter(|_| self.silent_since.is_none()) else { return false };
         let probes = if self.do_probes_count() { self.probes } else { 0 };
-        let patience = self.settings.silence.max(self.took * 2);
+        let patience = self.timings.upstream_silence.max(self.took * 2);
         let is_mute = self.requests + probes >= SEVERAL && now - asked_at >= patience;
         if !is_mute && !self.is_closed() {
             return false;
@@ -175,12 +167,6 @@ impl UpstreamHealth {
 mod tests {
     use super::*;
 
-    const BOUNDS: HealthSettings = HealthSettings {
-        probe: Duration::from_secs(2),
-        idle: Duration::from_secs(10),
-        silence: Duration::from_secs(8),
-    };
-
     /// The events of a simulation, in seconds from its start.
     struct Run {
         health: UpstreamHealth,
@@ -190,7 +176,7 @@ mod tests {
 
     /// Sends requests at these seconds; `answers` returns the delay of the response to a message, if it gets one.
     fn run(requests: &[u64], answers: impl Fn(Received) -> Option<u64>, until: u64) -> Run {
-        let mut health = UpstreamHealth::new(BOUNDS, Instant(0));
+        let mut health = UpstreamHealth::new(Timings::default(), Instant(0));
         let (mut silent_at, mut probes, mut due) = (Vec::new(), Vec::new(), Vec::<(u64, Received)>::new());
         let mut waiting = 0;
         for second in 0..until {
@@ -251,7 +237,7 @@ mod tests {
     fn a_closed_port_is_detected_after_two_seconds_but_not_for_a_restart_or_a_firewall() {
         // The upstream answers the first request after 1 s, and the second, after 60 s, never.
         let silent_after = |answers: bool, is_closed: fn(u64) -> bool| {
-            let mut health = UpstreamHealth::new(BOUNDS, Instant(0));
+            let mut health = UpstreamHealth::new(Timings::default(), Instant(0));
             (0..65_000).step_by(100).find(|now| {
                 match now {
                     0 if answers => health.asked(Instant(0)),

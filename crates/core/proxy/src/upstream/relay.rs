@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use placement::PresentityKey;
 use serde::Deserialize;
-use sip::{Contacts, Edit, FlowToken, Message, Method, Name, NameAddr, Scheme, Secret, Uri};
+use sip::{Contacts, Edit, FlowToken, Message, Method, Name, Scheme, Secret};
 
 use super::branch::{self, RelayBranch, Towards};
 use super::servers::{Target, Targets};
@@ -177,8 +177,7 @@ const USER: &str = "aor";
 
 /// Returns the user of the phone that a request of the upstream is for. Phones could forge it.
 pub fn user_of(request: &Message) -> Option<PresentityKey> {
-    let route = request.values(Name::Route).next().and_then(NameAddr::parse)?;
-    let user = Uri::parse(route.uri).ok()?.params.get(USER).flatten()?;
+    let user = forward::route_uri(request.values(Name::Route).next()?)?.params.get(USER).flatten()?;
     let user = String::from_utf8(URL_SAFE_NO_PAD.decode(user).ok()?).ok()?;
     PresentityKey::of(&format!("sip:{user}"))
 }

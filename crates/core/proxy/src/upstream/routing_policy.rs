@@ -5,9 +5,11 @@
 //! send a request to a phone, whatever its Route contains.
 
 use placement::PresentityKey;
-use sip::{FlowToken, Message, Method, Name, NameAddr, Scheme, Secret, Uri};
+use sip::{FlowToken, Message, Method, Name, Scheme, Secret, Uri};
 
+use crate::forward::route_uri;
 use crate::local_addresses::LocalAddresses;
+use crate::settings::Settings;
 
 /// The destination of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,15 @@ pub struct RoutingPolicy {
 }
 
 impl RoutingPolicy {
+    pub fn new(settings: &Settings) -> RoutingPolicy {
+        let events = ["presence", "dialog", "presence.winfo", "dialog.winfo"].map(str::to_owned);
+        RoutingPolicy {
+            registers: settings.upstream_registers,
+            feature_code: settings.feature_code.clone(),
+            events: [&events[..], &settings.local_events].concat(),
+        }
+    }
+
     pub fn route(&self, request: &Message, side: Side, local: &LocalAddresses, flow_key: &Secret) -> Route {
         let in_dialog = request.to().is_ok_and(|to| to.tag().is_some());
         match recorded(request, local, flow_key) {
@@ -118,7 +129,7 @@ struct Recorded {
 
 fn recorded(request: &Message, local: &LocalAddresses, flow_key: &Secret) -> Option<Recorded> {
     for (position, route) in request.values(Name::Route).enumerate() {
-        let uri = NameAddr::parse(route).and_then(|route| Uri::parse(route.uri).ok())?;
+        let uri = route_uri(route)?;
         if let Some(flow) = uri.user.and_then(|token| FlowToken::open(token, flow_key)) {
             let by_upstream = uri.socket_addr().is_some_and(|address| local.listener(address).is_some());
             return Some(Recorded { flow, by_upstream, is_first: position == 0 });

@@ -56,6 +56,7 @@ impl Shares {
         Ok(())
     }
 
+    #[cfg(test)]
     pub fn is_untaken(&self) -> bool {
         self.taken == Share::default() && self.sources.is_empty()
     }

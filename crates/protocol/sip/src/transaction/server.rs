@@ -96,18 +96,8 @@ impl ServerTransactions {
     /// Returns whether a CANCEL matches a transaction: then its response is 200, otherwise 481. It has no further
     /// effect, because only an INVITE can be cancelled (RFC 3261 §9.2).
     pub fn is_cancelled_by(&self, cancel: &Message, via: &Via<'_>) -> bool {
-        const OTHERS: [Method; 8] = [
-            Method::Subscribe,
-            Method::Publish,
-            Method::Notify,
-            Method::Register,
-            Method::Options,
-            Method::Message,
-            Method::Invite,
-            Method::Refer,
-        ];
         let key = |method: Method| TransactionKey::with_method(cancel, via, method.as_str(), &self.secret);
-        OTHERS.into_iter().any(|method| self.live.contains_key(&key(method)))
+        Method::CANCELLABLE.into_iter().any(|method| self.live.contains_key(&key(method)))
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {

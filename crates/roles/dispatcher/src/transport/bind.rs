@@ -82,19 +82,13 @@ pub fn keep_alive(socket: &SockRef<'_>) -> io::Result<()> {
 }
 
 fn udp_port(address: SocketAddr, limits: &Limits) -> io::Result<UdpPort> {
-    let count = limits.udp_sockets.max(1);
-    let sockets = (0..count).map(|_| {
-        let socket = socket(address, Type::DGRAM, Protocol::UDP)?;
-        // Otherwise a second dispatcher could bind the same port and take half of the datagrams.
-        socket.set_reuse_port(count > 1)?;
-        // The kernel may grant less, which is no reason not to start.
-        let _ = socket.set_recv_buffer_size(limits.udp_receive_buffer);
-        // Without this option the kernel's default applies.
-        let _ = datagrams::allow_fragments(&socket, address.is_ipv6());
-        socket.bind(&address.into())?;
-        UdpSocket::from_std(socket.into())
-    });
-    Ok(UdpPort::new(sockets.collect::<io::Result<_>>()?, limits.udp_queue))
+    let socket = socket(address, Type::DGRAM, Protocol::UDP)?;
+    // The kernel may grant less, which is no reason not to start.
+    let _ = socket.set_recv_buffer_size(limits.udp_receive_buffer);
+    // Without this option the kernel's default applies.
+    let _ = datagrams::allow_fragments(&socket, address.is_ipv6());
+    socket.bind(&address.into())?;
+    Ok(UdpPort::new(UdpSocket::from_std(socket.into())?, limits.udp_queue))
 }
 
 fn socket(address: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Socket> {

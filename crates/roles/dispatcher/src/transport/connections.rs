@@ -14,28 +14,15 @@ use sip::Transport;
 use tokio_util::sync::CancellationToken;
 
 use super::pending_responses::PendingResponses;
+use crate::config::Limits;
 use crate::outbox::{Budget, Outbox};
 
 pub struct Connections {
-    limits: ConnectionLimits,
+    limits: Limits,
     budget: Arc<Budget>,
     partial_messages: Arc<Budget>,
     next: AtomicU64,
     table: RwLock<Table>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct ConnectionLimits {
-    pub total: usize,
-    pub per_source: usize,
-    /// Bytes that may wait for one connection.
-    pub queue: usize,
-    /// The same for one that this dispatcher opens: it carries the requests of all phones.
-    pub outbound_queue: usize,
-    /// Bytes that may wait for all connections.
-    pub queues: usize,
-    /// Bytes of incomplete messages on all connections.
-    pub partial_messages: usize,
 }
 
 #[derive(Default)]
@@ -55,13 +42,13 @@ pub struct Connection {
 }
 
 impl Connections {
-    pub fn new(limits: ConnectionLimits) -> Connections {
+    pub fn new(limits: Limits) -> Connections {
         // Numbers begin with the time, so that the flow tokens of an earlier process match no connection of this one.
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let first = u64::try_from(since_epoch.as_micros()).unwrap_or_default().max(1);
         Connections {
             limits,
-            budget: Arc::new(Budget::new(limits.queues)),
+            budget: Arc::new(Budget::new(limits.connection_queues)),
             partial_messages: Arc::new(Budget::new(limits.partial_messages)),
             next: AtomicU64::new(first),
             table: RwLock::default(),
@@ -70,18 +57,18 @@ impl Connections {
 
     /// Adds a connection; returns `None` at the limit of all connections or of this source.
     pub fn open(&self, source: IpAddr) -> Option<Connection> {
-        self.add(source, self.limits.queue)
+        self.add(source, self.limits.connection_queue)
     }
 
-    /// Adds a connection that this dispatcher opens.
+    /// Adds a connection that this dispatcher opens. Its queue is larger, because it carries the requests of all phones.
     pub fn open_outbound(&self, source: IpAddr) -> Option<Connection> {
-        self.add(source, self.limits.outbound_queue)
+        self.add(source, self.limits.link_queue)
     }
 
     fn add(&self, source: IpAddr, queue: usize) -> Option<Connection> {
         let mut table = self.table.write();
         let from_source = table.sources.get(&source).copied().unwrap_or(0);
-        if table.open.len() >= self.limits.total || from_source >= self.limits.per_source {
+        if table.open.len() >= self.limits.connections || from_source >= self.limits.connections_per_source {
             return None;
         }
         let connection = Connection {
@@ -107,7 +94,8 @@ impl Connections {
     pub fn attribute(&self, number: u64, source: IpAddr) -> bool {
         let mut table = self.table.write();
         let from_source = table.sources.get(&source).copied().unwrap_or(0);
-        let Some(connection) = table.open.get_mut(&number).filter(|_| from_source < self.limits.per_source)
+        let Some(connection) =
+            table.open.get_mut(&number).filter(|_| from_source < self.limits.connections_per_source)
         else {
             return false;
         };
@@ -202,13 +190,14 @@ mod tests {
     const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 2));
 
     fn connections() -> Connections {
-        Connections::new(ConnectionLimits {
-            total: 3,
-            per_source: 2,
-            queue: 100,
-            outbound_queue: 100,
-            queues: 1_000,
+        Connections::new(Limits {
+            connections: 3,
+            connections_per_source: 2,
+            connection_queue: 100,
+            link_queue: 100,
+            connection_queues: 1_000,
             partial_messages: 1_000,
+            ..Limits::default()
         })
     }
 

@@ -10,8 +10,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use proxy::local_addresses::{Flow, ListenerProtocol};
-use sip::Frame;
+use proxy::local_addresses::Flow;
+use sip::{Frame, Transport};
 use tls::LogLimit;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -24,6 +24,7 @@ use super::proxy_protocol::{self, ConnectionSource, HeaderError};
 use super::read_timeouts::ReadTimeouts;
 use super::stream::{PONG, ReadEnd};
 use super::{tcp, websocket};
+use crate::config::Config;
 use crate::metrics::CloseReason;
 use crate::receiver::Receiver;
 
@@ -39,16 +40,6 @@ pub struct PhoneListener {
     pub listener: TcpListener,
     /// Position among the public listeners.
     pub position: usize,
-    pub protocol: StreamProtocol,
-}
-
-/// The protocol of a listener, with its certificate.
-#[derive(Clone)]
-pub enum StreamProtocol {
-    Tcp,
-    Tls(tls::PhoneTls),
-    Ws,
-    Wss(tls::PhoneTls),
 }
 
 /// A phone's connection, which counts until this is dropped.
@@ -57,28 +48,6 @@ pub struct Phone {
     pub connection: Connection,
     pub receiver: Arc<Receiver>,
     closing: CancellationToken,
-}
-
-impl StreamProtocol {
-    /// Returns `None` if the certificate is missing.
-    pub fn of(protocol: ListenerProtocol, phone_tls: Option<&tls::PhoneTls>) -> Option<StreamProtocol> {
-        match (protocol, phone_tls) {
-            (ListenerProtocol::UdpAndTcp, _) => Some(StreamProtocol::Tcp),
-            (ListenerProtocol::Ws, _) => Some(StreamProtocol::Ws),
-            (ListenerProtocol::Tls, phone_tls) => phone_tls.cloned().map(StreamProtocol::Tls),
-            (ListenerProtocol::Wss, phone_tls) => phone_tls.cloned().map(StreamProtocol::Wss),
-        }
-    }
-
-    /// Boxes each future separately: one enum of all would use the memory of the largest for each phone.
-    fn serve(&self, socket: TcpStream, phone: Phone) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        match self {
-            StreamProtocol::Tcp => Box::pin(tcp::serve(socket, phone)),
-            StreamProtocol::Tls(phone_tls) => Box::pin(tcp::serve_tls(phone_tls.accept(socket), phone)),
-            StreamProtocol::Ws => Box::pin(websocket::serve(async { Ok(socket) }, phone)),
-            StreamProtocol::Wss(phone_tls) => Box::pin(websocket::serve(phone_tls.accept(socket), phone)),
-        }
-    }
 }
 
 impl PhoneListener {
@@ -98,13 +67,12 @@ impl PhoneListener {
             let flow = Flow { transport, listener: self.position, remote, connection: connection.number };
             let phone = Phone::new(flow, connection, receiver.clone(), closing.clone());
             if !receiver.is_proxy(remote.ip()) {
-                tasks.spawn(self.protocol.serve(socket, phone));
+                tasks.spawn(phone.serve(socket));
                 continue;
             }
-            let protocol = self.protocol.clone();
             tasks.spawn(async move {
                 if let Some((socket, phone)) = phone.behind_proxy(socket).await {
-                    protocol.serve(socket, phone).await;
+                    phone.serve(socket).await;
                 }
             });
         }
@@ -138,11 +106,23 @@ impl Phone {
         Phone { flow, connection, receiver, closing }
     }
 
+    /// Boxes each future separately: one enum of all would use the memory of the largest for each phone.
+    fn serve(self, socket: TcpStream) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        match (self.flow.transport, &self.receiver.config.phone_tls) {
+            (Transport::Tcp, _) => Box::pin(tcp::serve(socket, self)),
+            (Transport::Ws, _) => Box::pin(websocket::serve(async { Ok(socket) }, self)),
+            (Transport::Tls, Some(tls)) => Box::pin(tcp::serve_tls(tls.accept(socket), self)),
+            (Transport::Wss, Some(tls)) => Box::pin(websocket::serve(tls.accept(socket), self)),
+            // A dispatcher does not start with a listener for TLS and without a certificate.
+            _ => Box::pin(async {}),
+        }
+    }
+
     /// Runs a handshake with a time-out. Its large state is freed afterwards.
     pub async fn handshake<T, E: Display>(&self, shake: impl Future<Output = Result<T, E>>) -> Option<T> {
         let shake = Box::pin(shake);
         let reason = tokio::select! {
-            done = timeout(self.receiver.timings.handshake, shake) => match done {
+            done = timeout(self.receiver.config.timings.handshake, shake) => match done {
                 Ok(Ok(made)) => return Some(made),
                 Ok(Err(error)) => {
                     debug!(remote = %self.flow.remote, %error, "A phone's handshake failed");
@@ -172,8 +152,8 @@ impl Phone {
     }
 
     pub fn read_timeouts(&self) -> ReadTimeouts {
-        let timings = &self.receiver.timings;
-        ReadTimeouts::new(timings.idle, timings.message_wait, self.receiver.connections.partial_messages())
+        let Config { limits, timings, .. } = &self.receiver.config;
+        ReadTimeouts::new(timings.idle, limits.message_wait, self.receiver.connections.partial_messages())
     }
 
     /// Handles a frame. Returns whether it was SIP.

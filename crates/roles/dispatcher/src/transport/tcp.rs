@@ -28,7 +28,7 @@ pub async fn serve_tls<S: AsyncRead + AsyncWrite + Unpin>(
 /// Exchanges SIP over a stream, with Content-Length as framing and line ends as keep-alives (RFC 5626 3.5.1).
 pub async fn exchange(reading: impl AsyncRead + Unpin, mut writing: impl AsyncWrite + Unpin, phone: &Phone) {
     let receiver = &phone.receiver;
-    let (limits, read_timeouts) = (&receiver.limits.message, Some(phone.read_timeouts()));
+    let (limits, read_timeouts) = (&receiver.config.limits.message, Some(phone.read_timeouts()));
     let read =
         stream::read(reading, limits, read_timeouts, || receiver.batch(), |frame| phone.handle_frame(frame));
     phone.exchange(read, phone.connection.outbox.write_to(&mut writing)).await;

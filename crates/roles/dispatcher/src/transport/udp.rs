@@ -1,4 +1,4 @@
-//! A public UDP port with one socket, or several that share it.
+//! A public UDP port.
 //!
 //! Messages to a phone are sent from the port that it uses. Datagrams within a batch are sent in one call when the batch ends,
 //! others at once. If the socket is full, datagrams wait in a bounded queue and keep their order.
@@ -9,13 +9,14 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proxy::Unsent;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
 use super::datagrams::{self, Buffers};
 
 pub struct UdpPort {
-    sockets: Vec<UdpSocket>,
+    socket: UdpSocket,
     limit: usize,
     waiting: Mutex<Waiting>,
     blocked: Notify,
@@ -29,22 +30,13 @@ struct Waiting {
     batches: usize,
 }
 
-/// The queue has reached its limit.
-#[derive(Debug, thiserror::Error)]
-#[error("the queue is full")]
-pub struct Full;
-
 /// Datagrams sent in one call. A larger batch is sent in parts without waiting for its end.
 const AT_ONCE: usize = 64;
 
 impl UdpPort {
-    /// `sockets` are bound to one address; at least one. `limit`: bytes that may wait.
-    pub fn new(sockets: Vec<UdpSocket>, limit: usize) -> UdpPort {
-        UdpPort { sockets, limit, waiting: Mutex::default(), blocked: Notify::new() }
-    }
-
-    pub fn sockets(&self) -> usize {
-        self.sockets.len()
+    /// `limit`: bytes that may wait.
+    pub fn new(socket: UdpSocket, limit: usize) -> UdpPort {
+        UdpPort { socket, limit, waiting: Mutex::default(), blocked: Notify::new() }
     }
 
     /// Collects datagrams until [`UdpPort::end_batch`].
@@ -59,12 +51,12 @@ impl UdpPort {
         self.send_waiting(&mut waiting);
     }
 
-    pub fn send(&self, datagram: Bytes, to: SocketAddr) -> Result<(), Full> {
+    pub fn send(&self, datagram: Bytes, to: SocketAddr) -> Result<(), Unsent> {
         let mut waiting = self.waiting.lock();
         if waiting.bytes + datagram.len() > self.limit {
             self.send_waiting(&mut waiting);
             if !waiting.datagrams.is_empty() && waiting.bytes + datagram.len() > self.limit {
-                return Err(Full);
+                return Err(Unsent::Full);
             }
         }
         waiting.bytes += datagram.len();
@@ -79,7 +71,7 @@ impl UdpPort {
     pub async fn flush(&self) {
         loop {
             self.blocked.notified().await;
-            if self.sockets[0].writable().await.is_ok() {
+            if self.socket.writable().await.is_ok() {
                 self.send_waiting(&mut self.waiting.lock());
             }
         }
@@ -98,47 +90,36 @@ impl UdpPort {
     }
 
     fn send_some(&self, datagrams: &VecDeque<(Bytes, SocketAddr)>) -> io::Result<usize> {
-        let socket = &self.sockets[0];
         if datagrams.len() == 1 {
             let (bytes, to) = &datagrams[0];
-            return socket.try_send_to(bytes, *to).map(|_| 1);
+            return self.socket.try_send_to(bytes, *to).map(|_| 1);
         }
-        datagrams::send(socket, datagrams.iter().take(AT_ONCE))
+        datagrams::send(&self.socket, datagrams.iter().take(AT_ONCE))
     }
 
-    /// Passes every datagram of one socket to `take`; runs without end. Other tasks may run after `batch` datagrams. The value that
+    /// Passes every datagram to `take`; runs without end. Other tasks may run after `batch` datagrams. The value that
     /// `begin` returns is held during a batch.
     pub async fn receive<B>(
         &self,
-        socket: usize,
         batch: usize,
         begin: impl Fn() -> B,
         mut take: impl FnMut(Bytes, SocketAddr),
     ) {
-        let socket = &self.sockets[socket];
         let mut buffers = Buffers::new(batch);
         loop {
-            if socket.readable().await.is_err() {
+            if self.socket.readable().await.is_err() {
                 continue;
             }
+            let mut guard = None;
             // The socket is empty, or reports the ICMP error of an earlier datagram and remains usable.
-            let _again = receive_batch(socket, &mut buffers, &begin, &mut take);
+            let _again = datagrams::receive(&self.socket, &mut buffers, |bytes, from| {
+                guard.get_or_insert_with(&begin);
+                take(Bytes::copy_from_slice(bytes), from);
+            });
+            drop(guard);
             tokio::task::yield_now().await;
         }
     }
-}
-
-fn receive_batch<B>(
-    socket: &UdpSocket,
-    buffers: &mut Buffers,
-    begin: &impl Fn() -> B,
-    take: &mut impl FnMut(Bytes, SocketAddr),
-) -> io::Result<()> {
-    let mut held = None;
-    datagrams::receive(socket, buffers, |bytes, from| {
-        held.get_or_insert_with(begin);
-        take(Bytes::copy_from_slice(bytes), from);
-    })
 }
 
 impl Waiting {
@@ -175,7 +156,7 @@ mod tests {
             for expected in ["1", "2", "3", "4"] {
                 let (length, from) = phone.recv_from(&mut buffer).await.unwrap();
                 assert_eq!(&buffer[..length], expected.as_bytes());
-                assert_eq!(from, port.sockets[0].local_addr().unwrap());
+                assert_eq!(from, port.socket.local_addr().unwrap());
             }
         }
     }
@@ -215,7 +196,7 @@ mod tests {
     async fn datagrams_arrive_with_the_addresses_of_their_senders() {
         for address in test_inputs::loopbacks() {
             let port = port(address, 10_000).await;
-            let here = port.sockets[0].local_addr().unwrap();
+            let here = port.socket.local_addr().unwrap();
             let phones = [bound(address).await, bound(address).await];
             for phone in &phones {
                 phone.send_to(b"hello", here).await.unwrap();
@@ -225,7 +206,7 @@ mod tests {
             let take = |bytes: Bytes, from| received.send((bytes, from)).unwrap();
             let both = async { [all.recv().await, all.recv().await] };
             let got = tokio::select! {
-                () = port.receive(0, 8, || (), take) => unreachable!(),
+                () = port.receive(8, || (), take) => unreachable!(),
                 got = both => got,
             };
 
@@ -237,7 +218,7 @@ mod tests {
     #[tokio::test]
     async fn a_datagram_that_arrives_during_a_batch_is_received() {
         let (port, phone) = (port("127.0.0.1:0", 10_000).await, bound("127.0.0.1:0").await);
-        let here = port.sockets[0].local_addr().unwrap();
+        let here = port.socket.local_addr().unwrap();
         phone.send_to(b"1", here).await.unwrap();
 
         let (received, mut all) = tokio::sync::mpsc::unbounded_channel();
@@ -249,7 +230,7 @@ mod tests {
         };
         let both = async { [all.recv().await, all.recv().await] };
         let got = tokio::select! {
-            () = port.receive(0, 8, || (), take) => unreachable!(),
+            () = port.receive(8, || (), take) => unreachable!(),
             got = tokio::time::timeout(PATIENCE, both) => got.expect("the second one is taken too"),
         };
 
@@ -257,7 +238,7 @@ mod tests {
     }
 
     async fn port(address: &str, limit: usize) -> UdpPort {
-        UdpPort::new(vec![bound(address).await], limit)
+        UdpPort::new(bound(address).await, limit)
     }
 
     async fn bound(address: &str) -> UdpSocket {

@@ -24,7 +24,7 @@ use super::handshake::{self, UpgradeError, Upgraded};
 use super::phone::{CLOSE_TIMEOUT, Phone};
 use super::read_timeouts::ReadTimeouts;
 use super::stream::ReadEnd;
-use crate::config::Limits;
+use crate::config::Config;
 use crate::metrics::CloseReason;
 use crate::outbox::Outbox;
 
@@ -39,9 +39,10 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     phone: Phone,
 ) {
     let shake = async {
-        let Upgraded { stream, early } = handshake::upgrade(open.await?, &phone.receiver.origins).await?;
+        let Upgraded { stream, early } =
+            handshake::upgrade(open.await?, &phone.receiver.config.origins).await?;
         let (stream, held) = counted(stream, &early);
-        let config = config(&phone.receiver.limits);
+        let config = config(&phone.receiver.config);
         let websocket =
             WebSocketStream::from_partially_read(stream, early.into(), Role::Server, Some(config)).await;
         Ok::<_, UpgradeError>((websocket, held))
@@ -54,7 +55,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     let _ = timeout(CLOSE_TIMEOUT, goodbye).await;
 }
 
-fn config(limits: &Limits) -> WebSocketConfig {
+fn config(Config { limits, proxy, .. }: &Config) -> WebSocketConfig {
     // Messages up to twice the limit are read and answered 413. The connection stays open, because the next message has its own
     // frame.
     let largest = 2 * limits.message.message;
@@ -62,7 +63,7 @@ fn config(limits: &Limits) -> WebSocketConfig {
         .read_buffer_size(READ)
         .write_buffer_size(WRITE)
         // Limits the answers to pings if a phone does not read; one SIP message always fits.
-        .max_write_buffer_size(WRITE + limits.connection_queue.max(2 * limits.inner_message.message))
+        .max_write_buffer_size(WRITE + limits.connection_queue.max(2 * proxy.limits.inner_message.message))
         .max_message_size(Some(largest))
         .max_frame_size(Some(largest))
 }

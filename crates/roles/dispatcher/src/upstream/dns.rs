@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
 use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{
-    ConnectionConfig, LookupIpStrategy, NameServerConfig, ResolverConfig, ResolverOpts,
-};
+use hickory_resolver::config::{ConnectionConfig, LookupIpStrategy, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::NetError;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{RData, Record, RecordType};
@@ -17,18 +15,8 @@ use proxy::upstream::servers::ServerList;
 use sip::Transport;
 use tracing::debug;
 
+use crate::config::Limits;
 use crate::metrics::LOOKUPS;
-
-/// Limits and time-out of DNS queries.
-#[derive(Clone, Copy, Debug)]
-pub struct DnsLimits {
-    /// Queries at the same time; further ones wait.
-    pub parallel: usize,
-    /// Stored answers; beyond that the least recently used are removed.
-    pub answers: u64,
-    /// Time after which a query is repeated, or sent to the next server.
-    pub timeout: Duration,
-}
 
 pub struct Dns {
     resolver: TokioResolver,
@@ -54,7 +42,7 @@ type Answer = (DnsRecords, Option<Instant>);
 
 impl Dns {
     /// Uses these DNS servers, or those of the system if there are none.
-    pub fn new(servers: &[SocketAddr], limits: DnsLimits) -> Result<Dns, NoDns> {
+    pub fn new(servers: &[SocketAddr], limits: &Limits) -> Result<Dns, NoDns> {
         let failed = |error: NetError| NoDns(error.to_string());
         let mut builder = if servers.is_empty() {
             TokioResolver::builder_tokio().map_err(failed)?
@@ -63,8 +51,12 @@ impl Dns {
             let config = ResolverConfig::from_parts(None, Vec::new(), servers);
             TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
         };
-        tune(builder.options_mut(), limits);
-        Ok(Dns { resolver: builder.build().map_err(failed)?, parallel: limits.parallel.max(1) })
+        let options = builder.options_mut();
+        options.timeout = limits.lookup;
+        options.attempts = 2;
+        options.cache_size = limits.lookups_remembered;
+        options.ip_strategy = LookupIpStrategy::Ipv4AndIpv6;
+        Ok(Dns { resolver: builder.build().map_err(failed)?, parallel: limits.lookups.max(1) })
     }
 
     /// Performs all queries of a search. If queries fail, the result is incomplete.
@@ -120,13 +112,6 @@ impl Dns {
         counter!(LOOKUPS, "result" => result).increment(1);
         answer
     }
-}
-
-fn tune(options: &mut ResolverOpts, limits: DnsLimits) {
-    options.timeout = limits.timeout;
-    options.attempts = 2;
-    options.cache_size = limits.answers;
-    options.ip_strategy = LookupIpStrategy::Ipv4AndIpv6;
 }
 
 fn name_server(address: SocketAddr) -> NameServerConfig {

@@ -10,7 +10,7 @@ use crate::support::{FakeManager, Phone, Running, config, request, soon};
 async fn only_a_silent_phone_with_a_subscription_gets_empty_datagrams() {
     let mut manager = FakeManager::start().await;
     let mut config = config(&[&manager]);
-    config.timings.keep_alive = Duration::from_millis(25);
+    config.proxy.keep_alive = Duration::from_millis(25);
     let server = Running::serving(config).await;
     let (watcher, publisher) = (Phone::new().await, Phone::new().await);
     publisher.send(request(Method::Publish, "UDP", publisher.address(), "1"), server.public).await;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use dispatcher::upstream::dns::{Dns, DnsLimits};
+use dispatcher::Limits;
+use dispatcher::upstream::dns::Dns;
 use proxy::upstream::locate::Destination;
 use sip::Transport;
 
@@ -10,7 +11,6 @@ use crate::nameserver::NameServer;
 use crate::support::soon;
 
 const SPEAKS: [Transport; 2] = [Transport::Udp, Transport::Tcp];
-const BOUNDS: DnsLimits = DnsLimits { parallel: 4, answers: 64, timeout: Duration::from_secs(5) };
 
 #[tokio::test]
 async fn a_server_is_found_by_naptr_srv_and_a_in_their_order() {
@@ -22,7 +22,7 @@ async fn a_server_is_found_by_naptr_srv_and_a_in_their_order() {
     server.srv("_sip._udp.pbx.test", 10, "one.pbx.test", 5060);
     server.a("one.pbx.test", [127, 0, 0, 1]);
     server.a("two.pbx.test", [127, 0, 0, 2]);
-    let dns = Dns::new(&[server.address], BOUNDS).unwrap();
+    let dns = Dns::new(&[server.address], &limits()).unwrap();
 
     let located = soon(dns.locate(&Destination::parse("sip:pbx.test").unwrap(), &SPEAKS)).await;
 
@@ -45,8 +45,8 @@ async fn a_server_is_found_by_naptr_srv_and_a_in_their_order() {
 async fn a_failed_query_differs_from_an_answer_without_records() {
     let server = NameServer::start().await;
     server.a("pbx.test", [127, 0, 0, 1]);
-    let quick = DnsLimits { timeout: Duration::from_millis(100), ..BOUNDS };
-    let dns = Dns::new(&[server.address], BOUNDS).unwrap();
+    let quick = Limits { lookup: Duration::from_millis(100), ..limits() };
+    let dns = Dns::new(&[server.address], &limits()).unwrap();
     let destination = Destination::parse("sip:pbx.test:5070").unwrap();
     let unknown = Destination::parse("sip:unknown.test:5070").unwrap();
 
@@ -54,9 +54,13 @@ async fn a_failed_query_differs_from_an_answer_without_records() {
     let missing = soon(dns.locate(&unknown, &SPEAKS)).await;
     let address = server.address;
     server.stop().await;
-    let gone = soon(Dns::new(&[address], quick).unwrap().locate(&destination, &SPEAKS)).await;
+    let gone = soon(Dns::new(&[address], &quick).unwrap().locate(&destination, &SPEAKS)).await;
 
     assert_eq!(known.found.addresses().collect::<Vec<_>>(), ["127.0.0.1:5070".parse().unwrap()]);
     assert!(known.complete && missing.complete && missing.found.is_empty());
     assert!(!gone.complete && gone.found.is_empty());
+}
+
+fn limits() -> Limits {
+    Limits { lookup: Duration::from_secs(5), ..Limits::default() }
 }

@@ -57,7 +57,7 @@ async fn a_large_notify_goes_over_tcp_to_a_phone_that_accepts_connections() {
 
 async fn following(policy: OversizePolicy, manager: &FakeManager) -> Running {
     let mut config = config(&[manager]);
-    config.oversize_udp = policy;
+    config.proxy.oversize_udp = policy;
     Running::serving(config).await
 }
 

@@ -1,6 +1,5 @@
 //! Limits for sources with many refused requests.
 
-use dispatcher::config::Limits;
 use proxy::throttle::RefusalLimits;
 use sip::{Message, Method, Rate};
 use tokio::net::UdpSocket;
@@ -62,8 +61,8 @@ async fn credentials_and_dialogs_are_admitted_from_a_source_that_floods() {
 async fn a_trusted_peer_is_not_limited() {
     let mut manager = FakeManager::start().await;
     let mut config = config(&[&manager]);
-    config.limits = Limits { refusals_per_source: BOUNDS, ..Limits::default() };
-    config.trusted_peers = vec!["127.0.0.2/32".parse().unwrap()];
+    config.proxy.limits.refusals_per_source = BOUNDS;
+    config.proxy.trusted_peers = vec!["127.0.0.2/32".parse().unwrap()];
     let server = Running::serving(config).await;
     let sbc = phone("127.0.0.2").await;
 
@@ -78,8 +77,8 @@ async fn a_trusted_peer_is_not_limited() {
 #[tokio::test]
 async fn the_keep_alives_of_a_trusted_peer_are_not_limited() {
     let mut config = config(&[]);
-    config.limits = Limits { requests_per_source: Rate { per_second: 1.0, burst: 1 }, ..Limits::default() };
-    config.trusted_peers = vec!["127.0.0.2/32".parse().unwrap()];
+    config.proxy.limits.requests_per_source = Rate { per_second: 1.0, burst: 1 };
+    config.proxy.trusted_peers = vec!["127.0.0.2/32".parse().unwrap()];
     let server = Running::start(config).await;
     let sbc = phone("127.0.0.2").await;
 
@@ -94,7 +93,7 @@ async fn the_keep_alives_of_a_trusted_peer_are_not_limited() {
 
 async fn throttling(managers: &[&FakeManager]) -> Running {
     let mut config = config(managers);
-    config.limits = Limits { refusals_per_source: BOUNDS, ..Limits::default() };
+    config.proxy.limits.refusals_per_source = BOUNDS;
     Running::serving(config).await
 }
 

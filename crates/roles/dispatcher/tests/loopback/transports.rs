@@ -436,7 +436,7 @@ async fn begin(lab: &Lab, listener: usize, protocol: ListenerProtocol) -> Box<dy
 async fn an_incomplete_message_times_out_earlier_than_an_idle_connection() {
     let manager = FakeManager::start().await;
     let lab = Lab::of(&manager, &CONNECTED, |config| {
-        config.timings.message_wait = Duration::from_millis(100);
+        config.limits.message_wait = Duration::from_millis(100);
     })
     .await;
 

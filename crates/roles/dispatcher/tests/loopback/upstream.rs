@@ -245,7 +245,7 @@ async fn while_the_upstream_is_silent_its_requests_are_answered_504_and_presence
     let mut manager = FakeManager::start().await;
     let (upstream, phone) = (Phone::new().await, Phone::new().await);
     let mut config = before(&manager, &upstream.address().to_string());
-    let (moment, timings) = (Duration::from_millis(20), &mut config.timings);
+    let (moment, timings) = (Duration::from_millis(20), &mut config.proxy.timings);
     (timings.upstream_probe, timings.upstream_silence, timings.upstream_hold) = (moment, 4 * moment, moment);
     timings.pause = moment;
     let server = Running::serving(config).await;
@@ -284,7 +284,7 @@ async fn an_upstream_that_is_not_running_is_detected_by_its_closed_port() {
     let mut config = before(&manager, &upstream.address().to_string());
     drop(upstream);
     // The time-out alone would take an hour.
-    let (moment, timings) = (Duration::from_millis(20), &mut config.timings);
+    let (moment, timings) = (Duration::from_millis(20), &mut config.proxy.timings);
     timings.upstream_silence = Duration::from_secs(3600);
     (timings.upstream_probe, timings.upstream_hold, timings.pause) = (4 * moment, moment, moment);
     let server = Running::start(config).await;
@@ -307,7 +307,8 @@ async fn an_upstream_over_tls_or_of_another_family_is_refused_at_the_start() {
 fn before(manager: &FakeManager, upstream: &str) -> Config {
     let mut config = config(&[manager]);
     config.domains = vec!["lab.test".to_owned()];
-    config.upstream = Some(Upstream::at(Destination::parse(upstream).unwrap()));
+    let destination = Destination::parse(upstream).unwrap();
+    config.upstream = Some(Upstream { destination, tls: None, name_servers: Vec::new() });
     config
 }
 

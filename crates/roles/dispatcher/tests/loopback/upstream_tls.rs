@@ -166,9 +166,9 @@ impl Lab {
         drop(folder);
         config.listeners.push(Listener { endpoint: loopback().into(), protocol: ListenerProtocol::Tls });
         config.domains = vec!["lab.test".to_owned()];
-        let upstream = Upstream::at(Destination::parse(uri).unwrap());
+        let destination = Destination::parse(uri).unwrap();
         config.upstream =
-            Some(Upstream { tls: Some(outside), name_servers: vec![self.dns.address], ..upstream });
+            Some(Upstream { tls: Some(outside), name_servers: vec![self.dns.address], destination });
         config
     }
 }

@@ -2,18 +2,17 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context, bail};
-use auth_adapter::{AccountSource, BreakerRules, Rules, WhenDown, http_json};
+use auth_adapter::{AccountSource, Rules, http_json};
 use serde::Deserialize;
-use tls::{ExternalTlsFiles, InternalTls};
+use tls::ExternalTlsFiles;
 
-use super::{NOWHERE, Problems, home};
+use super::{Problems, Settings, home};
 
 /// One of `accounts`, `billing` and `http` is the source of the accounts.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
 pub struct Auth {
     pub listen: Option<SocketAddr>,
     /// The accounts file.
@@ -31,68 +30,21 @@ pub struct Auth {
     pub billing_cert: Option<PathBuf>,
     #[serde(deserialize_with = "home::setting")]
     pub billing_key: Option<PathBuf>,
-    pub deadline_ms: u64,
-    pub cache_entries: usize,
-    /// How long answers of `accounts` and `http` are valid; `billing` sets its own time.
-    pub cache_seconds: u64,
-    pub stale_seconds: u64,
-    pub in_flight: usize,
-    pub breaker: Breaker,
-    pub when_down: WhenDown,
-}
-
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Breaker {
-    pub failures: u32,
-    pub open_ms: u64,
+    #[serde(rename = "*")]
+    pub rules: Rules,
 }
 
 /// Changed accounts must take effect within a day.
 const MAX_CACHE_SECONDS: u64 = 24 * 3600;
 
-impl Default for Auth {
-    fn default() -> Auth {
-        let rules = Rules::default();
-        Auth {
-            listen: None,
-            accounts: None,
-            billing: None,
-            http: None,
-            billing_ca: None,
-            billing_cert: None,
-            billing_key: None,
-            deadline_ms: rules.deadline.as_millis() as u64,
-            cache_entries: rules.cache_entries,
-            cache_seconds: 60,
-            stale_seconds: rules.stale_for.as_secs(),
-            in_flight: rules.in_flight,
-            breaker: Breaker::default(),
-            when_down: WhenDown::default(),
-        }
-    }
-}
-
-impl Default for Breaker {
-    fn default() -> Breaker {
-        let BreakerRules { failures, open } = Rules::default().breaker;
-        Breaker { failures, open_ms: open.as_millis() as u64 }
-    }
-}
-
 impl Auth {
-    /// Returns how long an answer without a lifetime is valid.
-    pub fn life(&self) -> Duration {
-        Duration::from_secs(self.cache_seconds)
-    }
-
     /// Returns whether a source of accounts is set.
     pub fn named(&self) -> bool {
         self.accounts.is_some() || self.billing.is_some() || self.http.is_some()
     }
 
     pub fn source(&self) -> anyhow::Result<AccountSource> {
-        let (files, life) = (self.files()?, self.life());
+        let (files, life) = (self.files()?, self.rules.life);
         let source = match (&self.accounts, &self.billing, &self.http) {
             (None, None, None) => {
                 bail!(
@@ -121,60 +73,46 @@ impl Auth {
         Ok(ExternalTlsFiles { ca: self.billing_ca.clone(), own })
     }
 
-    pub fn rules(&self) -> anyhow::Result<Rules> {
-        let mut problems = Problems::default();
-        for (key, zero) in [
-            ("deadline_ms", self.deadline_ms == 0),
-            ("cache_entries", self.cache_entries == 0),
-            ("in_flight", self.in_flight == 0),
-            ("breaker.failures", self.breaker.failures == 0),
+    pub fn check_rules(&self) -> anyhow::Result<()> {
+        let (rules, mut problems) = (&self.rules, Problems::default());
+        for (key, is_zero) in [
+            ("deadline_ms", rules.deadline.is_zero()),
+            ("cache_entries", rules.cache_entries == 0),
+            ("in_flight", rules.in_flight == 0),
+            ("breaker.failures", rules.breaker.failures == 0),
         ] {
-            if zero {
+            if is_zero {
                 problems.add(format!(
                     "`auth.{key}` is 0, so no request would be answered: write a larger number"
                 ));
             }
         }
-        if self.cache_seconds > MAX_CACHE_SECONDS {
+        if rules.life.as_secs() > MAX_CACHE_SECONDS {
             problems.add(format!(
                 "`auth.cache_seconds` is {}, which is more than a day: write at most {MAX_CACHE_SECONDS}",
-                self.cache_seconds
+                rules.life.as_secs()
             ));
         }
+        problems.end()
+    }
+}
+
+impl Settings {
+    /// Returns the configuration of an auth-adapter that runs as a process of its own.
+    pub fn auth_config(&self) -> anyhow::Result<auth_adapter::Config> {
+        let mut problems = Problems::default();
+        let listen = problems.address("auth.listen", self.auth.listen, "managers, such as 127.0.0.1:7300");
+        let source = problems.take(self.auth.source().map(Some), None);
+        problems.take(self.auth.check_rules(), ());
         problems.end()?;
-        Ok(Rules {
-            deadline: Duration::from_millis(self.deadline_ms),
-            cache_entries: self.cache_entries,
-            stale_for: Duration::from_secs(self.stale_seconds),
-            in_flight: self.in_flight,
-            breaker: BreakerRules {
-                failures: self.breaker.failures,
-                open: Duration::from_millis(self.breaker.open_ms),
-            },
-            when_down: self.when_down,
-        })
+        Ok(self.auth_config_with(listen, source.context("`auth` has no source of accounts")?))
     }
 
-    /// Returns the settings of an auth-adapter that runs as a process of its own.
-    pub fn adapter(&self, internal_tls: &InternalTls) -> anyhow::Result<auth_adapter::Config> {
-        let mut problems = Problems::default();
-        let listen = problems.take(
-            self.listen.context(
-                "`auth.listen` is missing: set it to the address for managers, such as 127.0.0.1:7300",
-            ),
-            NOWHERE,
-        );
-        let source = problems.take(self.source().map(Some), None);
-        let rules = problems.take(self.rules(), Rules::default());
-        problems.end()?;
-        let source = source.context("`auth` has no source of accounts")?;
-        Ok(auth_adapter::Config {
-            listen,
-            internal_tls: internal_tls.clone(),
-            source,
-            rules,
-            domains: Vec::new(),
-        })
+    pub fn auth_config_with(&self, listen: SocketAddr, source: AccountSource) -> auth_adapter::Config {
+        // The settings of an auth-adapter need no `domains`.
+        let domains = if self.domains_named { self.domains.clone() } else { Vec::new() };
+        let (internal_tls, rules) = (self.internal_tls.clone(), self.auth.rules.clone());
+        auth_adapter::Config { listen, internal_tls, source, rules, domains }
     }
 }
 
@@ -183,7 +121,7 @@ mod tests {
     use crate::config::with;
 
     fn refusal(overrides: &[&str]) -> String {
-        let adapter = with(overrides).and_then(|settings| settings.auth.adapter(&settings.internal_tls));
+        let adapter = with(overrides).and_then(|settings| settings.auth_config());
         adapter.err().map(|error| format!("{error:#}")).unwrap_or_default()
     }
 

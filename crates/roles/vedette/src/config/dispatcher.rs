@@ -2,23 +2,22 @@
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dispatcher::ListenerProtocol;
-use placement::host_port;
-use proxy::oversize::OversizePolicy;
+use dispatcher::transport::origins::{Origin, Origins};
+use dispatcher::{Config, Endpoint, Listener, ListenerProtocol, Upstream, directory};
 use proxy::upstream::locate::Destination;
-use proxy::upstream::relay::Path;
 use serde::Deserialize;
-use tokio::net::lookup_host;
-use tracing::info;
+use sip::Secret;
+use tokio::sync::watch;
 
-use super::home;
+use super::advertise::Advertised;
+use super::{Problems, Settings, home, networks};
+use crate::descriptors;
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(default)]
 pub struct Dispatcher {
     /// The addresses for phones, over UDP and TCP.
     pub listen: Vec<SocketAddr>,
@@ -41,23 +40,6 @@ pub struct Dispatcher {
     /// it.
     #[serde(deserialize_with = "home::setting")]
     pub upstream_ca: Option<PathBuf>,
-    /// Whether REGISTER requests go there too; the default is true.
-    pub upstream_registers: Option<bool>,
-    /// The phones whose REGISTER requests get a Path (RFC 3327).
-    pub upstream_path: Path,
-    /// Event packages besides `presence` and `dialog` that managers serve although there is an upstream.
-    pub local_events: Vec<String>,
-    /// Whether calls to and from the upstream light the lamps of their users; the default is true.
-    pub observe_calls: Option<bool>,
-    /// Whether calls and messages of the upstream go by the called user's status and call rules; the default is true.
-    pub call_rules: Option<bool>,
-    /// How long such a call lasts at most without session timers, in seconds; the default is 7200.
-    pub max_call_duration: Option<u64>,
-    /// How to send a NOTIFY that is larger than `limits.datagram`.
-    pub oversize_udp: OversizePolicy,
-    /// Whether a TCP connection that a phone has closed is opened again; the default is true. Use `false` if phones come through a NAT
-    /// inside the provider's network: a Contact could then name one of its machines.
-    pub reconnects: Option<bool>,
     /// The DNS servers for `upstream`; the default is those of the system.
     pub dns: Vec<SocketAddr>,
     /// Addresses and networks whose P-Asserted-Identity is trusted.
@@ -66,11 +48,11 @@ pub struct Dispatcher {
     pub origins: Vec<String>,
     /// Addresses and networks of load balancers that send PROXY headers.
     pub proxy_protocol: Vec<String>,
-    /// The inactivity after which a phone on UDP with subscriptions gets an empty datagram; 0: never. The default is 25.
-    pub keepalive_seconds: Option<u64>,
     /// How long the dispatcher serves after SIGTERM, while load balancers switch to others. The default is 10, or 0 without a load
     /// balancer.
     pub drain_seconds: Option<u64>,
+    #[serde(rename = "*")]
+    pub proxy: proxy::Settings,
 }
 
 /// Kubernetes removes a terminating dispatcher from its Services within 1 to 3 s; load balancers with health checks take longer.
@@ -85,71 +67,79 @@ pub struct PhoneListener {
     pub advertise: Option<Advertised>,
 }
 
-/// An address for phones, or a name that is resolved at the start.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
-pub enum Advertised {
-    Address(SocketAddr),
-    /// `host:port`
-    Name(String),
-}
-
-/// The longest time to resolve a name: a Kubernetes Service that is created with its pods is not yet in every DNS server.
-const LOOK_UP: Duration = Duration::from_secs(30);
-const LOOK_UP_AGAIN: Duration = Duration::from_millis(500);
-
-impl TryFrom<String> for Advertised {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Advertised, String> {
-        match text.parse() {
-            Ok(address) => Ok(Advertised::Address(address)),
-            Err(_) if host_port::is_valid(&text) => Ok(Advertised::Name(text)),
-            Err(_) => {
-                Err(format!("{text:?} is no address: write it as 192.0.2.1:5060 or sip.example.com:5060"))
-            }
-        }
-    }
-}
-
-impl Advertised {
-    /// Returns the address, or the unspecified one for a name that is not resolved, which the dispatcher refuses.
-    pub fn address(&self) -> SocketAddr {
-        match self {
-            Advertised::Address(address) => *address,
-            Advertised::Name(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
-        }
+impl Settings {
+    /// Resolves the advertised names and starts to follow the directory. Returns the configuration of the dispatcher.
+    pub async fn connect_dispatcher(&mut self) -> anyhow::Result<Config> {
+        self.dispatcher.look_up().await?;
+        let mut config = self.dispatcher_config()?;
+        let (addresses, timings) = (&self.dispatcher.directory, directory::Timings::default());
+        let followed = directory::follow_cluster(addresses, timings, self.internal_tls.clone())?;
+        (config.managers, config.cluster) = (followed.managers, followed.cluster);
+        let address =
+            self.advertise.as_ref().map(|advertise| advertise.address("dispatcher.inner", config.inner.bind));
+        config.inner.advertise = address.transpose()?;
+        Ok(config)
     }
 
-    /// `bind`: the listener that others reach at this name.
-    async fn look_up(&mut self, bind: SocketAddr) -> anyhow::Result<()> {
-        let Advertised::Name(name) = self else { return Ok(()) };
-        let name = std::mem::take(name);
-        let find = async {
-            loop {
-                match lookup_host(&name)
-                    .await
-                    .map(|mut found| found.find(|it| it.is_ipv4() == bind.is_ipv4()))
-                {
-                    Ok(Some(address)) => return address,
-                    failed => info!(name, ?failed, "Cannot resolve the advertised address yet"),
-                }
-                tokio::time::sleep(LOOK_UP_AGAIN).await;
-            }
+    /// Starts nothing; the list of managers is empty.
+    pub fn dispatcher_config(&self) -> anyhow::Result<Config> {
+        let (own, mut problems) = (&self.dispatcher, Problems::default());
+        let inner = problems.address("dispatcher.inner", own.inner, "managers, such as 127.0.0.1:7000");
+        if inner.ip().is_unspecified() && self.advertise.is_none() {
+            problems.add(format!(
+                "`dispatcher.inner` is {inner}, to which no manager can connect: set `advertise` to the address or host of this \
+                 machine"
+            ));
+        }
+        if own.listen.is_empty() && own.listeners.is_empty() {
+            problems.add("`dispatcher.listen` and `dispatcher.listeners` are empty: set an address for phones, such as 127.0.0.1:5060");
+        }
+        problems.take(directory::check(&own.directory).context("`dispatcher.directory`"), ());
+        let secret = problems.take(self.shared_secret(), Secret::new(""));
+        let listeners = problems.take(own.phone_listeners(), Vec::new());
+        if let (None, None, Some(listener)) =
+            (&own.cert, &own.key, listeners.iter().find(|listener| listener.protocol.over_tls()))
+        {
+            let address = listener.endpoint.bind;
+            problems.add(format!(
+                "the listener {address} uses TLS, but `dispatcher.cert` and `dispatcher.key` are missing: set them to the certificate for phones and its key"
+            ));
+        }
+        let origins = own.origins.iter().map(|text| Origin::parse(text)).collect::<Result<_, _>>();
+        // On Kubernetes the host name is that of the pod.
+        let host = std::env::var("HOSTNAME").ok().filter(|name| !name.is_empty());
+        let config = Config {
+            phone_tls: problems.take(own.phone_tls(), None),
+            upstream: problems
+                .take(own.upstream.as_deref().map(|uri| own.upstream_at(uri)).transpose(), None),
+            proxy: proxy::Settings {
+                trusted_peers: problems
+                    .take(networks("dispatcher.trusted_peers", &own.trusted_peers), Vec::new()),
+                feature_code: self.manager.agent.feature_code.clone(),
+                keeps_messages: self.messages.keep_days > 0,
+                limits: self.limits.proxy,
+                ..own.proxy.clone()
+            },
+            proxies: problems.take(networks("dispatcher.proxy_protocol", &own.proxy_protocol), Vec::new()),
+            origins: problems.take(origins.context("`dispatcher.origins`"), Origins::default()),
+            internal_tls: self.internal_tls.clone(),
+            domains: self.domains.clone(),
+            descriptors: descriptors::limit(),
+            traces: self.traces.of("dispatcher", &host.unwrap_or_else(|| inner.to_string())),
+            limits: self.limits.dispatcher,
+            timings: dispatcher::Timings { drain: own.drain(&listeners), ..dispatcher::Timings::default() },
+            listeners,
+            ..Config::new([], inner, watch::channel(Vec::new()).1, secret)
         };
-        let found = tokio::time::timeout(LOOK_UP, find).await;
-        *self = Advertised::Address(found.with_context(|| {
-            format!(
-                "`dispatcher.advertise`: cannot resolve {name}; write the address itself, or correct the DNS"
-            )
-        })?);
-        Ok(())
+        problems.take(self.limits.check_for_dispatcher(), ());
+        problems.end()?;
+        Ok(config)
     }
 }
 
 impl Dispatcher {
     /// Resolves the advertised names.
-    pub async fn look_up(&mut self) -> anyhow::Result<()> {
+    async fn look_up(&mut self) -> anyhow::Result<()> {
         for (advertised, bind) in self.advertise.iter_mut().zip(&self.listen) {
             advertised.look_up(*bind).await?;
         }
@@ -172,21 +162,21 @@ impl Dispatcher {
         }
     }
 
-    pub fn front(&self) -> anyhow::Result<Option<tls::PhoneTls>> {
+    pub fn phone_tls(&self) -> anyhow::Result<Option<tls::PhoneTls>> {
         match (&self.cert, &self.key) {
             (None, None) => Ok(None),
             (Some(cert), Some(key)) => {
-                let front = tls::PhoneTls::new("phones", cert.clone(), key.clone());
-                Ok(Some(front.context("`dispatcher.cert` and `dispatcher.key`")?))
+                let phone_tls = tls::PhoneTls::new("phones", cert.clone(), key.clone());
+                Ok(Some(phone_tls.context("`dispatcher.cert` and `dispatcher.key`")?))
             }
             _ => bail!("one of `dispatcher.cert` and `dispatcher.key` is missing: set both or none"),
         }
     }
 
     /// Returns how long to drain. If phones connect to this machine itself, no other dispatcher can take over, and draining is useless.
-    pub fn drain(&self, listeners: &[dispatcher::Listener]) -> Duration {
-        let is_own = |listener: &dispatcher::Listener| {
-            let dispatcher::Endpoint { bind, advertise } = listener.endpoint;
+    fn drain(&self, listeners: &[Listener]) -> Duration {
+        let is_own = |listener: &Listener| {
+            let Endpoint { bind, advertise } = listener.endpoint;
             // Only the machine's own addresses can be bound.
             UdpSocket::bind((advertise.unwrap_or(bind).ip(), 0)).is_ok()
         };
@@ -194,22 +184,40 @@ impl Dispatcher {
         Duration::from_secs(self.drain_seconds.unwrap_or(seconds))
     }
 
-    /// Returns the TLS configuration for the upstream. The certificate for phones is also the client certificate.
-    pub fn upstream_tls(&self, destination: &Destination) -> anyhow::Result<Option<Arc<tls::ExternalTls>>> {
-        if self.upstream_ca.is_none() && !destination.over_tls() {
-            return Ok(None);
+    fn phone_listeners(&self) -> anyhow::Result<Vec<Listener>> {
+        if self.advertise.len() > self.listen.len() {
+            bail!(
+                "`dispatcher.advertise` has {} addresses, and `dispatcher.listen` only {}: write at most one for each, in the same order",
+                self.advertise.len(),
+                self.listen.len()
+            );
         }
-        let own = self.cert.clone().zip(self.key.clone());
-        let files = tls::ExternalTlsFiles { ca: self.upstream_ca.clone(), own };
-        Ok(Some(tls::ExternalTls::new("upstream", files).context("`dispatcher.upstream_ca`")?))
+        let listener = |protocol, bind, advertised: Option<&Advertised>| Listener {
+            endpoint: Endpoint { bind, advertise: advertised.map(Advertised::address) },
+            protocol,
+        };
+        let plain = self.listen.iter().enumerate();
+        let plain =
+            plain.map(|(at, bind)| listener(ListenerProtocol::UdpAndTcp, *bind, self.advertise.get(at)));
+        let others = self
+            .listeners
+            .iter()
+            .map(|other| listener(other.transport, other.bind, other.advertise.as_ref()));
+        Ok(plain.chain(others).collect())
     }
-}
 
-impl PhoneListener {
-    pub fn listener(&self) -> dispatcher::Listener {
-        let advertise = self.advertise.as_ref().map(Advertised::address);
-        let endpoint = dispatcher::Endpoint { bind: self.bind, advertise };
-        dispatcher::Listener { endpoint, protocol: self.transport }
+    /// Parses a SIP URI, or a host with or without a port. The certificate for phones is also the client certificate.
+    fn upstream_at(&self, uri: &str) -> anyhow::Result<Upstream> {
+        let destination =
+            Destination::parse(uri).with_context(|| format!("`dispatcher.upstream`: {uri:?}"))?;
+        let files = tls::ExternalTlsFiles {
+            ca: self.upstream_ca.clone(),
+            own: self.cert.clone().zip(self.key.clone()),
+        };
+        let tls =
+            (files.ca.is_some() || destination.over_tls()).then(|| tls::ExternalTls::new("upstream", files));
+        let tls = tls.transpose().context("`dispatcher.upstream_ca`")?;
+        Ok(Upstream { destination, tls, name_servers: self.dns.clone() })
     }
 }
 
@@ -217,25 +225,12 @@ impl PhoneListener {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn an_advertised_name_is_resolved() {
-        let read = |text: &str| Advertised::try_from(text.to_owned());
-        let mut named = read("localhost:5060").unwrap();
-        assert!(named.address().ip().is_unspecified());
-
-        named.look_up("127.0.0.1:5060".parse().unwrap()).await.unwrap();
-
-        assert_eq!(named.address(), "127.0.0.1:5060".parse().unwrap());
-        assert_eq!(read("[::1]:1").unwrap().address(), "[::1]:1".parse().unwrap());
-        assert!(read("sip.example.com").unwrap_err().contains("sip.example.com:5060"));
-    }
-
     #[test]
     fn a_dispatcher_drains_only_if_an_advertised_address_is_not_of_this_machine() {
         let listener = |advertise: Option<&str>| {
             let bind = "0.0.0.0:5060".parse().unwrap();
-            let endpoint = dispatcher::Endpoint { bind, advertise: advertise.map(|it| it.parse().unwrap()) };
-            dispatcher::Listener { endpoint, protocol: ListenerProtocol::UdpAndTcp }
+            let endpoint = Endpoint { bind, advertise: advertise.map(|it| it.parse().unwrap()) };
+            Listener { endpoint, protocol: ListenerProtocol::UdpAndTcp }
         };
         let (own, of_a_service) = (listener(Some("127.0.0.1:5060")), listener(Some("192.0.2.7:5060")));
         let seconds = |configured, listeners: &[_]| {

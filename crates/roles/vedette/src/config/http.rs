@@ -2,18 +2,17 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, bail};
 use placement::PresentityKey;
 use presence_agent::Tenants;
 use serde::Deserialize;
-use web::{CallState, Rates, Rights, TokenSecret};
+use web::{Rates, Rights, TokenSecret};
 
-use super::{Settings, domain, home, secrets};
+use super::{Problems, Settings, domain, home, networks, secrets};
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(default)]
 pub struct Http {
     /// The address of /healthz, /readyz and /metrics and, with `managers`, of the API.
     pub listen: Option<SocketAddr>,
@@ -28,15 +27,12 @@ pub struct Http {
     pub tokens: Vec<Token>,
     /// Whether reads need no token; the default is true on loopback only.
     pub open_reads: Option<bool>,
-    pub rate: Rate,
+    #[serde(with = "RatesKeys")]
+    pub rate: Rates,
     /// Reverse proxies, as addresses or networks, whose X-Forwarded-For is used.
     pub trusted_proxies: Vec<String>,
-    /// The longest duration, in seconds, of a call reported to /call_state.htm without an end.
-    pub max_call_duration: Option<u64>,
-    /// Whether watchers see the other party's number of such a call.
-    pub expose_remote: bool,
-    /// The most presentities in event streams.
-    pub event_streams: Option<usize>,
+    #[serde(rename = "*")]
+    pub web: web::Config,
 }
 
 /// A customer with several domains. A domain in no tenant is a tenant of its own. If there is any tenant, users of different
@@ -71,18 +67,20 @@ impl std::fmt::Debug for Token {
 }
 
 /// Limits per source address and per token.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Rate {
-    reads: Option<Bucket>,
-    writes: Option<Bucket>,
-    /// Wrong tokens and passwords.
-    failures: Option<Bucket>,
+#[derive(Deserialize)]
+#[serde(remote = "Rates", deny_unknown_fields, default = "Rates::default")]
+struct RatesKeys {
+    #[serde(with = "RateKeys")]
+    reads: sip::Rate,
+    #[serde(with = "RateKeys")]
+    writes: sip::Rate,
+    #[serde(with = "RateKeys")]
+    failures: sip::Rate,
 }
 
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Bucket {
+#[derive(Deserialize)]
+#[serde(remote = "sip::Rate", deny_unknown_fields)]
+struct RateKeys {
     per_second: f64,
     burst: u32,
 }
@@ -94,32 +92,30 @@ impl Http {
         tokens.extend(self.token.clone().filter(|token| !tokens.contains(token)));
         Ok(tokens)
     }
-
-    pub fn rates(&self) -> Rates {
-        let own = Rates::default();
-        let rate = |bucket: Option<Bucket>, own| {
-            bucket.map_or(own, |Bucket { per_second, burst }| sip::Rate { per_second, burst })
-        };
-        Rates {
-            reads: rate(self.rate.reads, own.reads),
-            writes: rate(self.rate.writes, own.writes),
-            failures: rate(self.rate.failures, own.failures),
-        }
-    }
-
-    pub fn call_state(&self) -> CallState {
-        let own = CallState::default();
-        CallState {
-            max_call_duration: self.max_call_duration.map_or(own.max_call_duration, Duration::from_secs),
-            expose_remote: self.expose_remote,
-        }
-    }
 }
 
 impl Settings {
+    pub fn web_config(&self, listen: SocketAddr) -> anyhow::Result<web::Config> {
+        let (own, mut problems) = (&self.http, Problems::default());
+        let config = web::Config {
+            listen,
+            managers: own.managers.clone(),
+            internal_tls: self.internal_tls.clone(),
+            tokens: problems.take(self.tokens(), Vec::new()),
+            open_reads: own.open_reads,
+            rates: own.rate,
+            trusted_proxies: problems
+                .take(networks("http.trusted_proxies", &own.trusted_proxies), Vec::new()),
+            domains: self.domains.clone(),
+            ..own.web.clone()
+        };
+        problems.take(own.rate.check().map_err(anyhow::Error::from), ());
+        problems.end()?;
+        Ok(config)
+    }
+
     /// Returns which tenants may watch each other.
     pub fn tenants(&self) -> anyhow::Result<Tenants> {
-        let lower = |domain: &String| domain.to_ascii_lowercase();
         let known = |name: &String| {
             *name == Tenants::ALL
                 || self.tenants.iter().any(|tenant| tenant.name == *name)
@@ -135,7 +131,7 @@ impl Settings {
             }
             Ok(presence_agent::Tenant {
                 name: tenant.name.clone(),
-                domains: tenant.domains.iter().map(lower).collect(),
+                domains: tenant.domains.iter().cloned().collect(),
                 watched_by: tenant.watched_by.iter().cloned().collect(),
             })
         };
@@ -300,7 +296,7 @@ mod tests {
     #[test]
     fn rates_that_are_not_set_have_their_defaults() {
         let set = ["http.rate.writes={per_second=5.0,burst=9}".to_owned()];
-        let rates = load(None, &set).unwrap().http.rates();
+        let rates = load(None, &set).unwrap().http.rate;
 
         assert_eq!(rates.writes, sip::Rate { per_second: 5.0, burst: 9 });
         assert_eq!(rates.reads, Rates::default().reads);

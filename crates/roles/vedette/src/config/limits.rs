@@ -1,235 +1,182 @@
-//! `[limits]`. `docs/limits.md` lists all limits, including those without a setting.
+//! `[limits]`: one table for all roles. `docs/limits.md` lists all limits, including those without a setting.
 
 use std::time::Duration;
 
 use anyhow::bail;
 use serde::Deserialize;
+use subscription_manager::config::{LinkLimits, RoomLimits};
 
 use super::Problems;
 
-/// Each limit is documented at the field that it sets.
+/// The limits of each part, which documents them.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(from = "Keys")]
 pub struct Limits {
-    pub message: Option<usize>,
-    pub start_line: Option<usize>,
-    pub headers: Option<usize>,
-    pub header: Option<usize>,
-    pub connections: Option<usize>,
-    pub connections_per_source: Option<usize>,
-    pub reserved_descriptors: Option<usize>,
-    pub connection_queue: Option<usize>,
-    pub connection_queues: Option<usize>,
-    pub partial_messages: Option<usize>,
-    pub message_wait_ms: Option<u64>,
-    pub window: Option<usize>,
-    pub window_bytes: Option<usize>,
-    pub datagram: Option<usize>,
-    pub kept_flows: Option<usize>,
-    pub observed_calls: Option<usize>,
-    pub observed_phones: Option<usize>,
-    pub relayed: Option<usize>,
-    pub relayed_per_source: Option<usize>,
-    pub dns_lookups: Option<usize>,
-    pub dns_answers: Option<u64>,
-    pub dns_timeout_ms: Option<u64>,
-    /// Requests of one source, per second and at once; 0 per second sets no limit.
-    pub requests_per_second: Option<u32>,
-    pub requests_burst: Option<u32>,
-    /// Refusals to one source, per second and at once; 0 per second sets no limit.
-    pub refusals_per_second: Option<u32>,
-    pub refusals_burst: Option<u32>,
-    pub refused_sources: Option<usize>,
-    pub pending: Option<usize>,
-    pub server_transactions: Option<usize>,
-    pub client_transactions: Option<usize>,
-    pub calls: Option<usize>,
-    pub verdicts: Option<usize>,
-    pub documents: Option<usize>,
-    pub document: Option<usize>,
-    pub list_entries: Option<usize>,
-    pub subscriptions_per_account: Option<u32>,
-    pub subscriptions_per_source: Option<u32>,
-    /// Requests of one account, per second and at once; 0 per second sets no limit.
-    pub account_requests_per_second: Option<u32>,
-    pub account_requests_burst: Option<u32>,
-    pub requesting_accounts: Option<usize>,
-    pub nonce_counts: Option<usize>,
-    pub nonce_seconds: Option<u64>,
-    pub links: Option<usize>,
-    pub questions: Option<usize>,
-    pub followers: Option<usize>,
-    pub connectors: Option<usize>,
-    pub verdict_timeout_ms: Option<u64>,
-    pub proposals: Option<usize>,
-    pub snapshot_every: Option<u64>,
-    pub log_kept: Option<u64>,
-    pub spans: Option<usize>,
-    /// The size of the record of presence changes.
-    pub record_bytes: Option<u64>,
-    pub memory_percent: Option<u8>,
-    pub free_disk_percent: Option<u8>,
-    /// In bytes; 0: the limit of the system.
-    pub memory: Option<u64>,
+    pub dispatcher: dispatcher::Limits,
+    pub proxy: proxy::Limits,
+    pub agent: presence_agent::config::AgentLimits,
+    pub links: LinkLimits,
+    pub room: RoomLimits,
+    pub cluster: cluster::Limits,
+    pub record: history::Limits,
+    pub traces: traces::TraceLimits,
+    /// The keys that are 0 although no request would then be served.
+    zeros: Vec<&'static str>,
+}
+
+/// Declares each key with its type and the field of [`Limits`] that it sets.
+macro_rules! keys {
+    ($($key:ident: $type:ty => $($field:ident).+ $(, $rule:ident)?;)*) => {
+        #[derive(Debug, Default, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        struct Keys {
+            $($key: Option<$type>,)*
+        }
+
+        impl From<Keys> for Limits {
+            fn from(keys: Keys) -> Limits {
+                let mut limits = Limits::default();
+                $(if let Some(value) = keys.$key {
+                    $(limits.$rule(stringify!($key), value);)?
+                    limits.$($field).+ = value.into();
+                })*
+                limits
+            }
+        }
+    };
+}
+
+keys! {
+    message: usize => dispatcher.message.message, not_zero;
+    start_line: usize => dispatcher.message.start_line, not_zero;
+    headers: usize => dispatcher.message.headers, not_zero;
+    header: usize => dispatcher.message.header, not_zero;
+    connections: usize => dispatcher.connections, not_zero;
+    connections_per_source: usize => dispatcher.connections_per_source, not_zero;
+    reserved_descriptors: usize => dispatcher.reserved_descriptors;
+    connection_queue: usize => dispatcher.connection_queue, not_zero;
+    connection_queues: usize => dispatcher.connection_queues, not_zero;
+    partial_messages: usize => dispatcher.partial_messages, not_zero;
+    window: usize => proxy.window, not_zero;
+    window_bytes: usize => proxy.window_bytes, not_zero;
+    datagram: usize => proxy.datagram, not_zero;
+    kept_flows: usize => proxy.kept_flows;
+    observed_calls: usize => proxy.observed_calls;
+    observed_phones: usize => proxy.observed_phones;
+    relayed: usize => proxy.relayed;
+    relayed_per_source: usize => proxy.relayed_per_source;
+    dns_lookups: usize => dispatcher.lookups;
+    dns_answers: u64 => dispatcher.lookups_remembered;
+    dns_timeout_ms: Milliseconds => dispatcher.lookup;
+    requests_per_second: u32 => proxy.requests_per_source.per_second;
+    requests_burst: u32 => proxy.requests_per_source.burst;
+    refusals_per_second: u32 => proxy.refusals_per_source.per_second;
+    refusals_burst: u32 => proxy.refusals_per_source.burst;
+    refused_sources: usize => proxy.refusals_per_source.sources;
+    pending: usize => agent.pending, not_zero;
+    server_transactions: usize => agent.server_transactions, not_zero;
+    client_transactions: usize => agent.client_transactions, not_zero;
+    calls: usize => agent.calls;
+    verdicts: usize => agent.verdicts;
+    documents: usize => agent.documents;
+    document: usize => agent.document, not_zero;
+    list_entries: usize => agent.list_entries;
+    subscriptions_per_account: u32 => agent.subscriptions_per_account;
+    subscriptions_per_source: u32 => agent.subscriptions_per_source;
+    account_requests_per_second: u32 => agent.requests_per_account.per_second;
+    account_requests_burst: u32 => agent.requests_per_account.burst;
+    wrong_passwords: PerMinute => agent.wrong_passwords;
+    requesting_accounts: usize => agent.requesting_accounts;
+    nonce_counts: usize => agent.nonce_counts;
+    nonce_seconds: u64 => agent.nonce_seconds;
+    links: usize => links.links, not_zero;
+    questions: usize => links.questions, not_zero;
+    followers: usize => links.followers;
+    connectors: usize => links.connectors;
+    proposals: usize => cluster.proposals, not_zero;
+    message_wait_ms: Milliseconds => dispatcher.message_wait, not_zero;
+    verdict_timeout_ms: Milliseconds => links.verdict_timeout, not_zero;
+    snapshot_every: u64 => cluster.snapshot_every;
+    log_kept: u64 => cluster.log_kept;
+    spans: usize => traces.spans;
+    record_bytes: u64 => record.bytes;
+    memory_percent: u8 => room.memory_percent;
+    free_disk_percent: u8 => room.free_disk_percent;
+    memory: u64 => room.memory;
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
+struct Milliseconds(u64);
+
+impl From<Milliseconds> for Duration {
+    fn from(milliseconds: Milliseconds) -> Duration {
+        Duration::from_millis(milliseconds.0)
+    }
+}
+
+/// Events that may all occur at once; 0 sets no limit.
+#[derive(Debug, Deserialize)]
+struct PerMinute(u32);
+
+impl From<PerMinute> for sip::Rate {
+    fn from(PerMinute(events): PerMinute) -> sip::Rate {
+        sip::Rate { per_second: f64::from(events) / 60.0, burst: events }
+    }
 }
 
 impl Limits {
     /// Checks that a phone's message fits into the limits of managers with the header lines that a dispatcher adds: a manager closes
     /// the dispatcher's connection at a message that it cannot parse.
-    pub fn check(&self) -> anyhow::Result<()> {
-        let most = dispatcher::config::Limits::default().message;
-        let pairs = [
-            ("message", self.message, most.message),
-            ("start_line", self.start_line, most.start_line),
-            ("headers", self.headers, most.headers),
-            ("header", self.header, most.header),
-        ];
+    pub fn check_for_dispatcher(&self) -> anyhow::Result<()> {
+        let (set, max) = (self.dispatcher.message, dispatcher::Limits::default().message);
         let mut problems = Problems::default();
-        for (name, _, most) in
-            pairs.into_iter().filter(|(_, configured, most)| configured.is_some_and(|size| size > *most))
-        {
-            problems.add(format!(
-                "`limits.{name}` is more than {most}, the most that managers accept: write {most} or less"
-            ));
-        }
-        problems.take(self.check_for_nothing(), ());
-        problems.end()
-    }
-
-    /// Refuses 0 for limits with which no request would be served.
-    pub fn check_for_nothing(&self) -> anyhow::Result<()> {
-        let mut problems = Problems::default();
-        for (name, zero) in [
-            ("message", self.message == Some(0)),
-            ("start_line", self.start_line == Some(0)),
-            ("headers", self.headers == Some(0)),
-            ("header", self.header == Some(0)),
-            ("connections", self.connections == Some(0)),
-            ("connections_per_source", self.connections_per_source == Some(0)),
-            ("connection_queue", self.connection_queue == Some(0)),
-            ("connection_queues", self.connection_queues == Some(0)),
-            ("partial_messages", self.partial_messages == Some(0)),
-            ("window", self.window == Some(0)),
-            ("window_bytes", self.window_bytes == Some(0)),
-            ("datagram", self.datagram == Some(0)),
-            ("pending", self.pending == Some(0)),
-            ("server_transactions", self.server_transactions == Some(0)),
-            ("client_transactions", self.client_transactions == Some(0)),
-            ("document", self.document == Some(0)),
-            ("links", self.links == Some(0)),
-            ("questions", self.questions == Some(0)),
-            ("proposals", self.proposals == Some(0)),
-            ("message_wait_ms", self.message_wait_ms == Some(0)),
-            ("verdict_timeout_ms", self.verdict_timeout_ms == Some(0)),
+        for (name, size, max) in [
+            ("message", set.message, max.message),
+            ("start_line", set.start_line, max.start_line),
+            ("headers", set.headers, max.headers),
+            ("header", set.header, max.header),
         ] {
-            if zero {
+            if size > max {
                 problems.add(format!(
-                    "`limits.{name}` is 0, so no request would be served: write a larger number"
+                    "`limits.{name}` is more than {max}, the most that managers accept: write {max} or less"
                 ));
             }
         }
+        self.refuse_zeros(&mut problems);
         problems.end()
     }
 
-    pub fn dispatcher(&self, limits: &mut dispatcher::config::Limits) {
-        set(&mut limits.message.message, self.message);
-        set(&mut limits.message.start_line, self.start_line);
-        set(&mut limits.message.headers, self.headers);
-        set(&mut limits.message.header, self.header);
-        set(&mut limits.connections, self.connections);
-        set(&mut limits.connections_per_source, self.connections_per_source);
-        set(&mut limits.reserved_descriptors, self.reserved_descriptors);
-        set(&mut limits.connection_queue, self.connection_queue);
-        set(&mut limits.connection_queues, self.connection_queues);
-        set(&mut limits.partial_messages, self.partial_messages);
-        set(&mut limits.window, self.window);
-        set(&mut limits.window_bytes, self.window_bytes);
-        set(&mut limits.datagram, self.datagram);
-        set(&mut limits.kept_flows, self.kept_flows);
-        set(&mut limits.observed_calls, self.observed_calls);
-        set(&mut limits.observed_phones, self.observed_phones);
-        set(&mut limits.relayed, self.relayed);
-        set(&mut limits.relayed_per_source, self.relayed_per_source);
-        set(&mut limits.lookups, self.dns_lookups);
-        set(&mut limits.lookups_remembered, self.dns_answers);
-        set(&mut limits.requests_per_source.per_second, self.requests_per_second.map(f64::from));
-        set(&mut limits.requests_per_source.burst, self.requests_burst);
-        set(&mut limits.refusals_per_source.per_second, self.refusals_per_second);
-        set(&mut limits.refusals_per_source.burst, self.refusals_burst);
-        set(&mut limits.refusals_per_source.sources, self.refused_sources);
+    pub fn check_for_manager(&self) -> anyhow::Result<()> {
+        let mut problems = Problems::default();
+        self.refuse_zeros(&mut problems);
+        problems.take(check_room(self.room), ());
+        problems.end()
     }
 
-    pub fn dispatcher_timings(&self, timings: &mut dispatcher::Timings) {
-        set(&mut timings.lookup, self.dns_timeout_ms.map(Duration::from_millis));
-        set(&mut timings.message_wait, self.message_wait_ms.map(Duration::from_millis));
+    fn not_zero<T: Default + PartialEq>(&mut self, key: &'static str, value: T) {
+        self.zeros.extend((value == T::default()).then_some(key));
     }
 
-    pub fn agent(&self, limits: &mut presence_agent::config::AgentLimits) {
-        set(&mut limits.pending, self.pending);
-        set(&mut limits.server_transactions, self.server_transactions);
-        set(&mut limits.client_transactions, self.client_transactions);
-        set(&mut limits.calls, self.calls);
-        set(&mut limits.verdicts, self.verdicts);
-        set(&mut limits.documents, self.documents);
-        set(&mut limits.document, self.document);
-        set(&mut limits.list_entries, self.list_entries);
-        set(&mut limits.subscriptions_per_account, self.subscriptions_per_account);
-        set(&mut limits.subscriptions_per_source, self.subscriptions_per_source);
-        set(&mut limits.requests_per_account.per_second, self.account_requests_per_second.map(f64::from));
-        set(&mut limits.requests_per_account.burst, self.account_requests_burst);
-        set(&mut limits.requesting_accounts, self.requesting_accounts);
-        set(&mut limits.nonce_counts, self.nonce_counts);
-        set(&mut limits.nonce_seconds, self.nonce_seconds);
-    }
-
-    pub fn links(&self, limits: &mut subscription_manager::config::LinkLimits) {
-        set(&mut limits.links, self.links);
-        set(&mut limits.questions, self.questions);
-        set(&mut limits.followers, self.followers);
-        set(&mut limits.connectors, self.connectors);
-        set(&mut limits.verdict_timeout, self.verdict_timeout_ms.map(Duration::from_millis));
-    }
-
-    pub fn record(&self, limits: &mut history::Limits) {
-        set(&mut limits.bytes, self.record_bytes);
-    }
-
-    pub fn room(&self, limits: &mut subscription_manager::config::RoomLimits) -> anyhow::Result<()> {
-        let percents =
-            [("memory_percent", self.memory_percent), ("free_disk_percent", self.free_disk_percent)];
-        for (name, percent) in percents {
-            if let Some(percent) = percent.filter(|percent| *percent > 100) {
-                bail!("`limits.{name}` is {percent}: write a percentage from 0 to 100");
-            }
+    fn refuse_zeros(&self, problems: &mut Problems) {
+        for key in &self.zeros {
+            problems
+                .add(format!("`limits.{key}` is 0, so no request would be served: write a larger number"));
         }
-        if self.memory_percent == Some(0) || self.free_disk_percent == Some(100) {
-            bail!(
-                "`limits.memory_percent` is 0 or `limits.free_disk_percent` is 100, so nothing would be stored: write a larger or a smaller number"
-            );
-        }
-        set(&mut limits.memory_percent, self.memory_percent);
-        set(&mut limits.free_disk_percent, self.free_disk_percent);
-        set(&mut limits.memory, self.memory);
-        Ok(())
-    }
-
-    pub fn traces(&self) -> traces::TraceLimits {
-        let mut limits = traces::TraceLimits::default();
-        set(&mut limits.spans, self.spans);
-        limits
-    }
-
-    pub fn cluster(&self, limits: &mut cluster::Limits) {
-        set(&mut limits.proposals, self.proposals);
-        set(&mut limits.snapshot_every, self.snapshot_every);
-        set(&mut limits.log_kept, self.log_kept);
     }
 }
 
-fn set<T>(limit: &mut T, configured: Option<T>) {
-    if let Some(configured) = configured {
-        *limit = configured;
+fn check_room(RoomLimits { memory_percent, free_disk_percent, .. }: RoomLimits) -> anyhow::Result<()> {
+    for (name, percent) in [("memory_percent", memory_percent), ("free_disk_percent", free_disk_percent)] {
+        if percent > 100 {
+            bail!("`limits.{name}` is {percent}: write a percentage from 0 to 100");
+        }
     }
+    if memory_percent == 0 || free_disk_percent == 100 {
+        bail!(
+            "`limits.memory_percent` is 0 or `limits.free_disk_percent` is 100, so nothing would be stored: write a larger or a smaller number"
+        );
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -280,22 +227,27 @@ mod tests {
         found
     }
 
-    fn bounds() -> Vec<(String, String)> {
-        let mut bounds = fields("dispatcher", &dispatcher::config::Limits::default());
-        bounds.extend(fields("agent", &presence_agent::config::AgentLimits::default()));
+    fn bounds(limits: &Limits) -> Vec<(String, String)> {
+        let mut bounds = fields("dispatcher", &limits.dispatcher);
+        bounds.extend(fields("dispatcher", &limits.proxy));
+        bounds.extend(fields("agent", &limits.agent));
         bounds.extend(fields("document", &presence::format::pidf::DocumentLimits::default()));
-        bounds.extend(fields("links", &subscription_manager::config::LinkLimits::default()));
-        bounds.extend(fields("record", &history::Limits::default()));
-        bounds.extend(fields("room", &subscription_manager::config::RoomLimits::default()));
-        bounds.extend(fields("cluster", &cluster::Limits::default()));
-        bounds.extend(fields("traces", &traces::TraceLimits::default()));
+        bounds.extend(fields("links", &limits.links));
+        bounds.extend(fields("record", &limits.record));
+        bounds.extend(fields("room", &limits.room));
+        bounds.extend(fields("cluster", &limits.cluster));
+        bounds.extend(fields("traces", &limits.traces));
         bounds
+    }
+
+    fn limits(settings: &[&str]) -> Limits {
+        config::with(settings).unwrap().limits
     }
 
     #[test]
     fn every_limit_is_in_the_table_with_its_default_and_its_effect() {
         let rows = rows();
-        for (bound, default) in bounds() {
+        for (bound, default) in bounds(&Limits::default()) {
             let row =
                 rows.get(&*bound).unwrap_or_else(|| panic!("{bound} = {default} is not in docs/limits.md"));
             assert_eq!(row.default, default, "{bound}");
@@ -304,35 +256,44 @@ mod tests {
     }
 
     #[test]
-    fn phones_may_not_send_more_than_managers_accept() {
-        let limits = |message| Limits { message: Some(message), ..Limits::default() };
+    fn each_key_sets_the_limit_of_its_row() {
+        let defaults = bounds(&Limits::default());
+        for (bound, row) in rows().into_iter().filter(|(_, row)| row.key.starts_with("`limits.")) {
+            let set = bounds(&limits(&[&format!("{}=7", row.key.trim_matches('`'))]));
 
-        assert!(limits(61_440).check().is_ok());
-        assert!(limits(61_441).check().unwrap_err().to_string().contains("`limits.message`"));
+            let is_changed = set.iter().any(|limit| limit.0 == bound && !defaults.contains(limit));
+
+            assert!(is_changed, "{} does not set {bound}", row.key);
+        }
+    }
+
+    #[test]
+    fn phones_may_not_send_more_than_managers_accept() {
+        let check = |setting| limits(&[setting]).check_for_dispatcher();
+
+        assert!(check("limits.message=61440").is_ok());
+        assert!(check("limits.message=61441").unwrap_err().to_string().contains("`limits.message`"));
     }
 
     #[test]
     fn a_limit_of_0_is_refused_but_a_rate_of_0_sets_no_limit() {
-        let nothing = Limits { proposals: Some(0), ..Limits::default() };
-        let no_time = Limits { verdict_timeout_ms: Some(0), ..Limits::default() };
-        let no_rate = Limits { requests_per_second: Some(0), ..Limits::default() };
+        let check = |key| limits(&[&format!("{key}=0")]).check_for_dispatcher();
 
-        assert!(nothing.check().unwrap_err().to_string().contains("`limits.proposals`"));
-        assert!(no_time.check().unwrap_err().to_string().contains("`limits.verdict_timeout_ms`"));
-        assert!(no_rate.check().is_ok());
+        for key in ["limits.proposals", "limits.verdict_timeout_ms"] {
+            assert!(check(key).unwrap_err().to_string().contains(&format!("`{key}`")));
+        }
+        assert!(check("limits.requests_per_second").is_ok());
     }
 
     #[test]
     fn a_percentage_above_100_or_without_any_room_is_refused() {
-        let check = |limits: Limits| limits.room(&mut Default::default()).map_err(|error| error.to_string());
+        let check =
+            |settings: &[&str]| limits(settings).check_for_manager().map_err(|error| error.to_string());
 
-        assert_eq!(
-            check(Limits { memory_percent: Some(100), free_disk_percent: Some(0), ..Limits::default() }),
-            Ok(())
-        );
-        let more = check(Limits { free_disk_percent: Some(101), ..Limits::default() });
+        assert_eq!(check(&["limits.memory_percent=100", "limits.free_disk_percent=0"]), Ok(()));
+        let more = check(&["limits.free_disk_percent=101"]);
         assert!(more.unwrap_err().starts_with("`limits.free_disk_percent` is 101"));
-        assert!(check(Limits { memory_percent: Some(0), ..Limits::default() }).is_err());
+        assert!(check(&["limits.memory_percent=0"]).is_err());
     }
 
     #[test]
@@ -343,7 +304,7 @@ mod tests {
             let key = key.trim_matches('`');
             assert!(config::load(None, &[format!("{key}=1")]).is_ok(), "{key}");
         }
-        for (name, _) in fields("limits", &Limits::default()) {
+        for (name, _) in fields("limits", &Keys::default()) {
             assert!(keys.contains(&&*format!("`{name}`")), "{name} is not in docs/limits.md");
         }
     }

@@ -1,6 +1,10 @@
 //! Collects all problems of the settings, so that an operator can correct them in one step.
 
 use std::fmt::{self, Display};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+/// Replaces a missing address during a check. It needs no `advertise`, which would be reported as a second problem.
+pub const STAND_IN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
 
 /// The problems found so far, displayed one per line.
 #[derive(Debug, Default)]
@@ -33,6 +37,14 @@ impl Problems {
                 Err(error) => self.add(format!("{error:#}")),
             }
             other
+        })
+    }
+
+    /// Returns the address of the setting `key`. If it is missing, adds the problem, which names the `users` of the address.
+    pub fn address(&mut self, key: &str, address: Option<SocketAddr>, users: &str) -> SocketAddr {
+        address.unwrap_or_else(|| {
+            self.add(format!("`{key}` is missing: set it to the address for {users}"));
+            STAND_IN
         })
     }
 

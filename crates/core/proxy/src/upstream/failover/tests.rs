@@ -2,17 +2,6 @@ use sip::Transport;
 
 use super::*;
 
-const BOUNDS: FailoverSettings = FailoverSettings {
-    requests: 3,
-    bytes: 1_000,
-    of_source: 3,
-    taken: 2,
-    silence: Duration::from_secs(4),
-    give_up: Duration::from_secs(32),
-    ringing: Duration::from_secs(200),
-    shun: Duration::from_secs(30),
-};
-
 #[test]
 fn a_request_goes_to_the_first_server_and_its_response_to_the_phone() {
     let mut failover = sent(1, &[A, B], 0);
@@ -261,7 +250,14 @@ fn targets(each: &[Target]) -> Targets {
 }
 
 fn sent(key: u128, each: &[Target], now: u64) -> Failover<&'static str> {
-    let mut failover = Failover::new(BOUNDS);
+    let limits = Limits {
+        relayed: 3,
+        relayed_bytes: 1_000,
+        relayed_per_source: 3,
+        relayed_ways: 2,
+        ..Limits::default()
+    };
+    let mut failover = Failover::new(&limits, Timings::default());
     failover.admit(Key(key), "1", bytes(10), targets(each), at(now)).unwrap();
     failover
 }

@@ -1,0 +1,287 @@
+//! The messages that dispatchers and managers exchange on their own behalf. Both sides are in different processes and may be of
+//! neighbouring releases, so these formats do not change.
+//!
+//! | request of the dispatcher | meaning | response of the manager |
+//! |---|---|---|
+//! | OPTIONS `sip:ping@...`, [`Origin::ping`] | does the manager serve? | [`Pong`] |
+//! | OPTIONS to a user, [`Origin::call_question`] | what happens to a call or a message for this user? | [`CallDecision`] |
+//! | PUBLISH, [`Origin::call_report`] | the state of a call at one phone | 200; 481 if the call is known to have ended |
+//! | REGISTER, [`Origin::binding_report`] | a binding that the upstream keeps | 200; 481 if the phone has registered anew |
+//! | MESSAGE of a phone | the upstream has authenticated the sender, and has not delivered the message | as to any MESSAGE |
+//!
+//! All but the ping are signed with the cluster's secret ([`OwnRequests`]), so managers accept them without credentials. Phones
+//! never receive such a request, so they cannot repeat it. All but the MESSAGE have a single Via.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::{Contacts, Edit, Message, Method, Name, RequestWriter, ResponseWriter, Secret, hex};
+
+/// What identifies a request of a dispatcher.
+pub struct Origin {
+    pub via: String,
+    /// Differs from request to request.
+    pub number: u64,
+}
+
+/// The response of a manager to a ping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pong {
+    Declines,
+    Serves,
+    /// Serves, and leads all groups.
+    Leads,
+}
+
+/// What happens to a call. A manager answers the question as the call would be answered (RFC 3261 section 11.2).
+#[derive(Clone, Debug, PartialEq)]
+pub enum CallDecision {
+    /// 200, with a Contact for each later target. `if_unanswered` applies after its number of seconds.
+    Ring {
+        if_busy: Option<String>,
+        if_unanswered: Option<(String, u64)>,
+    },
+    Answer(Answer),
+}
+
+/// The response to a call instead of the phone's.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Answer {
+    Elsewhere {
+        target: String,
+    },
+    Refused {
+        reason: String,
+    },
+    /// The user blocks the sender of a message.
+    Forbidden,
+}
+
+/// Signs and verifies requests.
+#[derive(Clone, Debug)]
+pub struct OwnRequests(Secret);
+
+const SIGNATURE: &str = "Vedette-Signature";
+/// The header of [`Pong::Leads`].
+pub const LEADS: &str = "Vedette-Leads";
+/// In the question about a call or a message: its method.
+pub const ASKED_METHOD: &str = "Vedette-Method";
+/// The reasons of RFC 5806 section 4.2.
+const BUSY: &str = "user-busy";
+const UNANSWERED: &str = "no-answer";
+
+impl Origin {
+    /// `contacts` are the dispatcher's listeners for UDP: another dispatcher that shares a listener can send to the same phones.
+    pub fn ping(&self, dispatcher: SocketAddr, manager: SocketAddr, contacts: &str) -> Bytes {
+        let (from, to) = (format!("sip:dispatcher@{dispatcher}"), format!("sip:ping@{manager}"));
+        let ping = self.request(
+            "OPTIONS",
+            &to,
+            (&from, &to),
+            &format!("ping-{}@{dispatcher}", self.number),
+            self.cseq(),
+        );
+        if contacts.is_empty() { ping } else { ping.header("Contact", contacts) }.finish()
+    }
+
+    pub fn call_question(&self, caller: &str, user: &str, call_id: &str, method: Method) -> Bytes {
+        self.request("OPTIONS", user, (caller, user), call_id, 1)
+            .header(ASKED_METHOD, method.as_str())
+            .finish()
+    }
+
+    /// `source` names the call among the user's sources. Without a document the call has ended.
+    pub fn call_report(&self, user: &str, source: &str, document: Option<&[u8]>, expires: Duration) -> Bytes {
+        let report =
+            self.request("PUBLISH", user, (user, user), source, self.cseq()).header("Event", "dialog");
+        match document {
+            Some(document) => report
+                .header("Expires", expires.as_secs().max(1))
+                .body("application/dialog-info+xml", document),
+            None => report.header("Expires", 0),
+        }
+        .finish()
+    }
+
+    /// Begins the report with the Call-ID and CSeq of the phone's REGISTER. The caller adds Path and Expires.
+    pub fn binding_report(
+        &self,
+        user: &str,
+        domain: &str,
+        contact: &str,
+        call_id: &str,
+        cseq: u32,
+    ) -> RequestWriter<'static> {
+        let contact = if contact == "*" { contact.to_owned() } else { format!("<{contact}>") };
+        self.request("REGISTER", &format!("sip:{domain}"), (user, user), call_id, cseq)
+            .header("Contact", contact)
+    }
+
+    fn request<'a>(
+        &self,
+        method: &str,
+        target: &str,
+        (from, to): (&str, &str),
+        call_id: &str,
+        cseq: u32,
+    ) -> RequestWriter<'a> {
+        RequestWriter::new(method, target)
+            .header("Via", &self.via)
+            .header("Max-Forwards", 70)
+            .header("From", format_args!("<{from}>;tag={:x}", self.number))
+            .header("To", format_args!("<{to}>"))
+            .header("Call-ID", call_id)
+            .header("CSeq", format_args!("{cseq} {method}"))
+    }
+
+    fn cseq(&self) -> u32 {
+        (self.number & 0x7fff_ffff) as u32
+    }
+}
+
+impl Pong {
+    pub fn of(response: &Message) -> Pong {
+        match response.status() {
+            Some(200) if response.extension(LEADS).is_some() => Pong::Leads,
+            Some(200) => Pong::Serves,
+            _ => Pong::Declines,
+        }
+    }
+}
+
+impl CallDecision {
+    /// The decision without any rule, and without a manager's response.
+    pub const RING: CallDecision = CallDecision::Ring { if_busy: None, if_unanswered: None };
+
+    /// Reads the response of a manager. After any failure the call rings.
+    pub fn of(response: &Message) -> CallDecision {
+        let (mut if_busy, mut if_unanswered, mut always) = (None, None, None);
+        if let Ok(Contacts::List(contacts)) = response.contacts() {
+            for contact in contacts {
+                let target = Some(contact.uri.to_owned());
+                match contact.param("reason").flatten() {
+                    Some(BUSY) => if_busy = target,
+                    Some(UNANSWERED) => {
+                        let seconds = contact.param("after").flatten().and_then(|after| after.parse().ok());
+                        if_unanswered = target.zip(seconds);
+                    }
+                    _ => always = target,
+                }
+            }
+        }
+        match (response.status(), always) {
+            (Some(302), Some(target)) => CallDecision::Answer(Answer::Elsewhere { target }),
+            (Some(403), _) => CallDecision::Answer(Answer::Forbidden),
+            (Some(480), _) => CallDecision::Answer(Answer::Refused { reason: response.reason().to_owned() }),
+            _ => CallDecision::Ring { if_busy, if_unanswered },
+        }
+    }
+
+    /// Writes the response of a manager.
+    pub fn response(&self, question: &Message, to_tag: &str) -> Bytes {
+        let (if_busy, if_unanswered) = match self {
+            CallDecision::Answer(answer) => return answer.response(question, to_tag),
+            CallDecision::Ring { if_busy, if_unanswered } => (if_busy.iter(), if_unanswered.iter()),
+        };
+        let contacts = if_busy.map(|target| format!("<{target}>;reason={BUSY}"));
+        let contacts = contacts.chain(
+            if_unanswered.map(|(target, after)| format!("<{target}>;reason={UNANSWERED};after={after}")),
+        );
+        let response = ResponseWriter::new(question, 200).to_tag(to_tag);
+        contacts.fold(response, |response, contact| response.header("Contact", contact)).finish()
+    }
+}
+
+impl Answer {
+    pub fn status(&self) -> u16 {
+        match self {
+            Answer::Elsewhere { .. } => 302,
+            Answer::Refused { .. } => 480,
+            Answer::Forbidden => 403,
+        }
+    }
+
+    pub fn response(&self, request: &Message, to_tag: &str) -> Bytes {
+        let response = ResponseWriter::new(request, self.status()).to_tag(to_tag);
+        match self {
+            Answer::Elsewhere { target } => response.header("Contact", format_args!("<{target}>")).finish(),
+            Answer::Forbidden => response.finish(),
+            Answer::Refused { reason } if reason.is_empty() => response.finish(),
+            Answer::Refused { reason } => response.reason(reason).finish(),
+        }
+    }
+}
+
+impl OwnRequests {
+    pub fn new(secret: &Secret) -> OwnRequests {
+        OwnRequests(secret.derive("own request"))
+    }
+
+    /// Adds the signature.
+    pub fn sign(&self, request: &Message) -> Bytes {
+        let signature = with_parts(request, |parts| self.0.sign(parts));
+        Edit::new(request).insert(SIGNATURE, hex(&signature)).finish()
+    }
+
+    /// Returns whether a request has a signature, which may be wrong.
+    pub fn is_signed(request: &Message) -> bool {
+        request.extension(SIGNATURE).is_some()
+    }
+
+    pub fn verify(&self, request: &Message) -> bool {
+        let Some(signature) = request.extension(SIGNATURE) else { return false };
+        with_parts(request, |parts| self.0.keys().any(|key| hex(&key.sign(parts)).as_bytes() == signature))
+    }
+}
+
+fn with_parts<T>(request: &Message, sign: impl FnOnce(&[&[u8]]) -> T) -> T {
+    let body = request.body();
+    let header = |name| request.header(name).unwrap_or_default();
+    let mut parts = vec![request.method_text().as_bytes(), request.request_uri().as_bytes(), &body];
+    parts.extend([Name::From, Name::To, Name::CallId, Name::CSeq, Name::Event, Name::Expires].map(header));
+    parts.extend(request.headers(Name::Contact));
+    sign(&parts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Limits;
+
+    fn parse(bytes: Bytes) -> Message {
+        Message::parse(bytes, &Limits::default()).unwrap()
+    }
+
+    #[test]
+    fn a_dispatcher_reads_each_decision_as_the_manager_wrote_it() {
+        let origin = Origin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK1".into(), number: 1 };
+        let question =
+            parse(origin.call_question("sip:100@lab.test", "sip:alice@lab.test", "c", Method::Invite));
+        let target = |number| format!("sip:{number}@lab.test");
+
+        for decision in [
+            CallDecision::RING,
+            CallDecision::Answer(Answer::Forbidden),
+            CallDecision::Ring { if_busy: Some(target(201)), if_unanswered: Some((target(202), 20)) },
+            CallDecision::Answer(Answer::Elsewhere { target: target(200) }),
+            CallDecision::Answer(Answer::Refused { reason: "Do not disturb".into() }),
+        ] {
+            assert_eq!(CallDecision::of(&parse(decision.response(&question, "t"))), decision);
+        }
+    }
+
+    #[test]
+    fn a_signed_request_is_accepted_until_it_is_changed() {
+        let request = RequestWriter::new("PUBLISH", "sip:alice@lab.test").header("Expires", 60).finish();
+        let own = OwnRequests::new(&Secret::new("lab"));
+
+        let signed = own.sign(&parse(request.clone()));
+
+        assert!(own.verify(&parse(signed.clone())) && !own.verify(&parse(request)));
+        assert!(!OwnRequests::new(&Secret::new("other")).verify(&parse(signed.clone())));
+        let changed = String::from_utf8(signed.to_vec()).unwrap().replace("alice", "bobby");
+        assert!(!own.verify(&parse(changed.into())));
+    }
+}

@@ -1,0 +1,298 @@
+//! `[manager]`: the addresses of a manager, its cluster, and its neighbours.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig};
+use connectors::Connectors;
+use placement::host_port;
+use presence_agent::Tenants;
+use presence_agent::config::AgentLimits;
+use serde::Deserialize;
+use sip::Secret;
+use sip::digest::Algorithm;
+use subscription_manager::{Auth, Config};
+
+use super::{Advertise, Problems, Settings, home, networks};
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default)]
+pub struct Manager {
+    /// Its name in the cluster.
+    pub name: String,
+    /// The address for dispatchers.
+    pub sip: Option<SocketAddr>,
+    /// `host:port` for dispatchers, if it differs from `sip`.
+    pub advertise_sip: Option<String>,
+    /// The address for managers and the HTTP role.
+    pub grpc: Option<SocketAddr>,
+    #[serde(deserialize_with = "home::setting")]
+    pub data: Option<PathBuf>,
+    /// The initial managers, the same list at each of them: all must run to create the cluster. Later managers use the list to find
+    /// the cluster.
+    pub members: Vec<Member>,
+    /// The number of Raft groups that share the presentities, fixed when the cluster is created.
+    pub groups: u32,
+    /// "open", or the URLs of auth-adapters.
+    pub auth: Vec<String>,
+    /// The algorithms of challenges, in this order: "MD5", "SHA-256", "SHA-512-256".
+    pub algorithms: Option<Vec<String>>,
+    /// Other systems that get the states of presentities.
+    pub connectors: Vec<connectors::Settings>,
+    /// Addresses and networks besides public ones to which they may connect.
+    pub connector_networks: Vec<String>,
+    /// Addresses and networks besides public ones from which the calendars of users are read.
+    pub calendar_networks: Vec<String>,
+    /// The CA of the TLS certificates of both, a PEM file; the default is the system's CAs.
+    #[serde(deserialize_with = "home::setting")]
+    pub connector_ca: Option<PathBuf>,
+    /// The StatefulSet of this manager's pod, which leaves the cluster when it is removed by a scale-down.
+    pub kubernetes: Option<String>,
+    /// The time after which the feature level is raised automatically once all managers run a newer release; 0: never.
+    pub finish_upgrade_seconds: u64,
+    #[serde(rename = "*")]
+    pub agent: presence_agent::config::Settings,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Member {
+    pub name: String,
+    /// `host:port` for the other managers.
+    pub grpc: String,
+}
+
+impl Default for Manager {
+    fn default() -> Manager {
+        Manager {
+            name: String::new(),
+            sip: None,
+            advertise_sip: None,
+            grpc: None,
+            data: None,
+            members: Vec::new(),
+            groups: 1,
+            auth: Vec::new(),
+            algorithms: None,
+            connectors: Vec::new(),
+            connector_networks: Vec::new(),
+            calendar_networks: Vec::new(),
+            connector_ca: None,
+            kubernetes: None,
+            finish_upgrade_seconds: 3600,
+            agent: Default::default(),
+        }
+    }
+}
+
+impl Settings {
+    pub fn manager_config(&self) -> anyhow::Result<Config> {
+        let (own, mut problems) = (&self.manager, Problems::default());
+        if own.name.is_empty() {
+            problems.add(
+                "`manager.name` is missing: set it to the name of this manager in the cluster, such as manager-1",
+            );
+        }
+        let sip = problems.address("manager.sip", own.sip, "dispatchers, such as 127.0.0.1:7101");
+        let grpc = problems.address("manager.grpc", own.grpc, "other managers, such as 127.0.0.1:7201");
+        let advertise = self.advertise.as_ref().map(|advertise| advertise.at("manager.grpc", grpc));
+        let advertise = problems.take(advertise.transpose(), None);
+        let known_sip = problems
+            .take(advertised(own.advertise_sip.as_deref(), self.advertise.as_ref(), sip), sip.to_string());
+        let known_grpc = problems.take(own_address(own, advertise.as_deref(), grpc), grpc.to_string());
+        let data = own
+            .data
+            .clone()
+            .context("`manager.data` is missing: set it to a folder for the log of this node");
+        let data = problems.take(data, PathBuf::new());
+        let tenants = problems.take(self.tenants(), Tenants::default());
+        let secret = problems.take(self.shared_secret(), Secret::new(""));
+        let members = own.members.iter().cloned().map(|Member { name, grpc }| DeclaredMember { name, grpc });
+        let raise_after =
+            Some(Duration::from_secs(own.finish_upgrade_seconds)).filter(|after| !after.is_zero());
+        let config = Config {
+            node: NodeConfig {
+                name: own.name.clone(),
+                grpc: known_grpc,
+                sip: known_sip,
+                advertise,
+                declared: Declared { members: members.collect(), groups: own.groups.max(1) },
+                keys: Keys::new(secret.derive("members").keys().map(|key| key.sign(&[]))),
+                secrets: secret.ids(),
+                data,
+                detours: [].into(),
+                internal_tls: self.internal_tls.clone(),
+                timings: cluster::Timings::default(),
+                limits: self.limits.cluster.clone(),
+                levels: Levels { raise_after, ..Levels::default() },
+            },
+            sip,
+            grpc,
+            domains: self.domains.clone(),
+            tenants,
+            secret,
+            auth: problems.take(authorisation(self), Auth::Open),
+            agent: presence_agent::config::Settings {
+                algorithms: problems.take(algorithms(own), Vec::new()),
+                subscribe: self.expires.subscribe,
+                publish: self.expires.publish,
+                register: self.expires.register,
+                ..own.agent.clone()
+            },
+            agent_limits: AgentLimits {
+                message_seconds: self.messages.seconds(),
+                history_seconds: self.history.in_memory(),
+                ..self.limits.agent
+            },
+            limits: self.limits.links,
+            room: self.limits.room,
+            record: history::Limits { keep_days: self.history.keep_days, ..self.limits.record },
+            traces: self.traces.of("manager", &own.name),
+            connectors: problems.take(connectors(own), Connectors::default()),
+        };
+        problems.take(self.limits.check_for_manager(), ());
+        if !own.name.is_empty() {
+            problems.take(subscription_manager::Manager::check(&config), ());
+        }
+        problems.end()?;
+        Ok(config)
+    }
+}
+
+fn connectors(own: &Manager) -> anyhow::Result<Connectors> {
+    let permitted = networks("manager.connector_networks", &own.connector_networks)?;
+    let calendars = networks("manager.calendar_networks", &own.calendar_networks)?;
+    Connectors::new(own.connectors.clone(), permitted, calendars, own.connector_ca.clone())
+        .context("`manager.connectors`")
+}
+
+/// Returns where managers authorise requests.
+fn authorisation(settings: &Settings) -> anyhow::Result<Auth> {
+    let urls = &settings.manager.auth;
+    if urls.is_empty() {
+        bail!(
+            "`manager.auth` is missing: set it to the URL of an auth-adapter, such as http://127.0.0.1:7300, or to \"open\""
+        );
+    }
+    if *urls == ["open"] {
+        return Ok(Auth::Open);
+    }
+    for url in urls {
+        if !url.starts_with("http://") && !url.starts_with("https://") {
+            bail!(
+                "`manager.auth`: {url:?} is neither \"open\" nor the URL of an auth-adapter: write it as http://host:port"
+            );
+        }
+        check_scheme(url, settings)?;
+    }
+    Ok(Auth::Adapters(urls.clone()))
+}
+
+/// Returns the gRPC address for other managers: that in `members`, the advertised one, or the one it listens on.
+fn own_address(own: &Manager, advertised: Option<&str>, grpc: SocketAddr) -> anyhow::Result<String> {
+    let declared = own.members.iter().find(|member| member.name == own.name);
+    match declared.map(|member| member.grpc.as_str()).or(advertised) {
+        Some(address) => Ok(address.to_owned()),
+        None if grpc.ip().is_unspecified() => bail!(
+            "`manager.grpc` is {grpc}, to which no manager can connect, and `manager.members` has no entry for {}: set \
+             `advertise` to the address or host of this machine",
+            own.name
+        ),
+        None => Ok(grpc.to_string()),
+    }
+}
+
+/// Rejects a URL whose scheme contradicts `[tls]`.
+fn check_scheme(auth: &str, settings: &Settings) -> anyhow::Result<()> {
+    match (auth.starts_with("https://"), settings.internal_tls.is_plain()) {
+        // `tls.mode = "prefer"` allows both.
+        _ if !settings.internal_tls.is_plain() && settings.internal_tls.accepts_plain() => Ok(()),
+        (true, true) => bail!(
+            "`manager.auth` is {auth}, but `tls` is not set: set `tls.cert`, `tls.key` and `tls.ca`, or write http://"
+        ),
+        (false, false) => bail!(
+            "`manager.auth` is {auth}, but `tls` is set, and then the auth-adapter requires TLS: write https://"
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the SIP address for dispatchers.
+fn advertised(
+    address: Option<&str>,
+    advertise: Option<&Advertise>,
+    sip: SocketAddr,
+) -> anyhow::Result<String> {
+    if let (None, Some(advertise)) = (address, advertise) {
+        return advertise.at("manager.sip", sip);
+    }
+    match address {
+        Some(address) if host_port::is_valid(address) => Ok(address.to_owned()),
+        Some(address) => bail!("`manager.advertise_sip`: {address:?} is no address: write it as host:port"),
+        None if sip.ip().is_unspecified() => {
+            bail!(
+                "`manager.sip` is {sip}, to which no dispatcher can connect: set `advertise` to the address or host of this machine"
+            )
+        }
+        None => Ok(sip.to_string()),
+    }
+}
+
+fn algorithms(own: &Manager) -> anyhow::Result<Vec<Algorithm>> {
+    let Some(names) = &own.algorithms else { return Ok(own.agent.algorithms.clone()) };
+    if names.is_empty() {
+        bail!(
+            "`manager.algorithms` is empty, so phones could not authenticate: write one or more of MD5, SHA-256 and SHA-512-256"
+        );
+    }
+    let known = |name: &String| {
+        Algorithm::parse(name).with_context(|| {
+            format!("`manager.algorithms`: {name:?} is not supported: write MD5, SHA-256 or SHA-512-256")
+        })
+    };
+    names.iter().map(known).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::with;
+
+    #[test]
+    fn the_agent_gets_its_keys_of_the_manager_section() {
+        let required =
+            ["manager.name=m", "manager.sip=127.0.0.1:1", "manager.grpc=127.0.0.1:2", "manager.data=d"];
+        let more = ["manager.members=[{name=m, grpc=m:2}]", "manager.auth=open", "secret=0123456789abcdef"];
+        let config =
+            |own: &[&str]| with(&[&required[..], &more, own].concat()).unwrap().manager_config().unwrap();
+
+        let unset = config(&[]).agent;
+        let set = config(&[
+            "manager.separate_tenants=no",
+            "manager.confirm_unlisted_watchers=yes",
+            "limits.wrong_passwords=30",
+        ]);
+
+        assert_eq!((unset.separate_tenants, unset.confirm_unlisted_watchers), (None, None));
+        assert_eq!(
+            (set.agent.separate_tenants, set.agent.confirm_unlisted_watchers),
+            (Some(false), Some(true))
+        );
+        assert_eq!(set.agent_limits.wrong_passwords, sip::Rate { per_second: 0.5, burst: 30 });
+    }
+
+    #[test]
+    fn the_scheme_of_an_auth_url_must_agree_with_the_tls_settings() {
+        let ca = test_authority::Authority::new();
+        let party = ca.party(&["127.0.0.1"], None);
+        let plain = Settings::default();
+        let secure = Settings { internal_tls: party.internal_tls.clone(), ..Settings::default() };
+
+        assert!(check_scheme("http://a:1", &plain).is_ok() && check_scheme("https://a:1", &secure).is_ok());
+        assert!(check_scheme("https://a:1", &plain).is_err() && check_scheme("http://a:1", &secure).is_err());
+        let either = Settings { internal_tls: party.internal_tls.allow_plain(), ..Settings::default() };
+        assert!(check_scheme("http://a:1", &either).is_ok() && check_scheme("https://a:1", &either).is_ok());
+    }
+}
