@@ -97,7 +97,7 @@ impl OuterBranches {
 
     /// Returns a branch that contains the manager's Via, encrypted and signed, so that the phone does not see it. The same for each
     /// retransmission. `None` if the manager's branch is longer than `LONGEST_BRANCH`.
-    pub fn holding(&self, via: &ManagerVia) -> Option<String> {
+    pub fn seal(&self, via: &ManagerVia) -> Option<String> {
         if via.branch.len() > LONGEST_BRANCH {
             return None;
         }
@@ -116,8 +116,8 @@ impl OuterBranches {
         Some([COOKIE, &URL_SAFE_NO_PAD.encode(sealed)].concat())
     }
 
-    /// Returns the manager's Via from a branch that [`OuterBranches::holding`] made.
-    pub fn held(&self, branch: &str) -> Option<ManagerVia> {
+    /// Returns the manager's Via from a branch that [`OuterBranches::seal`] made.
+    pub fn open(&self, branch: &str) -> Option<ManagerVia> {
         let mut sealed = URL_SAFE_NO_PAD.decode(branch.strip_prefix(COOKIE)?).ok()?;
         let mut text = sealed.split_off(SEAL.min(sealed.len()));
         let mut tried = None;
@@ -329,20 +329,20 @@ mod tests {
             for branch in ["z9hG4bK0-1", "z9hG4bK12345678-12345678901234567890", ""] {
                 let via = ManagerVia { address: address.parse().unwrap(), branch: branch.into() };
 
-                let held = ours.holding(&via).unwrap();
+                let sealed = ours.seal(&via).unwrap();
 
-                assert_eq!(ours.held(&held), Some(via.clone()));
-                assert_eq!(ours.holding(&via), Some(held.clone()), "a repeat has the same one");
-                assert_eq!((other.held(&held), ours.held(&held[..held.len() - 1])), (None, None));
+                assert_eq!(ours.open(&sealed), Some(via.clone()));
+                assert_eq!(ours.seal(&via), Some(sealed.clone()), "a repeat has the same one");
+                assert_eq!((other.open(&sealed), ours.open(&sealed[..sealed.len() - 1])), (None, None));
                 assert!(
-                    held.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)),
-                    "{held}"
+                    sealed.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)),
+                    "{sealed}"
                 );
             }
         }
         let long = ManagerVia { address: "10.0.0.11:7101".parse().unwrap(), branch: "x".repeat(65) };
         assert_eq!(
-            (ours.holding(&long), ours.held("z9hG4bK"), ours.held(&ours.of("z9hG4bK1"))),
+            (ours.seal(&long), ours.open("z9hG4bK"), ours.open(&ours.of("z9hG4bK1"))),
             (None, None, None)
         );
     }
@@ -353,9 +353,9 @@ mod tests {
         let new = OuterBranches::new(&Secret::new("new").accepting(["older", "old"]));
         let via = ManagerVia { address: "10.0.0.11:7101".parse().unwrap(), branch: "z9hG4bK0-1".into() };
 
-        assert_eq!(new.held(&old.holding(&via).unwrap()), Some(via.clone()));
+        assert_eq!(new.open(&old.seal(&via).unwrap()), Some(via.clone()));
         assert!(new.is_ours(&old.of("z9hG4bKmanager"), "z9hG4bKmanager"));
-        assert_eq!(old.held(&new.holding(&via).unwrap()), None);
+        assert_eq!(old.open(&new.seal(&via).unwrap()), None);
     }
 
     #[test]

@@ -46,7 +46,7 @@ impl Deliverer {
     }
 
     /// `manager` is the address of the manager if the phone must not see it. Otherwise the manager's Via stays in the request, so
-    /// that a dispatcher of the previous release can return the response too.
+    /// that a dispatcher of level 1 can return the response too.
     pub fn request(
         &self,
         request: &Message,
@@ -58,11 +58,11 @@ impl Deliverer {
         let Routes { token, own, next } = self.routes(request, local)?;
         let to = flow_of(&token, local)?;
         let of = manager_branch(request)?;
-        let holding =
-            manager.and_then(|address| self.branches.holding(&ManagerVia { address, branch: of.to_owned() }));
+        let sealed =
+            manager.and_then(|address| self.branches.seal(&ManagerVia { address, branch: of.to_owned() }));
         let edit = Edit::new(request).max_forwards(hops).pop_routes(own);
-        let edit = if holding.is_some() { edit.pop_via() } else { edit };
-        let branch = holding.unwrap_or_else(|| self.branches.of(of));
+        let edit = if sealed.is_some() { edit.pop_via() } else { edit };
+        let branch = sealed.unwrap_or_else(|| self.branches.of(of));
         let edit = edit.push_via(&[local.public_via(to.listener, to.transport), branch.as_str()]);
         let edit = match next.and_then(strict_router) {
             Some(router) => through_strict_router(request, router, edit),
@@ -83,7 +83,7 @@ impl Deliverer {
     ) -> Result<(SocketAddr, Bytes), DropReason> {
         let mut vias = response.values(Name::Via);
         let branch = vias.next().and_then(|via| branch_of_ours(via, local)).ok_or(DropReason::NotOurs)?;
-        if let Some(ManagerVia { address, branch }) = self.branches.held(branch) {
+        if let Some(ManagerVia { address, branch }) = self.branches.open(branch) {
             let via = ["SIP/2.0/TCP ", &address.to_string(), ";branch=", &branch];
             return Ok((address, Edit::new(response).pop_via().push_via(&via).finish()));
         }

@@ -26,8 +26,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
 pub struct Incoming {
-    most: usize,
-    held: BTreeMap<Key, Held>,
+    max_entries: usize,
+    entries: BTreeMap<Key, Entry>,
     timers: BTreeSet<(Instant, Key)>,
     refused: u64,
 }
@@ -41,7 +41,7 @@ pub struct Request {
     pub phone: FlowToken,
 }
 
-struct Held {
+struct Entry {
     request: Request,
     phase: Phase,
     due: Instant,
@@ -76,20 +76,20 @@ pub enum Step {
 }
 
 impl Incoming {
-    pub fn new(most: usize) -> Incoming {
-        Incoming { most, held: BTreeMap::new(), timers: BTreeSet::new(), refused: 0 }
+    pub fn new(max_entries: usize) -> Incoming {
+        Incoming { max_entries, entries: BTreeMap::new(), timers: BTreeSet::new(), refused: 0 }
     }
 
     /// Handles a request of the upstream for a phone. A CANCEL and an ACK have the key of their INVITE.
     pub fn receive(&mut self, key: Key, request: Request, now: Instant) -> Vec<Step> {
         let method = request.message.method();
         let is_new = request.message.to().is_ok_and(|to| to.tag().is_none());
-        let Some(held) = self.held.get(&key) else {
+        let Some(entry) = self.entries.get(&key) else {
             return match method {
-                Method::Invite | Method::Message if is_new && self.held.len() < self.most => {
+                Method::Invite | Method::Message if is_new && self.entries.len() < self.max_entries => {
                     let due = now + PATIENCE;
                     self.timers.insert((due, key));
-                    self.held.insert(key, Held { request: request.clone(), phase: Phase::Asked, due });
+                    self.entries.insert(key, Entry { request: request.clone(), phase: Phase::Asked, due });
                     vec![Step::Ask(request)]
                 }
                 Method::Invite | Method::Message if is_new => {
@@ -99,9 +99,9 @@ impl Incoming {
                 _ => vec![Step::Deliver(request)],
             };
         };
-        match (&held.phase, method) {
+        match (&entry.phase, method) {
             (Phase::Asked, Method::Cancel) => {
-                let first = held.request.clone();
+                let first = entry.request.clone();
                 self.deliver(key, None, None, now);
                 vec![Step::Deliver(first), Step::Deliver(request)]
             }
@@ -129,10 +129,10 @@ impl Incoming {
 
     /// Handles the decision of a manager. Only a call is forwarded, and only a message is forbidden.
     pub fn decided(&mut self, key: Key, decision: CallDecision, now: Instant) -> Step {
-        let Some(held) = self.held.get(&key).filter(|held| held.phase == Phase::Asked) else {
+        let Some(entry) = self.entries.get(&key).filter(|entry| entry.phase == Phase::Asked) else {
             return Step::Wait;
         };
-        let request = held.request.clone();
+        let request = entry.request.clone();
         let is_call = request.message.method() == Method::Invite;
         match (decision, is_call) {
             (CallDecision::Ring { if_busy, if_unanswered }, true) => {
@@ -150,10 +150,10 @@ impl Incoming {
 
     /// Handles a response of the phone. Returns what the upstream gets: the response, unless there is another answer.
     pub fn respond(&mut self, key: Key, response: &Message, now: Instant) -> Option<Step> {
-        let held = self.held.get(&key)?;
+        let entry = self.entries.get(&key)?;
         let status = response.status().unwrap_or_default();
         let is_of_cancel = response.method() == Method::Cancel;
-        let target = match &held.phase {
+        let target = match &entry.phase {
             // The upstream has sent no CANCEL.
             Phase::Stopped { .. } | Phase::Diverted { .. } if is_of_cancel => return Some(Step::Wait),
             _ if status < 200 || is_of_cancel => return None,
@@ -165,7 +165,7 @@ impl Incoming {
             Phase::Delivered { if_unanswered, .. } if status == 430 => if_unanswered.clone(),
             _ => None,
         };
-        let request = held.request.clone();
+        let request = entry.request.clone();
         match target {
             Some(target) => Some(self.divert(key, request, target, FIRST_PAUSE, now)),
             None => {
@@ -177,9 +177,9 @@ impl Incoming {
 
     /// Handles a call that cannot be sent to the phone. Returns the answer if it goes elsewhere.
     pub fn undeliverable(&mut self, key: Key, now: Instant) -> Option<Step> {
-        let held = self.held.get(&key)?;
-        let Phase::Delivered { if_unanswered, .. } = &held.phase else { return None };
-        let (request, target) = (held.request.clone(), if_unanswered.clone());
+        let entry = self.entries.get(&key)?;
+        let Phase::Delivered { if_unanswered, .. } = &entry.phase else { return None };
+        let (request, target) = (entry.request.clone(), if_unanswered.clone());
         let Some(target) = target else {
             self.set(key, Phase::Delivered { if_busy: None, if_unanswered: None }, now + REPEATS);
             return None;
@@ -194,12 +194,12 @@ impl Incoming {
     pub fn handle_timeout(&mut self, now: Instant) -> Vec<Step> {
         let mut steps = Vec::new();
         while let Some((at, key)) = self.timers.first().copied().filter(|(at, _)| *at <= now) {
-            let Some(held) = self.held.get(&key) else {
+            let Some(entry) = self.entries.get(&key) else {
                 self.timers.remove(&(at, key));
                 continue;
             };
-            let request = held.request.clone();
-            match held.phase.clone() {
+            let request = entry.request.clone();
+            match entry.phase.clone() {
                 Phase::Asked => {
                     self.deliver(key, None, None, now);
                     steps.push(Step::Deliver(request));
@@ -221,7 +221,7 @@ impl Incoming {
                 }
                 _ => {
                     self.timers.remove(&(at, key));
-                    self.held.remove(&key);
+                    self.entries.remove(&key);
                 }
             }
         }
@@ -248,17 +248,18 @@ impl Incoming {
         now: Instant,
     ) {
         let (if_unanswered, seconds) = if_unanswered.unzip();
-        let is_call = self.held.get(&key).is_some_and(|held| held.request.message.method() == Method::Invite);
+        let is_call =
+            self.entries.get(&key).is_some_and(|entry| entry.request.message.method() == Method::Invite);
         let longest = if is_call { LONGEST } else { REPEATS };
         let wait = seconds.map_or(longest, Duration::from_secs).min(longest);
         self.set(key, Phase::Delivered { if_busy, if_unanswered }, now + wait);
     }
 
     fn set(&mut self, key: Key, phase: Phase, due: Instant) {
-        if let Some(held) = self.held.get_mut(&key) {
-            self.timers.remove(&(held.due, key));
+        if let Some(entry) = self.entries.get_mut(&key) {
+            self.timers.remove(&(entry.due, key));
             self.timers.insert((due, key));
-            (held.phase, held.due) = (phase, due);
+            (entry.phase, entry.due) = (phase, due);
         }
     }
 }

@@ -157,8 +157,8 @@ mod tests {
         assert!(flows.is_empty() && flows.poll_silent(at(9_999)).is_none());
     }
 
-    fn flows(most: usize) -> KeptFlows {
-        KeptFlows::new(SILENCE, most)
+    fn flows(max_flows: usize) -> KeptFlows {
+        KeptFlows::new(SILENCE, max_flows)
     }
 
     fn flow(port: u16) -> UdpFlow {

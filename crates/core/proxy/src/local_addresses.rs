@@ -248,7 +248,7 @@ impl LocalAddresses {
     }
 
     /// Returns an inner Record-Route as phones see it: the same flow token with a host that does not reveal the internal network.
-    /// `None` for any other Record-Route. All dispatchers, also of the previous release, recognise the resulting Route by its
+    /// `None` for any other Record-Route. All dispatchers, also of level 1, recognise the resulting Route by its
     /// token.
     pub fn masked_record_route(&self, value: &[u8]) -> Option<String> {
         let token = match self.inner_token(value) {

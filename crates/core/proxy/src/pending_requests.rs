@@ -94,7 +94,7 @@ impl PendingRequests {
     ) -> Result<(), Full> {
         let full = self.is_full_for(priority, request.len());
         match self.entries.entry(key) {
-            Entry::Occupied(mut held) => match held.get_mut().repeat(healths) {
+            Entry::Occupied(mut entry) => match entry.get_mut().repeat(healths) {
                 Some((manager, request)) => {
                     self.outputs.push_back(Output::Send { key, manager, request, retry: true });
                 }

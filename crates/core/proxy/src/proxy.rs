@@ -152,9 +152,9 @@ impl Proxy {
         }
     }
 
-    /// Sends empty datagrams to phones whose flows were silent, at most `most` of them.
-    pub fn keep_flows_open(&mut self, most: usize, now: Instant, network: &mut dyn Network) {
-        for _ in 0..most {
+    /// Sends empty datagrams to phones whose flows were silent, at most `max` of them.
+    pub fn keep_flows_open(&mut self, max: usize, now: Instant, network: &mut dyn Network) {
+        for _ in 0..max {
             let Some(UdpFlow { listener, remote }) = self.kept_flows.poll_silent(now) else { break };
             network.keep_open(&Flow { transport: Transport::Udp, listener, remote, connection: 0 });
         }

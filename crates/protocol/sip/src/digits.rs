@@ -1,10 +1,10 @@
 //! Formats numbers faster than the standard library, for code that writes many of them.
 
 /// Hexadecimal digits of the largest number.
-const MOST: usize = 32;
+const MAX_DIGITS: usize = 32;
 
 pub fn push_decimal(text: &mut Vec<u8>, number: u64) {
-    let (mut digits, mut begins, mut rest) = ([b'0'; MOST], MOST, number);
+    let (mut digits, mut begins, mut rest) = ([b'0'; MAX_DIGITS], MAX_DIGITS, number);
     loop {
         begins -= 1;
         digits[begins] += (rest % 10) as u8;
@@ -17,13 +17,13 @@ pub fn push_decimal(text: &mut Vec<u8>, number: u64) {
 
 /// Appends lower-case hexadecimal with at least `width` digits, at most 32.
 pub fn push_hex(text: &mut String, number: u128, width: usize) {
-    let (mut digits, mut begins, mut rest) = ([b'0'; MOST], MOST, number);
+    let (mut digits, mut begins, mut rest) = ([b'0'; MAX_DIGITS], MAX_DIGITS, number);
     while rest > 0 {
         begins -= 1;
         digits[begins] = b"0123456789abcdef"[(rest & 0xf) as usize];
         rest >>= 4;
     }
-    let digits = &digits[begins.min(MOST.saturating_sub(width))..];
+    let digits = &digits[begins.min(MAX_DIGITS.saturating_sub(width))..];
     text.push_str(std::str::from_utf8(digits).expect("digits are ASCII"));
 }
 

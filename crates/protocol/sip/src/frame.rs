@@ -67,7 +67,7 @@ impl StreamFramer {
 
     /// Returns the bytes of memory that an incomplete message takes. Call it after `next` has returned `None`; it frees the
     /// memory of returned messages.
-    pub fn held(&mut self) -> usize {
+    pub fn partial_bytes(&mut self) -> usize {
         if self.advanced {
             self.buffer = BytesMut::from(self.buffer.as_ref());
             self.advanced = false;
@@ -276,7 +276,7 @@ mod tests {
         let mut held_after = |bytes: &[u8]| {
             framer.push(bytes);
             while framer.next().is_some() {}
-            framer.held()
+            framer.partial_bytes()
         };
         let whole = "OPTIONS sip:a SIP/2.0\r\nContent-Length: 100\r\n\r\n".to_owned() + &"x".repeat(100);
 

@@ -19,9 +19,9 @@ impl LeakyBucket {
         self.now(per_second, now) + 1.0 <= burst + ROUNDING
     }
 
-    /// Counts an event. The level does not rise above `most`.
-    pub fn raise(&mut self, most: f64, per_second: f64, now: Instant) {
-        let height = (self.now(per_second, now) + 1.0).min(most);
+    /// Counts an event. The level does not rise above `max`.
+    pub fn raise(&mut self, max: f64, per_second: f64, now: Instant) {
+        let height = (self.now(per_second, now) + 1.0).min(max);
         *self = LeakyBucket { height, at: now };
     }
 

@@ -49,19 +49,19 @@ pub struct BadUri;
 
 impl<'a> Uri<'a> {
     pub fn parse(text: &'a str) -> Result<Uri<'a>, BadUri> {
-        let held = Marks::of(text);
+        let marks = Marks::of(text);
         let (scheme, rest) = cut(text, b':').ok_or(BadUri)?;
-        if !is_scheme(scheme) || rest.is_empty() || held.any(Marks::UNCLEAN) {
+        if !is_scheme(scheme) || rest.is_empty() || marks.any(Marks::UNCLEAN) {
             return Err(BadUri);
         }
         match Scheme::parse(scheme) {
-            Scheme::Tel | Scheme::Other if held.any(Marks::BEYOND_ASCII) => Err(BadUri),
+            Scheme::Tel | Scheme::Other if marks.any(Marks::BEYOND_ASCII) => Err(BadUri),
             Scheme::Tel => Ok(Uri::tel(rest)),
             // The syntax of an unknown scheme is unknown.
             Scheme::Other => Ok(Uri { scheme: Scheme::Other, ..Uri::tel("") }),
-            _ if held.any(Marks::BEYOND_ASCII) && !is_ascii_but_for_its_user(rest) => Err(BadUri),
-            _ if held.any(Marks::PERCENT) && !escapes_are_whole(rest) => Err(BadUri),
-            scheme => Uri::sip(scheme, rest, held),
+            _ if marks.any(Marks::BEYOND_ASCII) && !is_ascii_but_for_its_user(rest) => Err(BadUri),
+            _ if marks.any(Marks::PERCENT) && !escapes_are_whole(rest) => Err(BadUri),
+            scheme => Uri::sip(scheme, rest, marks),
         }
     }
 
@@ -80,9 +80,9 @@ impl<'a> Uri<'a> {
         Some(SocketAddr::new(host::literal(self.host)?, self.port.unwrap_or(default)))
     }
 
-    /// `held`: the separators that the text contains, to avoid searches for others.
-    fn sip(scheme: Scheme, rest: &'a str, held: Marks) -> Result<Uri<'a>, BadUri> {
-        let cut_at = |text, mark, separator| if held.any(mark) { cut(text, separator) } else { None };
+    /// `marks`: the separators that the text contains, to avoid searches for others.
+    fn sip(scheme: Scheme, rest: &'a str, marks: Marks) -> Result<Uri<'a>, BadUri> {
+        let cut_at = |text, mark, separator| if marks.any(mark) { cut(text, separator) } else { None };
         // The user part may contain `;` and `?`, so the `@` is searched first.
         let (user, password, rest) = match cut_at(rest, Marks::AT, b'@') {
             Some((userinfo, rest)) => {

@@ -37,8 +37,8 @@ impl InboundLinks {
 impl InboundLink<'_> {
     /// Records the sent-by address of a request. An address of another host is ignored.
     pub fn record_address(&mut self, request: &Message) {
-        let said = request.via().ok().map(|via| local_addresses::address_at(&via, self.ip));
-        let Some(address) = said.filter(|address| address.ip() == self.ip) else { return };
+        let sent_by = request.via().ok().map(|via| local_addresses::address_at(&via, self.ip));
+        let Some(address) = sent_by.filter(|address| address.ip() == self.ip) else { return };
         if self.address == Some(address) {
             self.inbound_links.0.lock().entry(address).or_insert_with(|| self.outbox.clone());
         } else {

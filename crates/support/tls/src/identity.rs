@@ -25,8 +25,8 @@ const P_521: [u8; 5] = [0x2b, 0x81, 0x04, 0x00, 0x23];
 impl Identity {
     /// Finds the certificate that belongs to the key, so the file may contain the chain in any order.
     pub fn read(chain: &File, key: &File) -> Result<Identity, BadFiles> {
-        let held = pem::certificates(chain)?;
-        let read = held.iter().map(|der| Certificate::read(der)).collect::<Option<Vec<_>>>();
+        let encoded = pem::certificates(chain)?;
+        let read = encoded.iter().map(|der| Certificate::read(der)).collect::<Option<Vec<_>>>();
         let read = read.ok_or_else(|| chain.bad("contains an invalid certificate"))?;
         let private = pem::private_key(key)?;
         let signing = provider().key_provider.load_private_key(private.clone_key());
@@ -35,11 +35,11 @@ impl Identity {
             let pair = CertifiedKey::new(vec![der.clone()], signing.clone()).keys_match();
             matches!(pair, Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)))
         };
-        let own = held.iter().position(fits);
+        let own = encoded.iter().position(fits);
         let own = own.ok_or_else(|| key.bad("does not belong to the certificate"))?;
         let expires = read.iter().map(|certificate| certificate.expires).min();
         let certificate = Certificate { expires: expires.unwrap_or(read[own].expires), ..read[own].clone() };
-        let chain = ordered(&read, own).into_iter().map(|at| held[at].clone()).collect();
+        let chain = ordered(&read, own).into_iter().map(|at| encoded[at].clone()).collect();
         Ok(Identity { chain, key: private, certificate })
     }
 }

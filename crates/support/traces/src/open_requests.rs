@@ -9,19 +9,19 @@ use crate::metrics;
 pub struct OpenRequests<K, V>(BTreeMap<K, (SystemTime, V)>);
 
 /// Requests traced at the same time. The spans of further ones are lost.
-const MOST_REQUESTS: usize = 1024;
+const MAX_REQUESTS: usize = 1024;
 /// Time after which no response can follow: the sender has timed out.
 const GIVEN_UP: Duration = Duration::from_secs(64);
 
 impl<K: Ord, V> OpenRequests<K, V> {
-    /// Adds a request, unless it is held.
+    /// Adds a request, unless it is open.
     pub fn begin(&mut self, request: K, value: V, now: SystemTime) {
-        let OpenRequests(held) = self;
-        if held.len() >= MOST_REQUESTS {
-            held.retain(|_, (begun, _)| now.duration_since(*begun).is_ok_and(|age| age < GIVEN_UP));
+        let OpenRequests(open) = self;
+        if open.len() >= MAX_REQUESTS {
+            open.retain(|_, (begun, _)| now.duration_since(*begun).is_ok_and(|age| age < GIVEN_UP));
         }
-        match held.len() < MOST_REQUESTS {
-            true => drop(held.entry(request).or_insert((now, value))),
+        match open.len() < MAX_REQUESTS {
+            true => drop(open.entry(request).or_insert((now, value))),
             false => metrics::lost(1),
         }
     }
@@ -53,13 +53,13 @@ mod tests {
     #[test]
     fn requests_without_a_response_make_room_for_others() {
         let (start, mut open) = (SystemTime::UNIX_EPOCH, OpenRequests::default());
-        (0..MOST_REQUESTS).for_each(|request| open.begin(request, (), start));
+        (0..MAX_REQUESTS).for_each(|request| open.begin(request, (), start));
 
-        open.begin(MOST_REQUESTS, (), start + GIVEN_UP / 2);
-        assert_eq!(open.get(&MOST_REQUESTS), None);
+        open.begin(MAX_REQUESTS, (), start + GIVEN_UP / 2);
+        assert_eq!(open.get(&MAX_REQUESTS), None);
 
-        open.begin(MOST_REQUESTS, (), start + GIVEN_UP);
-        assert_eq!(open.end(&MOST_REQUESTS), Some((start + GIVEN_UP, ())));
+        open.begin(MAX_REQUESTS, (), start + GIVEN_UP);
+        assert_eq!(open.end(&MAX_REQUESTS), Some((start + GIVEN_UP, ())));
         assert_eq!(open.get(&0), None);
     }
 }

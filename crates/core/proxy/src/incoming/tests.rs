@@ -133,7 +133,7 @@ fn an_unanswered_phone_stops_ringing_and_the_call_goes_elsewhere() {
     assert_eq!(named(incoming.handle_timeout(incoming.poll_timeout().unwrap())), ["sip:202@lab.test"]);
     assert_eq!(named(incoming.respond(KEY, &stopped, due)), ["sip:202@lab.test"]);
     assert_eq!(named(incoming.receive(KEY, request("ACK"), due)), ["deliver ACK"]);
-    assert!(incoming.handle_timeout(due + REPEATS).is_empty() && incoming.held.is_empty());
+    assert!(incoming.handle_timeout(due + REPEATS).is_empty() && incoming.entries.is_empty());
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn a_phone_that_is_gone_does_not_hold_a_call() {
     assert_eq!(named(closed.undeliverable(KEY, START)), ["sip:202@lab.test"]);
     let (mut other, _) = decided("INVITE", "200 OK", "");
     assert!(other.undeliverable(KEY, START).is_none());
-    assert!(other.handle_timeout(START + REPEATS).is_empty() && other.held.is_empty());
+    assert!(other.handle_timeout(START + REPEATS).is_empty() && other.entries.is_empty());
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn an_answered_call_stays() {
 
     assert!(incoming.respond(KEY, &response("INVITE", "200 OK", ""), START).is_none());
 
-    assert!(incoming.handle_timeout(START + LONGEST).is_empty() && incoming.held.is_empty());
+    assert!(incoming.handle_timeout(START + LONGEST).is_empty() && incoming.entries.is_empty());
 }
 
 #[test]

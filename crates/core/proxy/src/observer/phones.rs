@@ -16,7 +16,7 @@ use crate::settings::Limits;
 use crate::upstream::relay;
 
 pub struct Phones {
-    most: usize,
+    max_bindings: usize,
     known: BTreeMap<BindingKey, Binding>,
     /// When each binding is due.
     timers: BTreeSet<(Instant, BindingKey)>,
@@ -79,7 +79,7 @@ const ALL: &str = "*";
 impl Phones {
     pub fn new(limits: &Limits) -> Phones {
         Phones {
-            most: limits.observed_phones,
+            max_bindings: limits.observed_phones,
             known: BTreeMap::new(),
             timers: BTreeSet::new(),
             asked: Cache::new(ASKED),
@@ -276,14 +276,14 @@ impl Phones {
 
     /// Records a binding, or removes it if its lifetime is 0.
     fn set(&mut self, key: BindingKey, mut binding: Binding, now: Instant) {
-        let held = self.known.get(&key);
-        if held.is_none() && (self.known.len() >= self.most || binding.expires_at <= now) {
+        let previous = self.known.get(&key);
+        if previous.is_none() && (self.known.len() >= self.max_bindings || binding.expires_at <= now) {
             self.refused += u64::from(binding.expires_at > now);
             return;
         }
-        if let Some(held) = held {
-            (binding.reported_until, binding.due) = (held.reported_until, held.due);
-            binding.retry_at = held.retry_at;
+        if let Some(previous) = previous {
+            (binding.reported_until, binding.due) = (previous.reported_until, previous.due);
+            binding.retry_at = previous.retry_at;
         }
         let is_unreported = binding.is_upstream && binding.reported_until < binding.expires_at;
         let has_ended = binding.expires_at <= now;

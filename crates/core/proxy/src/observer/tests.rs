@@ -105,8 +105,8 @@ impl Lab {
             let (_, state) = document.split_once("<state>").unwrap();
             state.split('<').next().unwrap()
         });
-        let held = document.as_ref().is_some_and(|document| document.contains("pval=\"no\""));
-        Some((source, if held { "held".to_owned() } else { state.to_owned() }))
+        let is_held = document.as_ref().is_some_and(|document| document.contains("pval=\"no\""));
+        Some((source, if is_held { "held".to_owned() } else { state.to_owned() }))
     }
 
     fn states(&mut self) -> Vec<String> {

@@ -109,10 +109,10 @@ impl PendingRequest {
     pub fn wait(&mut self, healths: &ManagerHealths, timings: &Timings, now: Instant) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
-        let (held, at_rest) = (now - self.arrived_at, now - since);
+        let (age, at_rest) = (now - self.arrived_at, now - since);
         // The 503 of a manager that stops does not count; after `pause` it has declined a ping.
         let is_final = at_rest >= timings.pause && self.was_refused_by_live_manager(healths);
-        (held < timings.hold && !is_final).then(|| timings.pause.min(timings.hold - held))
+        (age < timings.hold && !is_final).then(|| timings.pause.min(timings.hold - age))
     }
 
     /// Forgets an earlier refusal of a manager that serves again. Returns whether the request waits for a manager.
@@ -216,9 +216,9 @@ impl Positions {
     }
 
     fn remove(&mut self, position: usize) -> bool {
-        let held = self.holds(position);
+        let was_member = self.holds(position);
         self.0 &= !(1 << position);
-        held
+        was_member
     }
 
     fn holds(self, position: usize) -> bool {

@@ -123,8 +123,8 @@ impl Proxy {
     }
 
     /// Returns the address of the manager if it must be hidden from the phone. The response may arrive at another dispatcher with
-    /// the same listener, and the previous release finds the manager only by its Via. So the address is hidden only when the whole
-    /// cluster has a newer release, or if the Via has a host name, which the previous release cannot use anyway.
+    /// the same listener, and a dispatcher of level 1 finds the manager only by its Via. So the address is hidden only when the whole
+    /// cluster has level 2, or if the Via has a host name, which level 1 cannot use anyway.
     fn hidden_manager(&self, request: &Message, source: IpAddr) -> Option<SocketAddr> {
         let mut vias = request.vias();
         let via = vias.next()?.ok().filter(|_| vias.next().is_none())?;

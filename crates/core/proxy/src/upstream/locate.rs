@@ -87,7 +87,7 @@ pub struct Search<'a> {
 }
 
 /// Records used of one answer, so that a zone cannot cause any number of further queries.
-const MOST: usize = 16;
+const MAX_RECORDS: usize = 16;
 
 impl Destination {
     /// Parses a SIP or SIPS URI, or a host with or without a port.
@@ -240,7 +240,7 @@ impl View<'_> {
             return None;
         };
         named.sort_by_key(|naptr| (naptr.order, naptr.preference));
-        let usable: Vec<_> = named.iter().filter_map(|naptr| self.usable(naptr)).take(MOST).collect();
+        let usable: Vec<_> = named.iter().filter_map(|naptr| self.usable(naptr)).take(MAX_RECORDS).collect();
         if let Some((best, _)) = usable.first() {
             return Some(Offers { otherwise: *best, services: usable });
         }
@@ -265,7 +265,7 @@ impl View<'_> {
 
     fn listed(&mut self, list: &DnsQuestion) -> Option<Vec<Srv>> {
         match self.known(list.clone())? {
-            DnsRecords::Srv(servers) => Some(servers.into_iter().take(MOST).collect()),
+            DnsRecords::Srv(servers) => Some(servers.into_iter().take(MAX_RECORDS).collect()),
             _ => None,
         }
     }
@@ -286,9 +286,11 @@ impl View<'_> {
 
     fn addresses(&mut self, host: &str, port: u16) -> Vec<SocketAddr> {
         match self.known(DnsQuestion::Addresses(host.to_owned())) {
-            Some(DnsRecords::Addresses(addresses)) => {
-                addresses.into_iter().take(MOST).map(|address| SocketAddr::new(address, port)).collect()
-            }
+            Some(DnsRecords::Addresses(addresses)) => addresses
+                .into_iter()
+                .take(MAX_RECORDS)
+                .map(|address| SocketAddr::new(address, port))
+                .collect(),
             _ => Vec::new(),
         }
     }

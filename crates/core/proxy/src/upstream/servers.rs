@@ -46,7 +46,7 @@ impl Server {
 
 impl ServerList {
     /// Servers tried for one request at most. Further ones get other requests, by their weight.
-    pub const MOST: usize = 16;
+    pub const MAX_TARGETS: usize = 16;
 
     pub fn new(services: Vec<Service>) -> ServerList {
         ServerList { services }
@@ -60,7 +60,7 @@ impl ServerList {
             for server in ordered(&service.servers, &mut dice) {
                 for address in &server.addresses {
                     let target = Target { transport: service.transport, address: *address };
-                    if !targets.contains(&target) && targets.len() < ServerList::MOST {
+                    if !targets.contains(&target) && targets.len() < ServerList::MAX_TARGETS {
                         targets.push(target);
                     }
                 }
@@ -104,12 +104,12 @@ fn ordered<'a>(servers: &'a [Server], dice: &mut Dice) -> Vec<&'a Server> {
 struct Dice(u64);
 
 impl Dice {
-    fn up_to(&mut self, most: u64) -> u64 {
+    fn up_to(&mut self, max: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % (most + 1)
+        (mixed ^ (mixed >> 31)) % (max + 1)
     }
 }
 
@@ -163,7 +163,7 @@ mod tests {
         let many: Vec<_> =
             many.iter().map(|(priority, weight, name)| (*priority, *weight, name.as_str())).collect();
 
-        assert_eq!(over_udp(&many).targets(7).len(), ServerList::MOST);
+        assert_eq!(over_udp(&many).targets(7).len(), ServerList::MAX_TARGETS);
         assert_eq!(over_udp(&[(0, 0, "a"), (1, 0, "a")]).targets(7).len(), 1);
     }
 

@@ -6,9 +6,9 @@ use super::failover::Cost;
 use crate::throttle::Source;
 
 pub struct Shares {
-    most: Share,
+    max: Share,
     /// For one source.
-    most_of_source: Share,
+    max_of_source: Share,
     taken: Share,
     sources: BTreeMap<Source, Share>,
 }
@@ -33,8 +33,8 @@ impl Shares {
         let part =
             u128::from(bytes as u64) * u128::from(of_source as u64) / u128::from(requests.max(1) as u64);
         Shares {
-            most: Share { requests, bytes },
-            most_of_source: Share { requests: of_source, bytes: usize::try_from(part).unwrap_or(usize::MAX) },
+            max: Share { requests, bytes },
+            max_of_source: Share { requests: of_source, bytes: usize::try_from(part).unwrap_or(usize::MAX) },
             taken: Share::default(),
             sources: BTreeMap::new(),
         }
@@ -42,12 +42,12 @@ impl Shares {
 
     pub fn take(&mut self, cost: Cost) -> Result<(), NoRoom> {
         let after = self.taken.with(cost.bytes);
-        if after.exceeds(self.most) {
+        if after.exceeds(self.max) {
             return Err(NoRoom::Total);
         }
         if let Some(source) = cost.source {
             let share = self.sources.get(&source).copied().unwrap_or_default().with(cost.bytes);
-            if share.exceeds(self.most_of_source) {
+            if share.exceeds(self.max_of_source) {
                 return Err(NoRoom::PerSource);
             }
             self.sources.insert(source, share);
@@ -81,8 +81,8 @@ impl Share {
         Share { requests: self.requests.saturating_sub(1), bytes: self.bytes.saturating_sub(bytes) }
     }
 
-    fn exceeds(self, most: Share) -> bool {
-        self.requests > most.requests || self.bytes > most.bytes
+    fn exceeds(self, max: Share) -> bool {
+        self.requests > max.requests || self.bytes > max.bytes
     }
 }
 

@@ -158,18 +158,18 @@ pub(crate) struct Bytes([bool; 256]);
 
 impl Bytes {
     pub const fn alphanumeric_and(others: &[u8]) -> Bytes {
-        let mut held = [false; 256];
+        let mut set = [false; 256];
         let mut byte = 0;
         while byte < 256 {
-            held[byte] = (byte as u8).is_ascii_alphanumeric();
+            set[byte] = (byte as u8).is_ascii_alphanumeric();
             byte += 1;
         }
         let mut at = 0;
         while at < others.len() {
-            held[others[at] as usize] = true;
+            set[others[at] as usize] = true;
             at += 1;
         }
-        Bytes(held)
+        Bytes(set)
     }
 
     pub fn holds_all(&self, text: &[u8]) -> bool {

@@ -174,8 +174,8 @@ impl<T> ClientTransactions<T> {
     }
 
     fn fire(&mut self, branch: Arc<str>, at: Instant, now: Instant) {
-        let held = self.live.get_mut(&branch);
-        let Some(transaction) = held.filter(|transaction| transaction.wakes_at == at) else { return };
+        let transaction = self.live.get_mut(&branch);
+        let Some(transaction) = transaction.filter(|transaction| transaction.wakes_at == at) else { return };
         if now >= transaction.gives_up_at {
             let given_up = self.remove(&branch);
             return self.outputs.extend(given_up.map(|transaction| Due::TimedOut(transaction.tag)));

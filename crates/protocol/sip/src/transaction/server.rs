@@ -63,7 +63,7 @@ impl ServerTransactions {
         let key = TransactionKey::of(request, via, &self.secret);
         let is_full = self.live.len() >= self.capacity;
         match self.live.entry(key) {
-            Entry::Occupied(held) => return Received::Repeat(held.get().answer.clone()),
+            Entry::Occupied(transaction) => return Received::Repeat(transaction.get().answer.clone()),
             Entry::Vacant(_) if is_full => return Received::Full,
             Entry::Vacant(free) => {
                 let ends_at = now + TRANSACTION_LIFETIME;
@@ -125,7 +125,7 @@ impl ServerTransactions {
     fn sweep(&mut self) {
         let live = &self.live;
         let runs = |ends_at: &Instant, key: &TransactionKey| {
-            live.get(key).is_some_and(|held| held.ends_at == *ends_at)
+            live.get(key).is_some_and(|transaction| transaction.ends_at == *ends_at)
         };
         self.ends.sweep(live.len(), runs);
     }

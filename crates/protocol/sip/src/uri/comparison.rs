@@ -56,9 +56,10 @@ fn same_host(one: &str, other: &str) -> bool {
 fn has_headers_of(headers: &str, other: &str) -> bool {
     other.split('&').all(|wanted| {
         let (name, value) = header(wanted);
-        let mut held = headers.split('&').map(header);
-        held.any(|(found, held)| {
-            same(Some(found), Some(name), u8::to_ascii_lowercase) && same(Some(held), Some(value), u8::clone)
+        let mut present = headers.split('&').map(header);
+        present.any(|(found, found_value)| {
+            same(Some(found), Some(name), u8::to_ascii_lowercase)
+                && same(Some(found_value), Some(value), u8::clone)
         })
     })
 }

@@ -61,6 +61,6 @@ async fn ask(member: &DirectoryMember, internal_tls: &tls::InternalTls) -> Optio
         let mut client = MembershipClient::new(channel).max_decoding_message_size(LARGEST);
         Some(client.hello(HelloRequest::default()).await.ok()?.into_inner())
     };
-    let said = timeout(ANSWER, asked).await.ok()??;
-    (said.name == member.name).then(|| DirectoryMember { secrets: said.secrets, ..member.clone() })
+    let hello = timeout(ANSWER, asked).await.ok()??;
+    (hello.name == member.name).then(|| DirectoryMember { secrets: hello.secrets, ..member.clone() })
 }

@@ -16,13 +16,13 @@ pub fn counted<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> (impl AsyncRead + AsyncWrite + Unpin + use<S>, Arc<AtomicUsize>) {
     let mut frames = FrameCounter::default();
     frames.push(early);
-    let held = Arc::new(AtomicUsize::new(frames.held()));
-    let counter = held.clone();
+    let partial_bytes = Arc::new(AtomicUsize::new(frames.partial_bytes()));
+    let counter = partial_bytes.clone();
     let stream = InspectReader::new(stream, move |bytes: &[u8]| {
         frames.push(bytes);
-        counter.store(frames.held(), Ordering::Relaxed);
+        counter.store(frames.partial_bytes(), Ordering::Relaxed);
     });
-    (stream, held)
+    (stream, partial_bytes)
 }
 
 #[derive(Default)]
@@ -75,7 +75,7 @@ impl FrameCounter {
         (self.frame, self.head_length) = (0, 0);
     }
 
-    fn held(&self) -> usize {
+    fn partial_bytes(&self) -> usize {
         self.fragments + self.frame
     }
 }
@@ -123,7 +123,7 @@ mod tests {
     fn held_after(bytes: &[u8]) -> usize {
         let mut frames = FrameCounter::default();
         frames.push(bytes);
-        frames.held()
+        frames.partial_bytes()
     }
 
     #[test]
@@ -132,10 +132,10 @@ mod tests {
             let bytes = frame(TEXT, payload);
             let mut frames = FrameCounter::default();
             for (n, byte) in bytes.iter().enumerate() {
-                assert_eq!(frames.held(), n, "of {payload}");
+                assert_eq!(frames.partial_bytes(), n, "of {payload}");
                 frames.push(&[*byte]);
             }
-            assert_eq!(frames.held(), 0, "{payload} are whole");
+            assert_eq!(frames.partial_bytes(), 0, "{payload} are whole");
             assert_eq!(held_after(&bytes), 0);
         }
     }

@@ -38,12 +38,12 @@ pub struct ConnectRequest {
 }
 
 /// Connections that wait to be opened; beyond that a destination counts as unreachable.
-const MOST_REQUESTS: usize = 64;
+const MAX_REQUESTS: usize = 64;
 
 impl OutboundConnections {
     /// The caller must run each [`ConnectRequest`] from the receiver.
     pub fn new() -> (OutboundConnections, mpsc::Receiver<ConnectRequest>) {
-        let (connect_request, connect_requests) = mpsc::channel(MOST_REQUESTS);
+        let (connect_request, connect_requests) = mpsc::channel(MAX_REQUESTS);
         (OutboundConnections { open: Mutex::default(), connect_request }, connect_requests)
     }
 

@@ -222,9 +222,9 @@ impl Phone {
 
 /// Logs a refused header. Connections that were closed without data, as by health checks, are not logged.
 fn complain(proxy: SocketAddr, error: &HeaderError) {
-    static SAID: LogLimit<IpAddr> = LogLimit::new();
+    static LOGGED: LogLimit<IpAddr> = LogLimit::new();
     if let HeaderError::Refused(refusal) = error
-        && SAID.admits(proxy.ip())
+        && LOGGED.admits(proxy.ip())
     {
         warn!(
             from = %proxy.ip(), %refusal,

@@ -17,34 +17,34 @@ pub struct ReadTimeouts {
     wait: Duration,
     budget: Arc<Budget>,
     /// Bytes of the incomplete message, and when it began.
-    held: usize,
+    partial_bytes: usize,
     begun: Option<Instant>,
 }
 
 impl ReadTimeouts {
     /// `wait`: time for a message. `idle`: time without any data.
     pub fn new(idle: Duration, wait: Duration, budget: Arc<Budget>) -> ReadTimeouts {
-        ReadTimeouts { idle, wait, budget, held: 0, begun: None }
+        ReadTimeouts { idle, wait, budget, partial_bytes: 0, begun: None }
     }
 
     /// Runs `reading` with the time-out that applies now.
     pub async fn read<T>(&self, reading: impl Future<Output = T>) -> Result<T, CloseReason> {
         let left = self.begun.map(|begun| self.wait.saturating_sub(begun.elapsed()));
-        let (most, reason) = match left {
+        let (limit, reason) = match left {
             Some(left) if left < self.idle => (left, CloseReason::SlowSender),
             _ => (self.idle, CloseReason::Idle),
         };
-        timeout(most, reading).await.map_err(|_| reason)
+        timeout(limit, reading).await.map_err(|_| reason)
     }
 
     /// Records the size of the incomplete message. `ended`: another message was completed since the last call.
-    pub fn record_partial(&mut self, held: usize, ended: bool) -> Result<(), CloseReason> {
-        if held > self.held && self.budget.lacks(held - self.held) {
+    pub fn record_partial(&mut self, partial_bytes: usize, ended: bool) -> Result<(), CloseReason> {
+        if partial_bytes > self.partial_bytes && self.budget.lacks(partial_bytes - self.partial_bytes) {
             return Err(CloseReason::NoRoom);
         }
-        self.book(held);
+        self.book(partial_bytes);
         match self.begun {
-            _ if held == 0 => self.begun = None,
+            _ if partial_bytes == 0 => self.begun = None,
             Some(begun) if !ended && begun.elapsed() >= self.wait => return Err(CloseReason::SlowSender),
             Some(_) if !ended => {}
             _ => self.begun = Some(Instant::now()),
@@ -52,11 +52,11 @@ impl ReadTimeouts {
         Ok(())
     }
 
-    fn book(&mut self, held: usize) {
-        if held != self.held {
-            self.budget.release(self.held);
-            self.budget.spend(held);
-            self.held = held;
+    fn book(&mut self, partial_bytes: usize) {
+        if partial_bytes != self.partial_bytes {
+            self.budget.release(self.partial_bytes);
+            self.budget.spend(partial_bytes);
+            self.partial_bytes = partial_bytes;
         }
     }
 }

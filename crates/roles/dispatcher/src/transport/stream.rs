@@ -44,13 +44,13 @@ pub async fn read<B>(
             }
             None => pump.await,
         };
-        let borne = pumped.and_then(|ended| match &mut read_timeouts {
+        let recorded = pumped.and_then(|ended| match &mut read_timeouts {
             Some(read_timeouts) => {
-                read_timeouts.record_partial(framer.held(), ended).map_err(ReadEnd::Refused)
+                read_timeouts.record_partial(framer.partial_bytes(), ended).map_err(ReadEnd::Refused)
             }
             None => Ok(()),
         });
-        if let Err(end) = borne {
+        if let Err(end) = recorded {
             return end;
         }
         tokio::task::yield_now().await;

@@ -41,15 +41,15 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     let shake = async {
         let Upgraded { stream, early } =
             handshake::upgrade(open.await?, &phone.receiver.config.origins).await?;
-        let (stream, held) = counted(stream, &early);
+        let (stream, partial_bytes) = counted(stream, &early);
         let config = config(&phone.receiver.config);
         let websocket =
             WebSocketStream::from_partially_read(stream, early.into(), Role::Server, Some(config)).await;
-        Ok::<_, UpgradeError>((websocket, held))
+        Ok::<_, UpgradeError>((websocket, partial_bytes))
     };
-    let Some((websocket, held)) = phone.handshake(shake).await else { return };
+    let Some((websocket, partial_bytes)) = phone.handshake(shake).await else { return };
     let (mut sink, source) = websocket.split();
-    let read = read(source, &held, phone.read_timeouts(), |frame| phone.handle_frame(frame));
+    let read = read(source, &partial_bytes, phone.read_timeouts(), |frame| phone.handle_frame(frame));
     let reason = phone.exchange(read, write(&phone.connection.outbox, &mut sink)).await;
     let goodbye = sink.send(Message::Close(Some(goodbye(reason))));
     let _ = timeout(CLOSE_TIMEOUT, goodbye).await;
@@ -70,12 +70,12 @@ fn config(Config { limits, proxy, .. }: &Config) -> WebSocketConfig {
 
 async fn read<S: AsyncRead + AsyncWrite + Unpin>(
     mut source: SplitStream<WebSocketStream<S>>,
-    held: &AtomicUsize,
+    partial_bytes: &AtomicUsize,
     mut read_timeouts: ReadTimeouts,
     mut take: impl FnMut(Frame) -> bool,
 ) -> ReadEnd {
     loop {
-        let next = match read_timeouts.read(progress(&mut source, held)).await {
+        let next = match read_timeouts.read(progress(&mut source, partial_bytes)).await {
             Ok(next) => next,
             Err(reason) => return ReadEnd::Refused(reason),
         };
@@ -94,7 +94,7 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(
         if !message.is_none_or(|bytes| take(frame(bytes))) {
             return ReadEnd::Refused(CloseReason::NotSip);
         }
-        if let Err(reason) = read_timeouts.record_partial(held.load(Ordering::Relaxed), ended) {
+        if let Err(reason) = read_timeouts.record_partial(partial_bytes.load(Ordering::Relaxed), ended) {
             return ReadEnd::Refused(reason);
         }
     }
@@ -103,12 +103,12 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(
 /// Returns the next message, or no message when more of an incomplete one arrived.
 async fn progress(
     mut source: impl Stream<Item = Result<Message, Error>> + Unpin,
-    held: &AtomicUsize,
+    partial_bytes: &AtomicUsize,
 ) -> Option<Result<Option<Message>, Error>> {
-    let before = held.load(Ordering::Relaxed);
+    let before = partial_bytes.load(Ordering::Relaxed);
     std::future::poll_fn(|cx| match source.poll_next_unpin(cx) {
         Poll::Ready(next) => Poll::Ready(next.map(|next| next.map(Some))),
-        Poll::Pending if held.load(Ordering::Relaxed) != before => Poll::Ready(Some(Ok(None))),
+        Poll::Pending if partial_bytes.load(Ordering::Relaxed) != before => Poll::Ready(Some(Ok(None))),
         Poll::Pending => Poll::Pending,
     })
     .await

@@ -10,7 +10,7 @@ use super::Settings;
 /// The shortest secret, in bytes.
 const SHORTEST: usize = 16;
 /// The most secrets. Each costs a hash for every value that the ones before it did not sign.
-const MOST: usize = 8;
+const MAX_SECRETS: usize = 8;
 
 impl Settings {
     /// Returns the secrets: the first one signs, all are accepted.
@@ -41,9 +41,9 @@ impl Settings {
                 "`{key}` {found}: set a random text of at least {SHORTEST} characters, the same for every role of the cluster"
             );
         }
-        if texts.len() > MOST {
+        if texts.len() > MAX_SECRETS {
             bail!(
-                "`{key}` has {} secrets, but at most {MOST} are allowed: remove those that no role signs with",
+                "`{key}` has {} secrets, but at most {MAX_SECRETS} are allowed: remove those that no role signs with",
                 texts.len()
             );
         }

@@ -126,7 +126,7 @@ fn a_zone_with_many_records_causes_few_queries() {
 
     let asked = asked("sip:pbx.test;transport=udp", &[("SRV _sip._udp.pbx.test", &many)]);
 
-    assert_eq!(asked.len(), 1 + MOST);
+    assert_eq!(asked.len(), 1 + MAX_RECORDS);
 }
 
 #[test]
