@@ -132,7 +132,7 @@ impl Agent {
         let SetDocument { key, fact, mut document, replaces, write } = change;
         let needed = match fact {
             _ if document.len() > MAX_PART => Capability::DocumentParts,
-            Fact::List if document.starts_with(b"<") => Capability::NamedLists,
+            Fact::List | Fact::OwnLists if document.starts_with(b"<") => Capability::NamedLists,
             _ => Capability::StoredDocuments,
         };
         let deletes = document.is_empty() || matches!(fact, Fact::HistoryDeleted | Fact::EndedSessions);

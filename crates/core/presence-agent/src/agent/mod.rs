@@ -2,14 +2,13 @@
 //!
 //! # Contract
 //!
-//! Inputs are the `handle_*` methods and `set_source`, `read` and `restore`. Each takes the present time as [`Now`]
-//! where it needs it. After each input, call [`Agent::poll_output`] until it returns `None` and perform the outputs
-//! in their order; then call [`Agent::handle_timeout`] no later than [`Agent::poll_timeout`].
+//! [`Agent::handle`] takes the messages of phones, billing, the API and other groups; [`Agent::handle_entry`] takes the log. Each
+//! gets the present time as [`Now`]. After an input, or a batch of inputs, call [`Agent::drive`], which performs the outputs in their
+//! order. Then call [`Agent::handle_timeout`] no later than [`Agent::poll_timeout`].
 //!
-//! A request passes through three inputs: [`Agent::handle_request`], [`Agent::handle_authorisation`] (the answer to
-//! [`Output::Authorise`]), and [`Agent::handle_entry`] (the log entry with the command of [`Output::Propose`]). A
-//! command that does not reach the log is reported with [`Agent::handle_failed`] if it certainly was not committed,
-//! else with [`Agent::handle_lost`]. Each ticket is answered once.
+//! A request passes through three inputs: the request, the answer to [`Output::Authorise`], and the log entry with the command of
+//! [`Output::Propose`]. A command that does not reach the log is reported with [`Agent::handle_failed`] if it certainly was not
+//! committed, else with [`Agent::handle_lost`]. Each ticket is answered once.
 //!
 //! Replicated state is in [`Shard`] and changes only by log entries. Everything else in the agent (transactions,
 //! pending requests, deliveries) is local and is lost at a restart.

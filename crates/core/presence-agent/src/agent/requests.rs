@@ -150,7 +150,9 @@ impl Agent {
         }
         match self.parse(&client, checked, now) {
             // The group of the sender gets it first.
-            Ok(Some(Intent::Message(message))) if !self.config.holds(&message.presentity) => {
+            Ok(Some(Intent::Message(message)))
+                if client.main_address.is_none() && !self.config.holds(&message.presentity) =>
+            {
                 self.forward(client, message.presentity);
             }
             Ok(Some(mut intent)) => {

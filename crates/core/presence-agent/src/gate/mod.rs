@@ -212,6 +212,8 @@ impl Gate<'_> {
         let (decided_by, handling) = match &permit {
             _ if watcher == presentity => ("self", Handling::Allow),
             _ if !self.may_reach(watcher, domain_of(presentity)) => ("tenant", Handling::Block),
+            // The watcher waits because a client stored the rules, or they cannot be parsed.
+            Some(permit) if permit.rules.is_empty() => ("no-rule", permit.handling),
             Some(permit) if permit.is_default => ("default-rule", permit.handling),
             Some(permit) => ("rule", permit.handling),
             None => ("no-rule", Handling::Allow),

@@ -21,8 +21,8 @@ use crate::bound::Bound;
 
 /// The most bytes of a document in one command. A command has at most 60 KiB.
 pub(crate) const MAX_PART: usize = 60_000;
-/// The most bytes of all unfinished uploads of a group. They last a few seconds.
-const MAX_UPLOADED: usize = 8 * Fact::MAX_BYTES;
+/// The most bytes of all unfinished uploads of a group. They last a few seconds, and are in one chunk of a snapshot.
+const MAX_UPLOADED: usize = 8 << 20;
 
 /// The first parts of documents that are too large for one command, with their deadlines.
 #[derive(Clone, Debug, Default)]
