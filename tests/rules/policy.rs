@@ -1,5 +1,6 @@
 //! Who may see what (RFC 5025), who watches (RFC 3857), stored lists (RFC 4662), and less traffic (RFC 5839, 6446, 5263).
 
+use presence::policy::Ruleset;
 use presence_agent::{Config, Tenant, Tenants};
 use sip::digest::Algorithm;
 use sip::{Message, Method, Name};
@@ -100,6 +101,67 @@ fn a_changed_rule_takes_effect_on_present_watchers_at_once() {
     assert_eq!(header(&ended, Name::SubscriptionState), "terminated;reason=rejected");
     let again = server.receive(&udp(PHONE), &watch("eve@lab.test", ALICE, 9, "", PRESENCE));
     assert_eq!(statuses(&again), [403]);
+}
+
+#[test]
+fn rules_follow_the_resource_lists_of_the_presentity_and_their_changes() {
+    // As Blink writes them.
+    let lists = |granted: &str, blocked: &str| {
+        format!(
+            "<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'>\
+             <list name='granted'><entry uri='sip%3A{granted}%40lab.test'/></list>\
+             <list name='blocked'><entry uri='{blocked}%40lab.test'/></list></resource-lists>"
+        )
+    };
+    let members = |list: &str| {
+        format!(
+            "<external-list xmlns='urn:oma:xml:xdm:common-policy'><entry anc='https%3A//lab.test/xcap-root/resource-lists/\
+             users/sip%3Aalice%40lab.test/index/~~/resource-lists/list%5B%40name%3D%22{list}%22%5D'/></external-list>"
+        )
+    };
+    let mut server = Server::open();
+    server.receive(&udp(PHONE), &publish(1, PRESENCE, AWAY));
+    let by_list = rules(&[(&members("granted"), "allow", ""), (&members("blocked"), "polite-block", "")]);
+    server.store(ALICE, "pres-rules", &by_list);
+    server.store(ALICE, "resource-lists", &lists("bob", "eve"));
+
+    let (_, granted) = subscribed(&mut server, &watch("bob@lab.test", ALICE, 1, "", PRESENCE));
+    let (_, blocked) = subscribed(&mut server, &watch("eve@lab.test", ALICE, 1, "", PRESENCE));
+    let swapped = server.store(ALICE, "resource-lists", &lists("eve", "bob"));
+
+    assert!(body(&granted).contains("Lunch") && body(&blocked).contains("closed"));
+    let seen =
+        |notify: &Message| (header(notify, Name::CallId)[..3].to_owned(), body(notify).contains("Lunch"));
+    let mut seen: Vec<_> = accept(&mut server, swapped).iter().map(seen).collect();
+    seen.sort();
+    assert_eq!(seen, [("bob".to_owned(), false), ("eve".to_owned(), true)]);
+}
+
+#[test]
+fn a_watcher_whom_neither_the_rules_of_a_client_nor_those_of_the_domain_match_waits() {
+    let of_client = rules(&[(&one("bob"), "allow", SERVICES)]);
+    let of_vedette =
+        Ruleset::new(Ruleset::parse(of_client.as_bytes()).unwrap().rules().to_vec()).unwrap().document();
+
+    for (document, is_on, watcher, expected) in [
+        (&of_client, true, "eve@lab.test", "pending"),
+        (&of_client, true, "bob@lab.test", "active"),
+        (&of_client, true, "carol@lab.test", "active"),
+        (&of_client, false, "eve@lab.test", "active"),
+        (&of_vedette, true, "eve@lab.test", "active"),
+    ] {
+        let mut server =
+            Server::with_settings(true, |settings| settings.confirm_unlisted_watchers = Some(is_on));
+        server.store("@lab.test", "pres-rules", &rules(&[(&one("carol"), "allow", SERVICES)]));
+        server.store(ALICE, "pres-rules", document);
+
+        let (_, notify) = subscribed(&mut server, &watch(watcher, ALICE, 1, "", PRESENCE));
+
+        assert!(
+            header(&notify, Name::SubscriptionState).starts_with(expected),
+            "{watcher} {is_on} {document}"
+        );
+    }
 }
 
 #[test]

@@ -4,10 +4,14 @@
 //! The names and the stored forms are part of the data format: every later release reads them.
 
 mod checks;
+pub mod lists;
 
 use bytes::Bytes;
 use call_rules::CallRules;
 use placement::PresentityKey;
+use presence::format::{STORED_DOCUMENT_BYTES, resource_lists};
+use presence::policy::Ruleset;
+use xcap::Usage;
 
 /// A kind of stored document. A presentity has at most one document of each kind, except messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +51,7 @@ pub enum Fact {
 struct Kind {
     fact: Fact,
     name: &'static str,
-    /// The most bytes. The check has the limits in the user's units, which are reached first.
+    /// The maximum size. The check has the limits in the user's units, which are reached first.
     max_bytes: usize,
     /// The lowest level at which a change alters what watchers see.
     shown_from_level: Option<u32>,
@@ -71,15 +75,17 @@ pub struct Owner<'a> {
 pub enum BadFact {
     #[error("{0:?} is not a document that a presentity has; use one of {names}", names = Fact::public_names())]
     Unknown(String),
-    #[error("the document has {size} bytes; the limit is {max}")]
+    #[error("the document has {size} bytes; the limit is {max}, so remove about {} % of its entries", 100 - max * 100 / size)]
     TooLarge { size: usize, max: usize },
     #[error("{0}")]
     Invalid(String),
 }
 
-const SMALL: usize = 60_000;
+const SMALL: usize = STORED_DOCUMENT_BYTES;
 /// Room for 2,000 addresses with names.
-const LARGE: usize = 512 * 1024;
+const LIST: usize = resource_lists::MAX_BYTES;
+/// Room for 2,000 rules, or for 2,000 contacts with what clients store about them.
+const LARGE: usize = xcap::DOCUMENT_BYTES;
 
 const fn public(fact: Fact, name: &'static str, max_bytes: usize, check: Check) -> Kind {
     Kind { fact, name, max_bytes, shown_from_level: None, check: Some(check) }
@@ -96,11 +102,11 @@ const fn shown_from(level: u32, kind: Kind) -> Kind {
 /// In the order of [`Fact`].
 const KINDS: [Kind; 14] = [
     shown_from(2, public(Fact::Rules, "pres-rules", LARGE, checks::rules)),
-    public(Fact::List, "list", LARGE, checks::list),
-    public(Fact::OwnLists, "own-lists", LARGE, checks::own_lists),
+    public(Fact::List, "list", LIST, lists::check),
+    public(Fact::OwnLists, "own-lists", LIST, lists::check_own),
     // Rules may refer to these lists.
-    shown_from(3, public(Fact::ResourceLists, "resource-lists", LARGE, checks::xcap)),
-    public(Fact::RlsServices, "rls-services", LARGE, checks::xcap),
+    shown_from(3, public(Fact::ResourceLists, "resource-lists", LARGE, checks::resource_lists)),
+    public(Fact::RlsServices, "rls-services", LIST, checks::rls_services),
     shown_from(2, public(Fact::PermanentStatus, "pidf-manipulation", SMALL, checks::permanent_status)),
     shown_from(3, public(Fact::CallRules, "call-rules", CallRules::MAX_BYTES, checks::call_rules)),
     public(Fact::Calendar, "calendar", SMALL, checks::calendar),
@@ -115,7 +121,7 @@ const KINDS: [Kind; 14] = [
 const CONNECTOR_KEY: &str = "connector:";
 
 impl Fact {
-    /// The most bytes of any document.
+    /// The maximum size of any document.
     pub const MAX_BYTES: usize = LARGE;
 
     pub fn all() -> impl Iterator<Item = Fact> {
@@ -132,6 +138,17 @@ impl Fact {
     pub fn of_public(name: &str) -> Result<Fact, BadFact> {
         let fact = Fact::of_stored(name).filter(|fact| fact.is_public());
         fact.ok_or_else(|| BadFact::Unknown(name.to_owned()))
+    }
+
+    /// Returns the kind of an XCAP usage; `None` for xcap-caps, which is not stored.
+    pub fn of_usage(usage: Usage) -> Option<Fact> {
+        match usage {
+            Usage::Capabilities => None,
+            Usage::PresRules => Some(Fact::Rules),
+            Usage::ResourceLists => Some(Fact::ResourceLists),
+            Usage::RlsServices => Some(Fact::RlsServices),
+            Usage::PidfManipulation => Some(Fact::PermanentStatus),
+        }
     }
 
     pub const fn name(self) -> &'static str {
@@ -155,10 +172,14 @@ impl Fact {
     /// Checks the document of a client, and returns the form to store. An empty document removes the stored one.
     pub fn check(self, document: Bytes, owner: &Owner<'_>) -> Result<Bytes, BadFact> {
         let check = self.kind().check.ok_or_else(|| BadFact::Unknown(self.name().to_owned()))?;
-        match document.len() {
-            0 => Ok(document),
+        let fitting = |document: Bytes| match document.len() {
             size if size > self.max_bytes() => Err(BadFact::TooLarge { size, max: self.max_bytes() }),
-            _ => check(document, owner).map_err(BadFact::Invalid),
+            _ => Ok(document),
+        };
+        match document.is_empty() {
+            true => Ok(document),
+            // The form to store may be the longer one.
+            false => fitting(check(fitting(document)?, owner).map_err(BadFact::Invalid)?),
         }
     }
 
@@ -169,6 +190,24 @@ impl Fact {
     fn public_names() -> String {
         Fact::all().filter(|fact| fact.is_public()).map(Fact::name).collect::<Vec<_>>().join(", ")
     }
+}
+
+impl Owner<'_> {
+    fn all_addresses(&self) -> Vec<&str> {
+        self.addresses.iter().chain([self.key]).map(PresentityKey::as_str).collect()
+    }
+}
+
+/// Parses stored rules, with the members of the lists to which they refer. `resource_lists` is the document of the same owner, or
+/// empty. Returns `None` if one of the two cannot be read.
+pub fn rules_with_lists(rules: &[u8], resource_lists: &[u8]) -> Option<Ruleset> {
+    let mut rules = Ruleset::parse(rules).ok()?;
+    let anchors: Vec<_> = rules.list_anchors().collect();
+    if !anchors.is_empty() {
+        let mut members = xcap::members_of(&anchors, resource_lists).ok()?.into_iter();
+        rules.resolve_lists(|_| members.next().unwrap_or_default());
+    }
+    Some(rules)
 }
 
 /// Returns the name of the message that the request with this repeat key brings.
@@ -195,7 +234,7 @@ pub fn sessions_key(session: u128) -> PresentityKey {
 mod tests {
     use super::*;
 
-    fn check(fact: Fact, document: &str) -> Result<Bytes, BadFact> {
+    pub fn check(fact: Fact, document: &str) -> Result<Bytes, BadFact> {
         let [key, number] = ["alice@lab.test", "201@lab.test"].map(PresentityKey::restored);
         fact.check(document.to_owned().into(), &Owner { key: &key, addresses: &[number] })
     }
@@ -212,6 +251,35 @@ mod tests {
     fn a_client_neither_names_nor_removes_an_internal_document() {
         for fact in Fact::all().filter(|fact| !fact.is_public()) {
             assert!(Fact::of_public(fact.name()).is_err() && check(fact, "").is_err(), "{fact:?}");
+        }
+    }
+
+    #[test]
+    fn a_document_that_xcap_refuses_is_refused_at_every_door() {
+        let lists = |inner| {
+            format!("<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'>{inner}</resource-lists>")
+        };
+        let rules = |condition: String| {
+            format!(
+                "<ruleset xmlns='urn:ietf:params:xml:ns:common-policy' xmlns:o='urn:oma:xml:xdm:common-policy'>\
+                 <rule id='a'><conditions>{condition}</conditions></rule></ruleset>"
+            )
+        };
+        let list_of = |user| {
+            let anchor =
+                format!("http://x/resource-lists/users/sip:{user}@lab.test/index/~~/resource-lists/list");
+            rules(format!("<o:external-list><o:entry anc='{anchor}'/></o:external-list>"))
+        };
+
+        for (fact, document, is_accepted) in [
+            (Fact::ResourceLists, lists("<list/>"), true),
+            (Fact::ResourceLists, lists("<list><entry/></list>"), false),
+            (Fact::RlsServices, lists(""), false),
+            (Fact::Rules, list_of("201"), true),
+            (Fact::Rules, list_of("bob"), false),
+            (Fact::Rules, rules("<o:media-list/>".into()), false),
+        ] {
+            assert_eq!(check(fact, &document).is_ok(), is_accepted, "{document}");
         }
     }
 

@@ -3,6 +3,7 @@
 //! roxmltree parses, and refuses document types. This file adds the limits, and refuses names that roxmltree accepts and the
 //! parsers of phones do not (Namespaces in XML 1.0). The only file that uses roxmltree.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use roxmltree::{Error, Node};
@@ -10,14 +11,14 @@ use roxmltree::{Error, Node};
 use crate::refusal::{Refusal, quotable};
 use crate::selector::Name;
 
-/// The size of a document in bytes.
-pub const DOCUMENT_BYTES: usize = 65_536;
+/// The size of a document in bytes. The store has a lower limit for some usages.
+pub const DOCUMENT_BYTES: usize = 2 << 20;
 /// Nested elements, the root included.
 const DEPTH: usize = 32;
 /// Attributes of an element with its namespace declarations. roxmltree compares each with each.
 const ATTRIBUTES: usize = 64;
-/// Namespace declarations in a document. roxmltree searches those in scope for each name.
-const DECLARATIONS: usize = 1_024;
+/// Different prefixes in a document. roxmltree searches those in scope for each name and for each declaration.
+const PREFIXES: usize = 32;
 
 /// A parsed document.
 pub struct Document<'a>(roxmltree::Document<'a>);
@@ -63,10 +64,12 @@ impl<'a> Document<'a> {
 
     fn parse_within(text: &'a str, depth: usize) -> Result<Document<'a>, Refusal> {
         // A value has no <, so a part has one tag at most.
-        let is_crowded = text.split('<').any(|tag| attributes(tag).nth(ATTRIBUTES).is_some());
-        if is_crowded || text.matches("xmlns").count() > DECLARATIONS {
-            let limits =
-                format!("{ATTRIBUTES} attributes, and a document {DECLARATIONS} namespace declarations");
+        let tags = || text.split('<').map(attributes);
+        let is_crowded = tags().any(|mut tag| tag.nth(ATTRIBUTES).is_some());
+        let prefixes: BTreeSet<_> =
+            tags().flatten().filter_map(|(name, _)| name.strip_prefix("xmlns:")).collect();
+        if is_crowded || prefixes.len() > PREFIXES {
+            let limits = format!("{ATTRIBUTES} attributes, and a document {PREFIXES} namespace prefixes");
             return Err(Refusal::Constraint(format!("an element may have {limits}; remove some")));
         }
         let document = roxmltree::Document::parse(text).map_err(|error| match error {
@@ -275,12 +278,15 @@ mod tests {
         let attributes = |count: usize| {
             format!("<a{}/>", (0..count).map(|index| format!(" a{index}=''")).collect::<String>())
         };
-        let declarations = |count: usize| format!("<a>{}</a>", "<b xmlns='urn:b'/>".repeat(count));
+        let prefixes = |count: usize| {
+            let children = (0..count).map(|index| format!("<b xmlns='urn:b' xmlns:p{index}='urn:p'/>"));
+            format!("<a>{}</a>", children.collect::<String>().repeat(100))
+        };
         let long = |bytes: usize| format!("<a>{}</a>", " ".repeat(bytes - 7));
         for (document, limit) in [
             (&nested as &dyn Fn(usize) -> String, DEPTH),
             (&attributes, ATTRIBUTES),
-            (&declarations, DECLARATIONS),
+            (&prefixes, PREFIXES),
             (&long, DOCUMENT_BYTES),
         ] {
             assert!(Document::parse(&document(limit)).is_ok(), "{limit}");

@@ -75,7 +75,7 @@ pub fn write(
     }
     let body = to_text(body)?;
     let Some(selector) = &target.node else {
-        schema::check(&Document::parse(body)?, target)?;
+        schema::check_target(&Document::parse(body)?, target)?;
         return Ok(Written { document: body.as_bytes().to_owned(), is_new: document.is_none() });
     };
     let (text, document) = parse_stored(document.ok_or(Refusal::NoParent { ancestor: None })?)?;
@@ -83,7 +83,7 @@ pub fn write(
         Terminal::Attribute(name) => put_attribute(text, &document, selector, name, body)?,
         _ => put_element(text, &document, selector, body)?,
     };
-    schema::check(&Document::parse(&text)?, target)?;
+    schema::check_target(&Document::parse(&text)?, target)?;
     Ok(Written { document: text.into_bytes(), is_new })
 }
 
@@ -111,7 +111,7 @@ pub fn remove(document: &[u8], target: &Target) -> Result<Option<Vec<u8>>, Refus
     if selector.terminal == Terminal::Element && selector.element(&document).is_some() {
         return Err(Refusal::CannotDelete(path()));
     }
-    schema::check(&document, target)?;
+    schema::check_target(&document, target)?;
     Ok(Some(text.into_bytes()))
 }
 

@@ -2,7 +2,9 @@
 //!
 //! `Target::parse` reads a request URI. `read`, `write` and `remove` are GET, PUT and DELETE: they get the stored document and
 //! return the answer or the next document, or a `Refusal` with its HTTP status. The caller authenticates the user, stores the
-//! document and gives it an entity-tag. `services_of` reads the lists to which a user can subscribe (RFC 4826).
+//! document and gives it an entity-tag. `Stored` keeps the name of a document with it. `check` is the check of PUT for documents
+//! that come by other ways. `services_of` reads the lists to which a user can subscribe (RFC 4826), and `members_of` those to
+//! which rules refer.
 
 mod document;
 mod edit;
@@ -11,6 +13,7 @@ mod refusal;
 mod schema;
 mod selector;
 mod services;
+mod stored;
 mod target;
 mod usage;
 
@@ -18,7 +21,9 @@ pub use document::DOCUMENT_BYTES;
 pub use edit::{Found, Written, read, remove, write};
 pub use entity_tag::check_entity_tag;
 pub use refusal::Refusal;
+pub use schema::check;
 pub use selector::NodeSelector;
-pub use services::{Service, services_of};
+pub use services::{Entry, Service, members_of, services_of};
+pub use stored::Stored;
 pub use target::{Target, Tree};
 pub use usage::{Usage, capabilities};

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::document::{Document, Element};
+use crate::document::{Document, Element, to_text};
 use crate::refusal::{Refusal, quotable};
-use crate::target::{Target, Tree};
-use crate::usage::{COMMON_POLICY, PIDF, PRES_RULES, RESOURCE_LISTS, RLS_SERVICES, Usage};
+use crate::target::{Target, decoded};
+use crate::usage::{COMMON_POLICY, OMA_COMMON_POLICY, PIDF, PRES_RULES, RESOURCE_LISTS, RLS_SERVICES, Usage};
 
 /// What a schema demands of the elements with these names.
 struct Rule {
@@ -111,21 +111,32 @@ const RULES: &[Rule] = &[
 const BOOLEANS: &[&str] = &["true", "false", "1", "0"];
 
 struct Check<'a> {
-    target: &'a Target,
+    usage: Usage,
+    /// The addresses of the user whose document it is.
+    users: &'a [&'a str],
     /// The namespaces whose elements have rules.
     known: &'static [&'static str],
 }
 
+/// Checks a whole document of the user with these addresses.
+pub fn check(document: &[u8], usage: Usage, users: &[&str]) -> Result<(), Refusal> {
+    check_parsed(&Document::parse(to_text(document)?)?, usage, users)
+}
+
 /// Checks the document that `target` would have.
-pub fn check(document: &Document, target: &Target) -> Result<(), Refusal> {
-    let (known, name): (&[&str], _) = match target.usage {
+pub fn check_target(document: &Document, target: &Target) -> Result<(), Refusal> {
+    check_parsed(document, target.usage, target.user().as_slice())
+}
+
+fn check_parsed(document: &Document, usage: Usage, users: &[&str]) -> Result<(), Refusal> {
+    let (known, name): (&[&str], _) = match usage {
         Usage::PresRules => (&[COMMON_POLICY, PRES_RULES], "ruleset"),
         Usage::ResourceLists => (&[RESOURCE_LISTS], "resource-lists"),
         Usage::RlsServices => (&[RLS_SERVICES, RESOURCE_LISTS], "rls-services"),
         Usage::PidfManipulation => (&[PIDF], "presence"),
         Usage::Capabilities => return Ok(()),
     };
-    let check = Check { target, known };
+    let check = Check { usage, users, known };
     document.root().children().try_for_each(|root| {
         match root.local_name() == name && root.namespace() == known[0] {
             true => check.element(root),
@@ -177,7 +188,19 @@ impl Check<'_> {
 
     /// Checks the form of references, not whether they lead anywhere (RFC 4826 sections 3.4.5 and 4.4.5).
     fn reference(&self, element: Element) -> Result<(), Refusal> {
-        let is_absolute = |uri: &str| uri.starts_with("http://") || uri.starts_with("https://");
+        let is_absolute =
+            |uri: &str| ["http://", "https://"].iter().any(|start| decoded(uri).starts_with(start));
+        let is_own_list = |uri: &str| {
+            let list = Target::of_reference(uri).filter(|list| list.node.is_some());
+            list.is_some_and(|list| self.users.is_empty() || self.users.iter().any(|user| list.is_of(user)))
+        };
+        let anchors = || {
+            let is_list = |child: &Element| {
+                (child.namespace(), child.local_name()) == (OMA_COMMON_POLICY, "external-list")
+            };
+            let entries = element.children().filter(is_list).flat_map(Element::children);
+            entries.map(|entry| entry.value("anc").unwrap_or_default().trim())
+        };
         let fault = match element.local_name() {
             "entry-ref" if element.value("ref").is_some_and(is_absolute) => {
                 "ref is relative to the XCAP root; begin it with resource-lists/"
@@ -185,17 +208,11 @@ impl Check<'_> {
             "external" if !element.value("anchor").is_none_or(is_absolute) => {
                 "anchor is an absolute URI; begin it with http:// or https://"
             }
-            "resource-list" => {
-                let uri = element.text();
-                let list = Target::of_reference(&uri).filter(|list| is_absolute(&uri) && list.node.is_some());
-                let is_own = |list: Target| match &self.target.tree {
-                    Tree::User(user) => list.is_of(user),
-                    Tree::Global => true,
-                };
-                match list.is_some_and(is_own) {
-                    true => return Ok(()),
-                    false => "it must refer to a list of the same user; write the XCAP URI of one",
-                }
+            "resource-list" if !(is_absolute(&element.text()) && is_own_list(&element.text())) => {
+                "it must refer to a list of the same user; write the XCAP URI of one"
+            }
+            "conditions" if !anchors().all(is_own_list) => {
+                "an external-list must refer to lists of the same user; write their XCAP URIs in anc"
             }
             _ => return Ok(()),
         };
@@ -208,7 +225,7 @@ impl Check<'_> {
 
     /// Returns a selector of the element that needs no prefixes, as `resource-lists/list[2]`.
     fn path(&self, element: Element) -> String {
-        let default = self.target.usage.default_namespaces();
+        let default = self.usage.default_namespaces();
         let is_named = default.contains(&element.namespace());
         let name = if is_named { element.local_name() } else { "*" };
         let Some(parent) = element.parent().filter(|_| !element.is_root()) else {

@@ -1,5 +1,7 @@
 //! XCAP URIs below the root: document selectors (RFC 4825 section 6.2).
 
+use std::borrow::Cow;
+
 use percent_encoding::percent_decode_str;
 
 use crate::refusal::{Refusal, quotable};
@@ -62,6 +64,8 @@ impl Target {
 
     /// Parses the URI in a document that refers to a list or an entry: absolute, or relative to the XCAP root.
     pub(crate) fn of_reference(uri: &str) -> Option<Target> {
+        let uri = decoded(uri);
+        let uri = uri.as_ref();
         let (path, query) = uri.split_once('?').map_or((uri, None), |(path, query)| (path, Some(query)));
         let below_root = match path.starts_with("resource-lists/") {
             true => path,
@@ -71,9 +75,17 @@ impl Target {
         (target.usage == Usage::ResourceLists).then_some(target)
     }
 
+    /// Returns the XUI; `None` in the global tree.
+    pub fn user(&self) -> Option<&str> {
+        match &self.tree {
+            Tree::User(user) => Some(user),
+            Tree::Global => None,
+        }
+    }
+
     /// Returns whether the document is one of this user. The same user is written with and without scheme and domain.
     pub(crate) fn is_of(&self, user: &str) -> bool {
-        let Tree::User(owner) = &self.tree else { return false };
+        let Some(owner) = self.user() else { return false };
         let parts = |user: &str| {
             let address = user.strip_prefix("sip:").or(user.strip_prefix("sips:")).unwrap_or(user);
             let (name, domain) = address.split_once('@').unwrap_or((address, ""));
@@ -81,6 +93,15 @@ impl Target {
         };
         let ((name, domain), (other, other_domain)) = (parts(owner), parts(user));
         name == other && (domain == other_domain || domain.is_empty() || other_domain.is_empty())
+    }
+}
+
+/// Decodes a URI that was percent-encoded as a whole, as SIP SIMPLE (Blink) writes every URI in a document:
+/// `sip%3Abob%40example.com`, `http%3A//example.com/...`.
+pub(crate) fn decoded(uri: &str) -> Cow<'_, str> {
+    match uri.contains([':', '@']) {
+        true => Cow::Borrowed(uri),
+        false => percent_decode_str(uri).decode_utf8().unwrap_or(Cow::Borrowed(uri)),
     }
 }
 

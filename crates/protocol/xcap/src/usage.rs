@@ -17,6 +17,7 @@ pub enum Usage {
 
 pub const CAPABILITIES: &str = "urn:ietf:params:xml:ns:xcap-caps";
 pub const COMMON_POLICY: &str = "urn:ietf:params:xml:ns:common-policy";
+pub const OMA_COMMON_POLICY: &str = "urn:oma:xml:xdm:common-policy";
 pub const PRES_RULES: &str = "urn:ietf:params:xml:ns:pres-rules";
 pub const RESOURCE_LISTS: &str = "urn:ietf:params:xml:ns:resource-lists";
 pub const RLS_SERVICES: &str = "urn:ietf:params:xml:ns:rls-services";
@@ -67,7 +68,8 @@ pub fn capabilities() -> String {
         values.iter().map(|value| format!("    <{name}>{value}</{name}>\n")).collect()
     };
     let auids: Vec<_> = AUIDS.iter().map(|(auid, _)| *auid).collect();
-    let namespaces = [CAPABILITIES, COMMON_POLICY, PRES_RULES, RESOURCE_LISTS, RLS_SERVICES, PIDF];
+    let namespaces =
+        [CAPABILITIES, COMMON_POLICY, OMA_COMMON_POLICY, PRES_RULES, RESOURCE_LISTS, RLS_SERVICES, PIDF];
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<xcap-caps xmlns=\"{CAPABILITIES}\">\n  <auids>\n{}  </auids>\n  \
          <extensions/>\n  <namespaces>\n{}  </namespaces>\n</xcap-caps>\n",

@@ -134,7 +134,7 @@ impl Client {
     }
 
     pub async fn list(&self, uri: &str) -> Result<json::List, Failure> {
-        self.get(&["v1", "lists", uri], &[]).await
+        self.get(&["v1", "lists", uri], &[("names", "true")]).await
     }
 
     pub async fn set_list(&self, uri: &str, list: &json::List) -> Result<json::List, Failure> {

@@ -17,7 +17,7 @@ pub struct History {
     /// Only changes before a time; a date includes its day
     #[arg(long, value_name = "TIME")]
     to: Option<String>,
-    /// The most changes of a presentity, of which the latest are shown
+    /// The maximum number of changes of a presentity, of which the latest are shown
     #[arg(long, value_name = "N")]
     limit: Option<u32>,
     /// The format, instead of a table
@@ -44,7 +44,7 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
     let one = uri.as_deref().filter(|uri| uri.trim_start_matches('@').contains(['@', ':']));
     let mut query = Vec::new();
     let mut add = |name, value| query.extend(Option::map(value, |value| (name, value)));
-    // HTTP roles of the first release know `since` only.
+    // HTTP roles of level 1 know `since` only.
     add(if one.is_some() { "since" } else { "from" }, from.as_deref());
     add("to", to.as_deref());
     add("limit", limit.as_deref());

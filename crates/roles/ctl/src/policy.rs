@@ -1,5 +1,6 @@
 //! `vedette ctl policy`, `list` and `explain`: who may see what, and why.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 
 use web::json::{Explanation, List, Rule, Rules};
@@ -9,6 +10,9 @@ use super::failure::Failure;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
 use super::view::span;
+
+/// A longer id of a rule is abbreviated.
+const MAX_ID: usize = 1_000;
 
 #[derive(Debug, clap::Args)]
 pub struct Policy {
@@ -52,7 +56,8 @@ enum Handling {
 pub struct ListArgs {
     /// The address of the list, such as team@vedette.test
     uri: String,
-    /// The addresses of people or other lists; they replace the present ones. Without them the list is shown
+    /// The addresses of people or other lists, or 'Bob Miller <bob@vedette.test>' with a name for phones; they replace
+    /// the present ones. Without them the list is shown
     #[arg(value_name = "ENTRY")]
     entries: Vec<String>,
     /// Remove the list
@@ -121,7 +126,8 @@ async fn leave_other_rules(
     id: &str,
     watchers: &[String],
 ) -> Result<Option<Rules>, Failure> {
-    let is_named = |one: &String| watchers.iter().any(|name| plain(name) == plain(one));
+    let names: BTreeSet<_> = watchers.iter().map(|name| plain(name)).collect();
+    let is_named = |watcher: &String| names.contains(plain(watcher));
     let mut changed = None;
     for mut rule in client.rules(owner).await?.rules {
         let before = rule.watchers.len();
@@ -156,17 +162,34 @@ pub async fn list(
     let ListArgs { uri, entries, remove } = args;
     if remove {
         client.remove_list(&uri).await?;
-        let removed = List { list: uri, entries: Vec::new() };
+        let removed = List { list: uri, ..List::default() };
         return super::answer(out, as_json, &removed, |list| format!("removed {}\n", printable(&list.list)));
     }
     let list = match entries.is_empty() {
         true => client.list(&uri).await?,
-        false => client.set_list(&uri, &List { list: String::new(), entries }).await?,
+        false => client.set_list(&uri, &with_names(&entries)).await?,
     };
     super::answer(out, as_json, &list, |list| {
-        let entries: String = list.entries.iter().map(|entry| format!("  {}\n", printable(entry))).collect();
+        let line = |entry: &String| match list.names.get(entry) {
+            Some(name) => format!("  {} <{}>\n", printable(name), printable(entry)),
+            None => format!("  {}\n", printable(entry)),
+        };
+        let entries: String = list.entries.iter().map(line).collect();
         format!("{} with {} entries\n{entries}", printable(&list.list), list.entries.len())
     })
+}
+
+/// Parses entries as `address` or `Name <address>`.
+fn with_names(entries: &[String]) -> List {
+    let mut list = List::default();
+    for entry in entries {
+        let named = entry.trim().strip_suffix('>').and_then(|entry| entry.rsplit_once('<'));
+        let (name, address) = named.unwrap_or(("", entry));
+        let name = name.trim().trim_matches('"');
+        list.names.extend((!name.is_empty()).then(|| (address.to_owned(), name.to_owned())));
+        list.entries.push(address.to_owned());
+    }
+    list
 }
 
 pub async fn explain(
@@ -189,14 +212,25 @@ fn id(watchers: &[String]) -> String {
         '@' => "_at_".to_owned(),
         other => format!("_{:x}", u32::from(other)),
     };
-    format!(
-        "for_{}",
-        names.map(|name| name.chars().map(safe).collect()).collect::<Vec<String>>().join("_and_")
-    )
+    let names = names.map(|name| name.chars().map(safe).collect()).collect::<Vec<String>>();
+    let id = format!("for_{}", names.join("_and_"));
+    match &names[..] {
+        // The id is part of a URL.
+        [first, others @ ..] if id.len() > MAX_ID => {
+            format!("for_{first}_and_{}_more_{:x}", others.len(), placement::hash(id.as_bytes()))
+        }
+        _ => id,
+    }
 }
 
-fn view_rules(Rules { owner, rules }: &Rules) -> String {
-    if rules.is_empty() {
+fn view_rules(Rules { owner, rules, from_client }: &Rules) -> String {
+    let origin = match from_client {
+        true => {
+            "\nAn XCAP client stored these rules: with `manager.confirm_unlisted_watchers`, watchers whom no rule matches wait.\n"
+        }
+        false => "",
+    };
+    if rules.is_empty() && !from_client {
         return format!(
             "{} has no rules: every watcher that billing accepts sees everything",
             printable(owner)
@@ -212,14 +246,18 @@ fn view_rules(Rules { owner, rules }: &Rules) -> String {
         let times = times.filter(|(_, at)| !at.is_empty()).map(|(word, at)| format!("{word} {at}"));
         let more = rule.has_more.then(|| "more by XCAP".to_owned());
         table.row([
-            if watchers == ["*"] { "everybody".to_owned() } else { watchers.join(", ") },
+            if watchers == ["*"] {
+                "everybody".to_owned()
+            } else {
+                super::view::or_dash(watchers.join(", "))
+            },
             rule.handling.clone(),
             super::view::or_dash(rule.shows.as_deref().unwrap_or_default().join(", ")),
             super::view::or_dash(spheres.chain(times).chain(more).collect::<Vec<_>>().join(", ")),
             rule.id.clone(),
         ]);
     }
-    format!("{}\n\n{}", printable(owner), table.render())
+    format!("{}\n\n{}{origin}", printable(owner), table.render())
 }
 
 fn view_explanation(found: &Explanation) -> String {
@@ -227,6 +265,9 @@ fn view_explanation(found: &Explanation) -> String {
     let because = match found.decided_by.as_str() {
         "self" => "everybody sees their own state".to_owned(),
         "tenant" => "the two belong to different tenants".to_owned(),
+        _ if rules.is_empty() && found.handling == "confirm" => {
+            "no rule matches, and an XCAP client stored the presentity's rules".to_owned()
+        }
         "rule" => format!("of the presentity's rules: {rules}"),
         "default-rule" => format!("of the domain's rules: {rules}"),
         _ => "no rule matches, so billing alone decides".to_owned(),
@@ -249,14 +290,14 @@ fn view_explanation(found: &Explanation) -> String {
             ("LAST NOTIFY", Left),
         ];
         let mut table = Table::new(head);
-        for held in &found.subscriptions {
-            let kind = if held.is_list { " (list)" } else { "" };
+        for subscription in &found.subscriptions {
+            let kind = if subscription.is_list { " (list)" } else { "" };
             table.row([
-                format!("{}{kind}", held.call_id),
-                held.state.clone(),
-                span(held.expires.into()),
-                held.owner_name.clone(),
-                super::view::or_dash(held.last_notify.clone()),
+                format!("{}{kind}", subscription.call_id),
+                subscription.state.clone(),
+                span(subscription.expires.into()),
+                subscription.owner_name.clone(),
+                super::view::or_dash(subscription.last_notify.clone()),
             ]);
         }
         text += &format!("\n{}", table.render());
@@ -276,5 +317,14 @@ mod tests {
         assert_eq!(of(&["sip:bob@lab.test"]), of(&["bob@lab.test"]));
         assert_eq!(of(&["*@lab.test"]), "for_all_at_lab.test");
         assert_ne!(of(&["b_b@lab.test"]), of(&["b@b@lab.test"]));
+        assert!(of(&["bob@lab.test"; 2_000]).len() < 100);
+    }
+
+    #[test]
+    fn an_entry_of_a_list_may_have_a_name() {
+        let list = with_names(&["a@x", "\"Miller, Bob\" <sip:b@x>", "<c@x>"].map(String::from));
+
+        assert_eq!(list.entries, ["a@x", "sip:b@x", "c@x"]);
+        assert_eq!(list.names, [("sip:b@x".to_owned(), "Miller, Bob".to_owned())].into());
     }
 }

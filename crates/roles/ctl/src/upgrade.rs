@@ -120,11 +120,7 @@ mod tests {
     #[test]
     fn an_upgrade_can_begin_if_all_members_vote() {
         assert_eq!(healthy().obstacles(), [""; 0]);
-        assert_eq!(
-            State { upgrade: None, members: None, ..healthy() }.obstacles(),
-            [""; 0],
-            "the first release"
-        );
+        assert_eq!(State { upgrade: None, members: None, ..healthy() }.obstacles(), [""; 0], "level 1");
     }
 
     #[test]

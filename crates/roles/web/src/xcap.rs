@@ -6,31 +6,27 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Request, State as Shared};
+use axum::body::{Body, Bytes};
+use axum::extract::{Request, State as Shared};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
+use facts::{Fact, Owner};
+use futures_util::StreamExt;
 use placement::PresentityKey;
-use presence::format::pidf::STORED_DOCUMENT_BYTES;
-use presence::format::resource_lists::MOST_ENTRIES;
 use proto::v1;
-use xcap::{Refusal, Target, Tree, Usage};
+use sha2::{Digest, Sha256};
+use xcap::{Refusal, Stored, Target, Tree, Usage};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::service::Service;
 
 const ROOT: &str = "/xcap-root";
-/// The name of the document with the lists that a user can subscribe to, made from the other two.
-const OWN_LISTS: &str = "own-lists";
 
 pub fn router(service: Arc<Service>) -> Router {
-    Router::new()
-        .route(&format!("{ROOT}/{{*path}}"), any(handle))
-        .layer(DefaultBodyLimit::max(xcap::DOCUMENT_BYTES))
-        .with_state(service)
+    Router::new().route(&format!("{ROOT}/{{*path}}"), any(handle)).with_state(service)
 }
 
 /// Why a request is not served.
@@ -44,36 +40,46 @@ enum Failure {
 async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Response {
     let guest = Caller::guest(request.extensions());
     let (Parts { uri, method, headers, .. }, body) = request.into_parts();
-    let body = axum::body::to_bytes(body, xcap::DOCUMENT_BYTES).await;
+    let mut body = Some(body);
     let answer = async {
-        let body = body.map_err(|_| Refusal::TooLarge)?;
         let path = uri.path().strip_prefix(ROOT).unwrap_or_default();
         let target = Target::parse(path, uri.query())?;
-        let owner = match &target.tree {
-            Tree::Global if target.usage == Usage::Capabilities => {
+        let is_read = matches!(method, Method::GET | Method::HEAD);
+        let (fact, user) = match (&target.tree, Fact::of_usage(target.usage)) {
+            (Tree::User(user), Some(fact)) => (fact, user),
+            (_, Some(_)) => return Err(Refusal::UnknownPath(path.to_owned()).into()),
+            (_, None) if !is_read => return Err(Refusal::ReadOnly("the document of xcap-caps").into()),
+            (_, None) => {
                 let capabilities = xcap::capabilities();
-                let found = xcap::read(capabilities.as_bytes(), &target)?;
-                return Ok(typed(found.content_type, found.body));
+                let tag = format!("\"{}\"", sip::hex(&Sha256::digest(&capabilities)[..8]));
+                return respond(capabilities.as_bytes(), &tag, &target, &headers);
             }
-            Tree::Global => return Err(Refusal::UnknownPath(path.to_owned()).into()),
-            Tree::User(user) => service.user(user)?,
         };
+        let owner = service.user(user)?;
         let caller = identify(&service, guest?, &owner, &method, &headers).await?;
-        let request = Exchange {
-            service: &service,
-            caller: &caller,
-            owner: &owner,
-            target: &target,
-            headers: &headers,
-        };
+        let (service, caller, owner, target, headers) = (&*service, &caller, &owner, &target, &headers);
+        let request = Exchange { service, caller, owner, fact, target, headers };
         match method {
-            Method::GET | Method::HEAD => request.read().await,
-            Method::PUT => request.write(&body).await,
-            Method::DELETE => request.remove().await,
+            _ if is_read => request.read().await,
+            Method::PUT => {
+                let body = axum::body::to_bytes(body.take().unwrap_or_default(), xcap::DOCUMENT_BYTES).await;
+                request.change(Some(&body.map_err(|_| Refusal::TooLarge)?)).await
+            }
+            Method::DELETE => request.change(None).await,
             _ => Err(Failure::Refused(Refusal::ReadOnly("a document with this method"))),
         }
     };
-    answer.await.unwrap_or_else(IntoResponse::into_response)
+    let response = answer.await.unwrap_or_else(IntoResponse::into_response);
+    discard(body.unwrap_or_default()).await;
+    response
+}
+
+/// Reads a body without keeping it. Clients send their document before they read the challenge.
+async fn discard(body: Body) {
+    let (mut pieces, mut bytes) = (body.into_data_stream(), 0);
+    while let Some(Ok(piece)) = pieces.next().await.filter(|_| bytes <= xcap::DOCUMENT_BYTES) {
+        bytes += piece.len();
+    }
 }
 
 async fn identify(
@@ -83,21 +89,19 @@ async fn identify(
     method: &Method,
     headers: &HeaderMap,
 ) -> Result<Caller, Failure> {
-    let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let authorization = authorization.unwrap_or_default();
+    let authorization = text(headers, header::AUTHORIZATION).unwrap_or_default();
     let is_digest = authorization.get(..7).is_some_and(|scheme| scheme.eq_ignore_ascii_case("digest "));
     if !authorization.is_empty() && !is_digest {
         return Ok(service.identify(headers, guest)?);
     }
-    let caller = service.log_in(guest.peer, owner, authorization, method.as_str()).await?;
+    let log_in =
+        async |authorization| service.log_in(guest.peer, owner, authorization, method.as_str()).await;
+    let caller = match log_in(authorization).await {
+        // Wrong credentials get a new challenge (RFC 9110 section 15.5.2), so that the client asks its user for the password.
+        Err(error) if error.status() == StatusCode::FORBIDDEN => log_in("").await?,
+        caller => caller?,
+    };
     caller.map_err(Failure::Unauthorized)
-}
-
-/// The documents of a user about lists; empty if it has none.
-#[derive(Clone, PartialEq)]
-struct Lists {
-    services: Bytes,
-    lists: Bytes,
 }
 
 /// One request for a document of a user.
@@ -105,61 +109,87 @@ struct Exchange<'r> {
     service: &'r Service,
     caller: &'r Caller,
     owner: &'r PresentityKey,
+    fact: Fact,
     target: &'r Target,
     headers: &'r HeaderMap,
 }
 
+/// The stored rls-services and resource-lists of a user.
+type Lists = [Bytes; 2];
+
 impl Exchange<'_> {
     async fn read(&self) -> Result<Response, Failure> {
-        let held = self.service.document(self.caller, self.owner, self.name()).await?;
-        if held.document.is_empty() {
-            return Err(Refusal::NoDocument(self.target.document.clone()).into());
-        }
-        let found = xcap::read(&held.document, self.target)?;
-        let tag = entity_tag(&held);
-        if self.header(header::IF_NONE_MATCH).is_some_and(|known| known == "*" || known.contains(&*tag)) {
-            return Ok(tagged(StatusCode::NOT_MODIFIED.into_response(), &tag));
-        }
-        Ok(tagged(typed(found.content_type, found.body), &tag))
+        let stored = self.service.document(self.caller, self.owner, self.fact.name()).await?;
+        let document = Stored::parse(&stored.document).existing(self.target)?;
+        respond(document, &entity_tag(&stored), self.target, self.headers)
     }
 
-    async fn write(&self, body: &Bytes) -> Result<Response, Failure> {
-        let content_type = self.header(header::CONTENT_TYPE).unwrap_or_default();
+    /// Performs a PUT of `body`, or a DELETE without one.
+    async fn change(&self, body: Option<&[u8]>) -> Result<Response, Failure> {
         let lists = self.lists().await?;
-        let change = |held: &v1::Document| {
-            self.check_tag(held)?;
-            let present = Some(&*held.document).filter(|document| !document.is_empty());
-            let written = xcap::write(present, self.target, content_type, body)?;
-            self.check_lists(lists.clone(), &written.document)?;
-            Ok::<_, Failure>((written.document.into(), written.is_new))
+        let change = |present: &v1::Document| {
+            let (document, status) = self.changed(present, body)?;
+            let stored = Stored { document: &document, name: Some(self.target.document.clone()) };
+            let stored = Bytes::from(stored.to_bytes());
+            // A removal is never refused because of what remains.
+            if body.is_some() {
+                self.check(&stored, lists.as_ref())?;
+            }
+            Ok::<_, Failure>((stored, status))
         };
-        let (stored, is_new) =
-            self.service.change_document(self.caller, self.owner, self.name(), change).await?;
-        self.update_lists().await?;
-        let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
+        let (stored, status) =
+            self.service.change_document(self.caller, self.owner, self.fact.name(), change).await?;
+        self.update_own_lists().await?;
         Ok(tagged(status.into_response(), &entity_tag(&stored)))
     }
 
-    async fn remove(&self) -> Result<Response, Failure> {
-        let change = |held: &v1::Document| {
-            if held.document.is_empty() {
-                return Err(Refusal::NoDocument(self.target.document.clone()).into());
-            }
-            self.check_tag(held)?;
-            let left = xcap::remove(&held.document, self.target)?;
-            Ok::<_, Failure>((left.unwrap_or_default().into(), ()))
+    /// Returns the next document, which is empty if it is removed, and the status of the response.
+    fn changed(&self, present: &v1::Document, body: Option<&[u8]>) -> Result<(Vec<u8>, StatusCode), Refusal> {
+        let stored = Stored::parse(&present.document);
+        let document = if body.is_some() {
+            stored.replaced_by(self.target)?
+        } else {
+            Some(stored.existing(self.target)?)
         };
-        let (stored, ()) = self.service.change_document(self.caller, self.owner, self.name(), change).await?;
-        self.update_lists().await?;
-        Ok(tagged(StatusCode::OK.into_response(), &entity_tag(&stored)))
+        let tag = document.map(|_| entity_tag(present));
+        let text = |name| text(self.headers, name);
+        xcap::check_entity_tag(tag.as_deref(), text(header::IF_MATCH), text(header::IF_NONE_MATCH))?;
+        let Some(body) = body else {
+            return Ok((xcap::remove(stored.document, self.target)?.unwrap_or_default(), StatusCode::OK));
+        };
+        let written =
+            xcap::write(document, self.target, text(header::CONTENT_TYPE).unwrap_or_default(), body)?;
+        Ok((written.document, if written.is_new { StatusCode::CREATED } else { StatusCode::OK }))
     }
 
-    /// Makes the lists that the user can subscribe to from both of its documents about lists.
-    async fn update_lists(&self) -> Result<(), Failure> {
+    /// Makes the checks of the managers, so that the client gets their refusal as a conflict report, and checks the lists that
+    /// follow from the document.
+    fn check(&self, document: &Bytes, lists: Option<&Lists>) -> Result<(), Refusal> {
+        let check = |fact: Fact, document| {
+            let checked = fact.check(document, &Owner { key: self.owner, addresses: &[] });
+            checked.map(drop).map_err(|bad| Refusal::Constraint(bad.to_string()))
+        };
+        check(self.fact, document.clone())?;
+        let Some(mut lists) = lists.cloned() else { return Ok(()) };
+        lists[usize::from(self.fact == Fact::ResourceLists)] = document.clone();
+        check(Fact::OwnLists, facts::lists::own(&lists[0], &lists[1], self.owner)?.complete.into())
+    }
+
+    /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
+    async fn update_own_lists(&self) -> Result<(), Failure> {
+        let store = async |document: String| {
+            self.service
+                .overwrite_document(self.caller, self.owner, Fact::OwnLists.name(), document.into())
+                .await
+        };
         while let Some(lists) = self.lists().await? {
-            let own = self.own_lists(&lists)?.join("\n").into();
-            self.service.overwrite_document(self.caller, self.owner, OWN_LISTS, own).await?;
-            // Another client may have changed one of them meanwhile.
+            let own = facts::lists::own(&lists[0], &lists[1], self.owner)?;
+            match store(own.complete).await {
+                // Below level 3 the managers refuse display names.
+                Err(error) if error.status().is_client_error() => store(own.addresses_only).await?,
+                stored => stored?,
+            };
+            // Another client may have changed one of the documents meanwhile.
             if self.lists().await? == Some(lists) {
                 break;
             }
@@ -172,85 +202,28 @@ impl Exchange<'_> {
         if !matches!(self.target.usage, Usage::ResourceLists | Usage::RlsServices) {
             return Ok(None);
         }
-        let read = async |name| self.service.document(self.caller, self.owner, name).await;
-        let (services, lists) =
-            (read("rls-services").await?.document, read("resource-lists").await?.document);
-        Ok(Some(Lists { services, lists }))
-    }
-
-    /// Checks the lists that follow from a new document, before it is stored.
-    fn check_lists(&self, lists: Option<Lists>, changed: &[u8]) -> Result<(), Refusal> {
-        let Some(mut lists) = lists else { return Ok(()) };
-        let changed = Bytes::copy_from_slice(changed);
-        match self.target.usage {
-            Usage::RlsServices => lists.services = changed,
-            _ => lists.lists = changed,
-        }
-        self.own_lists(&lists).map(drop)
-    }
-
-    /// Returns the address of each list, and then those of its entries.
-    fn own_lists(&self, Lists { services, lists }: &Lists) -> Result<Vec<String>, Refusal> {
-        if services.is_empty() {
-            return Ok(Vec::new());
-        }
-        let lists = Some(&**lists).filter(|lists| !lists.is_empty());
-        let key = |uri: &String| PresentityKey::of_uri_in(uri, self.owner.domain());
-        let mut own = Vec::new();
-        for service in xcap::services_of(&self.owner.uri(), services, lists)? {
-            // Nobody can subscribe to another kind of URI.
-            let Some(address) = key(&service.uri) else { continue };
-            let mut keys = vec![address];
-            keys.extend(service.entries.iter().filter_map(key));
-            if keys.len() > MOST_ENTRIES {
-                let (count, most) = (keys.len() - 1, MOST_ENTRIES - 1);
-                let fault = format!(
-                    "the list {:?} would have {count} entries; at most {most} are served",
-                    service.uri
-                );
-                return Err(Refusal::Constraint(fault));
-            }
-            own.push(keys.iter().map(PresentityKey::as_str).collect::<Vec<_>>().join(" "));
-        }
-        if own.iter().map(|list| list.len() + 1).sum::<usize>() > STORED_DOCUMENT_BYTES {
-            return Err(Refusal::Constraint(format!(
-                "the lists would have more than {STORED_DOCUMENT_BYTES} bytes of addresses together"
-            )));
-        }
-        Ok(own)
-    }
-
-    /// Returns the name under which the managers store the document. A user has one of each kind.
-    fn name(&self) -> &'static str {
-        match self.target.usage {
-            Usage::Capabilities => "xcap-caps",
-            Usage::PresRules => "pres-rules",
-            Usage::ResourceLists => "resource-lists",
-            Usage::RlsServices => "rls-services",
-            Usage::PidfManipulation => "pidf-manipulation",
-        }
-    }
-
-    fn check_tag(&self, held: &v1::Document) -> Result<(), Refusal> {
-        let tag = (!held.document.is_empty()).then(|| entity_tag(held));
-        xcap::check_entity_tag(
-            tag.as_deref(),
-            self.header(header::IF_MATCH),
-            self.header(header::IF_NONE_MATCH),
-        )
-    }
-
-    fn header(&self, name: header::HeaderName) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
+        let read = async |fact: Fact| self.service.document(self.caller, self.owner, fact.name()).await;
+        Ok(Some([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document]))
     }
 }
 
-fn entity_tag(held: &v1::Document) -> String {
-    format!("\"{}\"", held.position)
+/// Answers a GET for a document with this entity-tag (RFC 9110 section 13.2.2).
+fn respond(document: &[u8], tag: &str, target: &Target, headers: &HeaderMap) -> Result<Response, Failure> {
+    let found = xcap::read(document, target)?;
+    xcap::check_entity_tag(Some(tag), text(headers, header::IF_MATCH), None)?;
+    let response = match xcap::check_entity_tag(Some(tag), None, text(headers, header::IF_NONE_MATCH)) {
+        Ok(()) => ([(header::CONTENT_TYPE, found.content_type)], found.body).into_response(),
+        Err(_) => StatusCode::NOT_MODIFIED.into_response(),
+    };
+    Ok(tagged(response, tag))
 }
 
-fn typed(content_type: &'static str, body: Vec<u8>) -> Response {
-    ([(header::CONTENT_TYPE, content_type)], body).into_response()
+fn text(headers: &HeaderMap, name: header::HeaderName) -> Option<&str> {
+    headers.get(name)?.to_str().ok()
+}
+
+fn entity_tag(stored: &v1::Document) -> String {
+    format!("\"{}\"", stored.position)
 }
 
 fn tagged(mut response: Response, tag: &str) -> Response {

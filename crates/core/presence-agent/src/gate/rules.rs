@@ -1,8 +1,9 @@
 //! What the rules of a presentity let each watcher see (RFC 4745, RFC 5025).
 //!
 //! Billing decides first whether an account may watch at all. Then the presentity's rules decide; if none of them matches,
-//! those of its domain; if none matches there either, the watcher sees everything. Rules are replicated documents, and each
-//! owner of subscriptions evaluates them itself. Only whether a watcher is active, pending or rejected is decided in the log.
+//! those of its domain; if none matches there either, the watcher sees everything, or waits if a client stored the presentity's
+//! rules. Rules are replicated documents, and each owner of subscriptions evaluates them itself.
+//! Only whether a watcher is active, pending or rejected is decided in the log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use presence::time::Timestamp;
 use proto::v1::Standing;
 
 use super::documents;
-use crate::shard::{Presentity, Shard, StoredDocument};
+use crate::shard::{Presentity, Shard};
 
 /// The parsed rules of presentities and domains.
 #[derive(Debug)]
@@ -30,12 +31,15 @@ pub(super) struct Rules {
 
 #[derive(Clone, Debug)]
 struct Parsed {
-    changed_at: Position,
-    /// `None` if the document cannot be parsed.
-    rules: Option<Arc<Ruleset>>,
+    /// The positions of the rules and of the resource lists.
+    changed_at: [Position; 2],
+    rules: Readable,
     /// The presentity's sphere when its rules were last applied.
     sphere: Option<String>,
 }
+
+/// Stored rules; `None` if they cannot be parsed.
+type Readable = Option<Arc<Ruleset>>;
 
 /// A watcher whom the rules decide about.
 pub(super) struct Watcher<'a> {
@@ -65,7 +69,7 @@ pub(super) enum Sight<'p> {
     Nothing,
 }
 
-/// The most parsed documents that are cached.
+/// The maximum number of parsed documents in the cache.
 const MAX_PARSED: usize = 10_000;
 
 impl Default for Rules {
@@ -107,26 +111,29 @@ impl Rules {
         now: Timestamp,
     ) -> Option<Permit> {
         let (key, state) = presentity;
-        let own = state.and_then(|state| state.documents.get(Fact::Rules));
-        let own = own.and_then(|document| self.decide(key, document, watcher, presentity, now));
-        own.or_else(|| {
+        let own = state.and_then(|state| self.parsed(key, state, now));
+        let is_from_client = own.iter().flatten().any(|rules| rules.is_from_client());
+        let permit = own.and_then(|rules| self.decide(key, rules, watcher, presentity, now)).or_else(|| {
             let domain = PresentityKey::of_domain(key.domain());
-            let document = shard.presentity(&domain)?.documents.get(Fact::Rules)?;
-            self.decide(&domain, document, watcher, presentity, now)
-        })
+            let rules = self.parsed(&domain, shard.presentity(&domain)?, now)?;
+            self.decide(&domain, rules, watcher, presentity, now)
+        });
+        let (handling, shows) = (Handling::Confirm, Permissions::default());
+        let unlisted = Permit { handling, shows, rules: Vec::new(), is_default: false };
+        permit.or((is_from_client && watcher.confirms_unlisted).then_some(unlisted))
     }
 
     /// Evaluates the rules of `key` for a watcher of `presentity`.
     fn decide(
         &mut self,
         key: &PresentityKey,
-        document: &StoredDocument,
+        rules: Readable,
         watcher: &Watcher<'_>,
         presentity: (&PresentityKey, Option<&Presentity>),
         now: Timestamp,
     ) -> Option<Permit> {
         let is_default = key.is_domain();
-        let Some(rules) = self.parsed(key, document, now) else {
+        let Some(rules) = rules else {
             // The rules may block this watcher. The subscription stays, so that it recovers when the rules are stored again.
             let (handling, shows) = (Handling::PoliteBlock, Permissions::default());
             return Some(Permit { handling, shows, rules: Vec::new(), is_default: true });
@@ -142,27 +149,23 @@ impl Rules {
         Some(Permit { handling: verdict.handling, shows: verdict.shows, rules, is_default })
     }
 
-    fn parsed(
-        &mut self,
-        key: &PresentityKey,
-        document: &StoredDocument,
-        now: Timestamp,
-    ) -> Option<Arc<Ruleset>> {
+    /// Returns the rules of a presentity or domain, if it has any.
+    fn parsed(&mut self, key: &PresentityKey, state: &Presentity, now: Timestamp) -> Option<Readable> {
+        let (document, lists) = (state.documents.get(Fact::Rules)?, state.documents.get(Fact::ResourceLists));
+        let changed_at = [document.changed_at, lists.map(|lists| lists.changed_at).unwrap_or_default()];
         if let Some(known) = self.parsed.get(key) {
-            if known.changed_at == document.changed_at {
-                return known.rules.clone();
+            if known.changed_at == changed_at {
+                return Some(known.rules.clone());
             }
             if let Some(at) = known.rules.as_ref().and_then(|replaced| replaced.next_change(now)) {
                 self.deadlines.remove(&(at, key.clone()));
             }
         }
-        let rules = Ruleset::parse(&document.document).ok().map(Arc::new);
+        let lists = lists.map_or(&[][..], |lists| &lists.document);
+        let rules = facts::rules_with_lists(&document.document, lists).map(Arc::new);
         self.unreadable.extend(rules.is_none().then(|| key.clone()));
-        self.parsed.insert(
-            key.clone(),
-            Parsed { changed_at: document.changed_at, rules: rules.clone(), sphere: None },
-        );
-        rules
+        self.parsed.insert(key.clone(), Parsed { changed_at, rules: rules.clone(), sphere: None });
+        Some(rules)
     }
 
     pub fn take_unreadable(&mut self) -> Vec<PresentityKey> {

@@ -53,6 +53,14 @@ impl<'a> Party<'a> {
     }
 }
 
+/// Decodes a URI that was percent-encoded as a whole, as SIP SIMPLE (Blink) writes it: `sip%3Abob%40example.com`.
+pub(super) fn decoded(uri: String) -> String {
+    match uri.contains([':', '@']) {
+        true => uri,
+        false => String::from_utf8(unescaped(&uri).collect()).unwrap_or(uri),
+    }
+}
+
 fn is_one_of(name: &str, names: &[&str]) -> bool {
     names.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
@@ -73,7 +81,7 @@ fn until<'a>(text: &'a str, ends: &[u8]) -> &'a str {
 
 /// Compares two texts after `fold` is applied to their bytes. An escape equals its character.
 fn is_same(one: &str, other: &str, fold: fn(u8) -> u8) -> bool {
-    // Most texts have no escapes and differ in length.
+    // Usually the texts have no escapes and differ in length.
     let has_escape = |text: &str| text.as_bytes().contains(&b'%');
     (one.len() == other.len() || has_escape(one) || has_escape(other))
         && unescaped(one).map(fold).eq(unescaped(other).map(fold))

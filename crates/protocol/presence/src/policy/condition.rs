@@ -14,11 +14,17 @@ pub enum Condition {
     Validity(Vec<Period>),
     /// No rule of the document lists the watcher (OMA XDM, `<ocp:other-identity>`).
     OtherIdentity,
-    /// A condition that is not supported never holds.
-    Unsupported {
-        namespace: String,
-        name: String,
+    /// The watcher is in one of the presentity's resource lists (OMA XDM, `<ocp:external-list>`).
+    ExternalList {
+        /// The XCAP URIs of the lists, as the client wrote them.
+        anchors: Vec<String>,
+        /// The URIs in these lists, once [`super::Ruleset::resolve_lists`] has set them.
+        members: Vec<String>,
     },
+    /// The watcher has no address, or hides it (OMA XDM, `<ocp:anonymous-request>`).
+    Anonymous,
+    /// A condition of a stored document that is not supported. It never holds.
+    Unsupported,
 }
 
 /// A watcher, or a group of authenticated watchers.
@@ -50,32 +56,64 @@ pub(super) enum Inclusion {
     Absent,
     /// With others, by `<many>`.
     InGroup,
-    /// By `<one>`.
+    /// By `<ocp:external-list>`.
+    InList,
+    /// By `<one>`, or as an anonymous watcher.
     ByName,
 }
 
 impl Condition {
+    /// Returns the condition "everybody except these". Beside another identity condition it narrows a rule, because all
+    /// conditions must hold; RFC 4745 has no exception from `<one>`.
+    pub fn excluding(except: Vec<Except>) -> Condition {
+        Condition::Identity(vec![Watchers::Many { domain: None, except }])
+    }
+
+    /// Returns the exceptions of a condition that [`Self::excluding`] can have made.
+    pub fn exclusions(&self) -> Option<&[Except]> {
+        let Condition::Identity(watchers) = self else { return None };
+        let [Watchers::Many { domain: None, except }] = &watchers[..] else { return None };
+        Some(except)
+    }
+
     /// Returns whether the condition holds, except for identities. `is_listed`: a rule of the document includes the watcher.
     pub(super) fn holds(&self, watcher: &Watcher<'_>, is_listed: bool) -> bool {
         match self {
-            Condition::Identity(_) => true,
+            Condition::Identity(_) | Condition::ExternalList { .. } | Condition::Anonymous => true,
             Condition::Sphere(spheres) => watcher
                 .sphere
                 .is_some_and(|current| spheres.iter().any(|sphere| is_same_sphere(sphere, current))),
             Condition::Validity(periods) => periods.iter().any(|period| period.contains(watcher.now)),
             Condition::OtherIdentity => !is_listed,
-            Condition::Unsupported { .. } => false,
+            Condition::Unsupported => false,
         }
     }
 
     /// Returns how the identities include the watcher with these addresses; `None` for another condition.
     pub(super) fn inclusion(&self, parties: &[Party]) -> Option<Inclusion> {
-        let Condition::Identity(watchers) = self else { return None };
-        Some(watchers.iter().map(|watchers| watchers.include(parties)).max().unwrap_or(Inclusion::Absent))
+        let (is_included, inclusion) = match self {
+            Condition::Identity(watchers) => {
+                let closest = watchers.iter().map(|watchers| watchers.include(parties)).max();
+                return closest.or(Some(Inclusion::Absent));
+            }
+            Condition::ExternalList { members, .. } => {
+                (members.iter().any(|uri| parties.iter().any(|party| party.is(uri))), Inclusion::InList)
+            }
+            // RFC 3323 section 4.1.1.3
+            Condition::Anonymous => {
+                (parties.iter().all(|party| party.is_in("anonymous.invalid")), Inclusion::ByName)
+            }
+            _ => return None,
+        };
+        Some(if is_included { inclusion } else { Inclusion::Absent })
     }
 
     pub(super) fn named_watchers(&self) -> Vec<&str> {
-        let Condition::Identity(watchers) = self else { return Vec::new() };
+        let watchers = match self {
+            Condition::Identity(watchers) => watchers,
+            Condition::ExternalList { members, .. } => return members.iter().map(String::as_str).collect(),
+            _ => return Vec::new(),
+        };
         let mut uris = Vec::new();
         for watchers in watchers {
             match watchers {
@@ -126,7 +164,7 @@ impl Watchers {
 }
 
 impl Except {
-    fn excludes(&self, party: &Party) -> bool {
+    pub(super) fn excludes(&self, party: &Party) -> bool {
         match self {
             Except::Id(uri) => party.is(uri),
             Except::Domain(domain) => party.is_in(domain),

@@ -6,11 +6,12 @@
 //! Three deliberate differences from the RFCs:
 //!
 //! - A handling for a watcher by name (`<one>`) takes precedence over those of wider rules. In RFC 4745 "block Eve" has no effect
-//!   beside "allow my domain".
+//!   beside "allow my domain". A handling for the members of a list (OMA XDM, `<ocp:external-list>`) stands between the two.
 //! - `tel:+4930123456` is the same watcher as `sip:+4930123456@lab.test`, because phones send either.
 //! - `provide-all-attributes` does not include locations; only `provide-location` (RFC 6772) does.
 
 mod address;
+mod approval;
 mod condition;
 mod filter;
 mod permissions;
@@ -24,8 +25,10 @@ use crate::time::Timestamp;
 
 use address::Party;
 use condition::Inclusion;
+use read::Unknown;
 
 pub use crate::format::BadDocument;
+pub use approval::Approval;
 pub use condition::{Condition, Except, Period, Watchers};
 pub use permissions::{AttributeList, Granted, Occurrence, Permissions, PresenceAttribute, UserInput};
 
@@ -33,6 +36,7 @@ pub use permissions::{AttributeList, Granted, Occurrence, Permissions, PresenceA
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ruleset {
     rules: Vec<Rule>,
+    is_from_client: bool,
 }
 
 /// A rule. Without conditions it applies to everybody.
@@ -80,16 +84,27 @@ pub struct Verdict<'r> {
 }
 
 impl Ruleset {
-    /// The maximum number of rules in a document.
-    pub const MAX_RULES: usize = 1_000;
+    /// The maximum number of rules in a document: one for each of 2,000 watchers, and others.
+    pub const MAX_RULES: usize = 2_500;
     /// The maximum number of `<one>`, `<many>` and `<except>` in a document.
     pub const MAX_IDENTITIES: usize = 10_000;
-    /// The other limits of a document, which has room for the identities.
+    /// The other limits of a document, which has room for the rules and the identities.
     pub const LIMITS: DocumentLimits =
-        DocumentLimits { bytes: 1024 * 1024, depth: 32, attributes: 64, namespaces: 64 };
+        DocumentLimits { bytes: 2 * 1024 * 1024, depth: 32, attributes: 64, namespaces: 64 };
 
+    /// Parses a stored document. A condition that is not supported never holds.
     pub fn parse(document: &[u8]) -> Result<Ruleset, BadDocument> {
-        Ruleset::new(read::rules(document)?)
+        Ruleset::read(document, Unknown::NeverHolds)
+    }
+
+    /// Parses a document before it is stored. Refuses a condition that is not supported, because its rule would have no effect.
+    pub fn check(document: &[u8]) -> Result<Ruleset, BadDocument> {
+        Ruleset::read(document, Unknown::Refused)
+    }
+
+    fn read(document: &[u8], unknown: Unknown) -> Result<Ruleset, BadDocument> {
+        let ruleset = Ruleset::new(read::rules(document, unknown)?)?;
+        Ok(Ruleset { is_from_client: !write::is_own_form(document), ..ruleset })
     }
 
     /// Checks the number of the rules and their ids.
@@ -110,14 +125,44 @@ impl Ruleset {
                 return Err(BadDocument::DuplicateRule(quotable(id)));
             }
         }
-        Ok(Ruleset { rules })
+        Ok(Ruleset { rules, is_from_client: false })
+    }
+
+    /// Returns the same document with other rules: that of a client remains one.
+    pub fn with_rules(&self, rules: Vec<Rule>) -> Result<Ruleset, BadDocument> {
+        Ok(Ruleset { is_from_client: self.is_from_client, ..Ruleset::new(rules)? })
+    }
+
+    /// Returns whether a client stored the document. Clients write only whom they allow, and expect that other watchers see nothing
+    /// (RFC 5025 section 3.2.1). The rules that Vedette writes are exceptions from "every watcher sees everything".
+    pub fn is_from_client(&self) -> bool {
+        self.is_from_client
+    }
+
+    /// Returns the XCAP URIs of the lists to which conditions refer.
+    pub fn list_anchors(&self) -> impl Iterator<Item = &str> {
+        let anchors = self.rules.iter().flat_map(|rule| &rule.conditions).map(|condition| match condition {
+            Condition::ExternalList { anchors, .. } => &anchors[..],
+            _ => &[],
+        });
+        anchors.flatten().map(String::as_str)
+    }
+
+    /// Sets the members of the lists to which conditions refer. `entries` is called for each of [`Self::list_anchors`] in
+    /// turn, and returns the URIs in that list.
+    pub fn resolve_lists(&mut self, mut entries: impl FnMut(&str) -> Vec<String>) {
+        for condition in self.rules.iter_mut().flat_map(|rule| &mut rule.conditions) {
+            if let Condition::ExternalList { anchors, members } = condition {
+                *members = anchors.iter().flat_map(|anchor| entries(anchor)).collect();
+            }
+        }
     }
 
     pub fn rules(&self) -> &[Rule] {
         &self.rules
     }
 
-    /// Returns the URIs that conditions and exceptions name one by one, as they are written. A URI may be repeated.
+    /// Returns the URIs that conditions, exceptions and resolved lists name one by one, as they are written. A URI may be repeated.
     pub fn named_watchers(&self) -> impl Iterator<Item = &str> {
         self.rules.iter().flat_map(|rule| &rule.conditions).flat_map(Condition::named_watchers)
     }
@@ -139,9 +184,11 @@ impl Ruleset {
             return None;
         }
 
-        let by_name = applicable.iter().filter(|(_, inclusion)| *inclusion == Some(Inclusion::ByName));
-        let by_name = by_name.filter_map(|(rule, _)| rule.handling).max();
-        let handling = by_name.or_else(|| applicable.iter().filter_map(|(rule, _)| rule.handling).max());
+        // The rules that name the watcher most closely decide.
+        let closeness = |inclusion: Option<Inclusion>| inclusion.unwrap_or(Inclusion::InGroup);
+        let handlings =
+            applicable.iter().filter_map(|(rule, inclusion)| Some((closeness(*inclusion), rule.handling?)));
+        let handling = handlings.max().map(|(_, handling)| handling);
         let mut shows = Permissions::default();
         applicable.iter().for_each(|(rule, _)| shows.add(&rule.shows));
         Some(Verdict {
@@ -164,13 +211,25 @@ impl Ruleset {
         conditions.any(|condition| matches!(condition, Condition::Sphere(_)))
     }
 
-    /// Writes the document again. Conditions that are not supported keep their name only.
+    /// Writes the document. A condition that is not supported becomes a period that has ended.
     pub fn document(&self) -> String {
-        write::document(&self.rules)
+        write::document(self)
     }
 }
 
 impl Rule {
+    /// Returns whether the rule is one of OMA Presence XDM, where an `allow` without transformations shows everything. That
+    /// standard fixes the ids of its rules.
+    fn is_of_oma(&self) -> bool {
+        let is_of_oma = |condition: &Condition| {
+            matches!(
+                condition,
+                Condition::ExternalList { .. } | Condition::OtherIdentity | Condition::Anonymous
+            )
+        };
+        self.id.starts_with("wp_prs_") || self.conditions.iter().any(is_of_oma)
+    }
+
     /// Returns how the identities of the rule include the watcher; `None` if it has no identity condition.
     fn inclusion(&self, parties: &[Party]) -> Option<Inclusion> {
         let each = self.conditions.iter().filter_map(|condition| condition.inclusion(parties));

@@ -1,11 +1,12 @@
 //! Parses a document of rules.
 //!
-//! Unknown actions and transformations are ignored, which permits less. Unknown conditions are kept, because a rule without them
+//! Unknown actions and transformations are ignored, which permits less. An unknown condition is not ignored, because its rule
 //! would apply to more watchers. An invalid value is refused, so that its author learns of it.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use super::address::decoded;
 use super::{
     BadDocument, Condition, Except, Granted, Handling, Occurrence, Period, Permissions, PresenceAttribute,
     Rule, Ruleset, UserInput, Watchers,
@@ -15,27 +16,36 @@ use crate::format::simple::Simple;
 use crate::format::{quotable, read, trim};
 use crate::time::Timestamp;
 
-pub(super) const COMMON_POLICY: &str = "urn:ietf:params:xml:ns:common-policy";
-pub(super) const PRES_RULES: &str = "urn:ietf:params:xml:ns:pres-rules";
+const COMMON_POLICY: &str = "urn:ietf:params:xml:ns:common-policy";
+const PRES_RULES: &str = "urn:ietf:params:xml:ns:pres-rules";
 pub(super) const GEOLOCATION_POLICY: &str = "urn:ietf:params:xml:ns:geolocation-policy";
 pub(super) const OMA_COMMON_POLICY: &str = "urn:oma:xml:xdm:common-policy";
 
-pub(super) fn rules(document: &[u8]) -> Result<Vec<Rule>, BadDocument> {
+/// What happens to a condition or an identity that is not supported.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Unknown {
+    Refused,
+    NeverHolds,
+}
+
+pub(super) fn rules(document: &[u8], unknown: Unknown) -> Result<Vec<Rule>, BadDocument> {
     let markup = read(document, &Ruleset::LIMITS)?;
     let root = markup.root();
     if root.expanded_name() != (COMMON_POLICY, "ruleset") {
         return Err(BadDocument::NotRuleset(quotable(root.name())));
     }
-    root.children().filter(|child| child.expanded_name() == (COMMON_POLICY, "rule")).map(rule).collect()
+    let rules = root.children().filter(|child| child.expanded_name() == (COMMON_POLICY, "rule"));
+    rules.map(|node| rule(node, unknown)).collect()
 }
 
-fn rule(node: Node) -> Result<Rule, BadDocument> {
+fn rule(node: Node, unknown: Unknown) -> Result<Rule, BadDocument> {
     let mut rule = Rule { id: attribute(node, "id").unwrap_or_default(), ..Rule::default() };
+    let mut has_transformations = false;
     for part in node.children() {
         match part.expanded_name() {
             (COMMON_POLICY, "conditions") => {
                 for child in part.children() {
-                    rule.conditions.push(condition(child)?);
+                    rule.conditions.push(condition(child, unknown)?);
                 }
             }
             (COMMON_POLICY, "actions") => {
@@ -48,34 +58,66 @@ fn rule(node: Node) -> Result<Rule, BadDocument> {
             }
             (COMMON_POLICY, "transformations") => {
                 for child in part.children() {
+                    has_transformations = true;
                     transformation(child, &mut rule.shows)?;
                 }
             }
             _ => {}
         }
     }
+    if !has_transformations && rule.handling == Some(Handling::Allow) && rule.is_of_oma() {
+        rule.shows = Permissions::everything();
+    }
     Ok(rule)
 }
 
-fn condition(node: Node) -> Result<Condition, BadDocument> {
+fn condition(node: Node, unknown: Unknown) -> Result<Condition, BadDocument> {
     Ok(match node.expanded_name() {
-        (COMMON_POLICY, "identity") => Condition::Identity(node.children().filter_map(watchers).collect()),
+        (COMMON_POLICY, "identity") => {
+            let mut identities = Vec::new();
+            for child in node.children() {
+                match watchers(child) {
+                    Some(watchers) => identities.push(watchers),
+                    None => unknown.handle("identity", child, "one with an id, or many with except only")?,
+                }
+            }
+            Condition::Identity(identities)
+        }
         (COMMON_POLICY, "sphere") => {
             let value = node.attribute("value").unwrap_or_default();
             Condition::Sphere(value.split_ascii_whitespace().map(str::to_owned).collect())
         }
         (COMMON_POLICY, "validity") => Condition::Validity(periods(node)?),
         (OMA_COMMON_POLICY, "other-identity") => Condition::OtherIdentity,
-        (namespace, name) => {
-            Condition::Unsupported { namespace: namespace.to_owned(), name: name.to_owned() }
+        (OMA_COMMON_POLICY, "anonymous-request") => Condition::Anonymous,
+        (OMA_COMMON_POLICY, "external-list") => {
+            // An entry without an anchor refers to no list, which the check of references refuses.
+            let anchors = node.children().map(|entry| attribute(entry, "anc").unwrap_or_default());
+            Condition::ExternalList { anchors: anchors.collect(), members: Vec::new() }
+        }
+        _ => {
+            let known =
+                "identity, sphere, validity, or external-list, other-identity or anonymous-request of OMA";
+            unknown.handle("conditions", node, known)?;
+            Condition::Unsupported
         }
     })
+}
+
+impl Unknown {
+    fn handle(self, parent: &str, node: Node, expected: &'static str) -> Result<(), BadDocument> {
+        let (element, value) = (parent.to_owned(), quotable(node.local()));
+        match self {
+            Unknown::Refused => Err(BadDocument::BadRuleValue { element, value, expected }),
+            Unknown::NeverHolds => Ok(()),
+        }
+    }
 }
 
 /// Returns `None` for an identity that is not supported, which never matches.
 fn watchers(node: Node) -> Option<Watchers> {
     match node.expanded_name() {
-        (COMMON_POLICY, "one") => attribute(node, "id").map(Watchers::One),
+        (COMMON_POLICY, "one") => attribute(node, "id").map(decoded).map(Watchers::One),
         (COMMON_POLICY, "many") => {
             let mut except = Vec::new();
             for child in node.children() {
@@ -83,7 +125,7 @@ fn watchers(node: Node) -> Option<Watchers> {
                 if child.expanded_name() != (COMMON_POLICY, "except") {
                     return None;
                 }
-                except.extend(attribute(child, "id").map(Except::Id));
+                except.extend(attribute(child, "id").map(decoded).map(Except::Id));
                 except.extend(attribute(child, "domain").map(Except::Domain));
             }
             Some(Watchers::Many { domain: attribute(node, "domain"), except })

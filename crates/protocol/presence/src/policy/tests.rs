@@ -382,6 +382,83 @@ fn a_condition_or_an_exception_that_names_any_address_of_a_watcher_names_the_wat
 }
 
 #[test]
+fn a_condition_that_is_not_supported_is_refused_before_it_is_stored() {
+    for (conditions, name) in [
+        ("<ocp:media-list/>", "media-list"),
+        ("<identity><x:group xmlns:x='urn:x'/></identity>", "group"),
+        ("<identity><many><x:but xmlns:x='urn:x'/></many></identity>", "many"),
+    ] {
+        let stored = document(&format!("<rule id='a'><conditions>{conditions}</conditions></rule>"));
+
+        let refusal = Ruleset::check(stored.as_bytes()).unwrap_err().to_string();
+        let edited = Ruleset::parse(stored.as_bytes()).unwrap().document();
+
+        assert!(refusal.starts_with(&format!("{name:?} is no value of")), "{refusal}");
+        assert_eq!(decide(&Ruleset::check(edited.as_bytes()).unwrap(), "bob@lab.test"), None);
+    }
+}
+
+#[test]
+fn the_rules_of_oma_follow_lists_and_show_everything_without_transformations() {
+    let oma = |id: &str, condition: &str, handling: &str| {
+        format!(
+            "<rule id='{id}'><conditions>{condition}</conditions>\
+             <actions><pr:sub-handling>{handling}</pr:sub-handling></actions></rule>"
+        )
+    };
+    let list = |name: &str| format!("<ocp:external-list><ocp:entry anc='{name}'/></ocp:external-list>");
+    let mut ruleset = ruleset(
+        &[
+            oma("granted", &list("friends"), "allow"),
+            oma("blocked", &list("enemies"), "polite-block"),
+            oma("unlisted", "<ocp:other-identity/>", "confirm"),
+            oma("anonymous", "<ocp:anonymous-request/>", "block"),
+            rule("wp_prs_allow_one_1", "<one id='sip%3Adave%40lab.test'/>", "allow", ""),
+            rule("former_friend", "<one id='sip:eve@lab.test'/>", "block", ""),
+            rule("plain", "<many domain='other.test'/>", "allow", ""),
+        ]
+        .concat(),
+    );
+
+    ruleset.resolve_lists(|anchor| match anchor {
+        "friends" => vec!["sip:bob@lab.test".into(), "eve@lab.test".into()],
+        _ => vec!["sip:carol@other.test".into()],
+    });
+
+    for (address, expected, sees_everything) in [
+        ("bob@lab.test", Handling::Allow, true),
+        ("dave@lab.test", Handling::Allow, true),
+        ("frank@other.test", Handling::Allow, false),
+        ("carol@other.test", Handling::PoliteBlock, false),
+        ("frank@lab.test", Handling::Confirm, false),
+        ("anonymous@anonymous.invalid", Handling::Block, false),
+    ] {
+        let verdict = decide(&ruleset, address).unwrap();
+        assert_eq!(verdict.handling, expected, "{address}");
+        assert_eq!(verdict.shows == Permissions::everything(), sees_everything, "{address}");
+    }
+    assert_eq!(handling(&ruleset, "eve@lab.test"), Some(Handling::Block));
+    assert!(ruleset.named_watchers().any(|uri| uri == "sip:carol@other.test"));
+}
+
+#[test]
+fn the_document_of_a_client_remains_one_when_its_rules_are_changed() {
+    // As the release ff99d2f stores `ctl policy alice@lab.test block eve`.
+    let of_release = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<cr:ruleset \
+        xmlns:cr=\"urn:ietf:params:xml:ns:common-policy\" xmlns:pr=\"urn:ietf:params:xml:ns:pres-rules\">\n\
+        <cr:rule id=\"for_eve_at_lab.test\"><cr:conditions><cr:identity><cr:one id=\"sip:eve@lab.test\"/></cr:identity>\
+        </cr:conditions><cr:actions><pr:sub-handling>block</pr:sub-handling></cr:actions></cr:rule>\n</cr:ruleset>\n";
+
+    for (stored, is_from_client) in [(of_release.to_owned(), false), (document(""), true)] {
+        let stored = Ruleset::parse(stored.as_bytes()).unwrap();
+        let changed = stored.with_rules(vec![Rule { id: "a".into(), ..Rule::default() }]).unwrap();
+
+        assert_eq!(stored.is_from_client(), is_from_client);
+        assert_eq!(Ruleset::parse(changed.document().as_bytes()).unwrap().is_from_client(), is_from_client);
+    }
+}
+
+#[test]
 fn prefixes_entities_and_white_space_make_no_difference() {
     let usual = ruleset(&rule(
         "a",
@@ -434,7 +511,8 @@ fn locations_are_not_part_of_all_attributes() {
 fn a_document_written_anew_has_the_same_rules() {
     let rules = [
         rule("a", "<many domain='x.test'><except domain='y'/><except id='tel:+1'/></many><one id='a&quot;&lt;'/>", "block", ""),
-        "<rule id='b'><conditions><sphere value='home  work'/><ocp:other-identity/><x:y xmlns:x='urn:&amp;x'><z/></x:y>\
+        "<rule id='b'><conditions><sphere value='home  work'/><ocp:other-identity/><ocp:anonymous-request/>\
+         <ocp:external-list><ocp:entry anc='http://x/a&amp;b'/></ocp:external-list>\
          <validity><from>2026-11-21T17:00:00.5+01:00</from><until>2027-11-21T17:00:00Z</until></validity></conditions></rule>"
             .to_owned(),
         rule(
@@ -449,13 +527,14 @@ fn a_document_written_anew_has_the_same_rules() {
              <pr:provide-unknown-attribute ns='urn:x' name='z'>false</pr:provide-unknown-attribute><gp:provide-location/>",
         ),
         rule("d", "<many/>", "allow", "<pr:provide-all-attributes/>"),
+        rule("wp_prs_allow_nothing", "<many/>", "allow", "<pr:provide-mood>false</pr:provide-mood>"),
     ];
     let ruleset = ruleset(&rules.concat());
 
     let written = ruleset.document();
 
     assert_eq!(Ruleset::parse(written.as_bytes()).as_ref(), Ok(&ruleset), "{written}");
-    assert_eq!(ruleset.rules().len(), 4);
+    assert_eq!(ruleset.rules().len(), 5);
 }
 
 #[test]
@@ -514,12 +593,12 @@ fn the_number_of_rules_and_identities_is_limited() {
         rule("a", &one.repeat(count - 2), "", "") + &rule("b", "<many><except domain='x'/></many>", "", "")
     };
 
-    assert_eq!(ruleset(&rules(Ruleset::MAX_RULES)).rules().len(), 1_000);
-    assert!(refusal(&rules(Ruleset::MAX_RULES + 1)).contains("more than 1000 rules"));
+    assert_eq!(ruleset(&rules(Ruleset::MAX_RULES)).rules().len(), 2_500);
+    assert!(refusal(&rules(Ruleset::MAX_RULES + 1)).contains("more than 2500 rules"));
     assert_eq!(ruleset(&identities(Ruleset::MAX_IDENTITIES)).rules().len(), 2);
     assert!(refusal(&identities(Ruleset::MAX_IDENTITIES + 1)).contains("more than 10000 addresses"));
     let large = "x".repeat(Ruleset::LIMITS.bytes);
-    assert!(refusal(&large).contains("larger than 1048576 bytes"));
+    assert!(refusal(&large).contains("larger than 2097152 bytes"));
 }
 
 proptest! {
@@ -540,7 +619,9 @@ proptest! {
 
         if let Ok(ruleset) = Ruleset::parse(text.as_bytes()) {
             let written = ruleset.document();
-            prop_assert_eq!(Ruleset::parse(written.as_bytes()), Ok(ruleset.clone()), "{}", written);
+            let again = Ruleset::check(written.as_bytes());
+            let is_supported = ruleset.rules().iter().all(|rule| !rule.conditions.contains(&Condition::Unsupported));
+            prop_assert!(again.is_ok_and(|again| again == ruleset || !is_supported), "{}", written);
             let verdict = decide(&ruleset, &address);
             prop_assert!(verdict.is_none() || ruleset.rules().len() == 1);
         }

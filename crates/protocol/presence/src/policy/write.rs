@@ -1,19 +1,35 @@
 //! Writes rules as a document, valid by the schemas of RFC 4745 and RFC 5025.
 
-use super::read::{COMMON_POLICY, GEOLOCATION_POLICY, OMA_COMMON_POLICY, PRES_RULES};
-use super::{Condition, Except, Granted, Occurrence, Permissions, Rule, UserInput, Watchers};
+use super::read::{GEOLOCATION_POLICY, OMA_COMMON_POLICY};
+use super::{
+    Condition, Except, Granted, Handling, Occurrence, Period, Permissions, Rule, Ruleset, UserInput, Watchers,
+};
 use crate::format::{escape_attribute, escape_text};
+use crate::time::Timestamp;
 
-pub(super) fn document(rules: &[Rule]) -> String {
-    let mut writer = Writer("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".to_owned());
-    writer.start("cr:ruleset", &[("xmlns:cr", COMMON_POLICY), ("xmlns:pr", PRES_RULES)]);
-    writer.0.push('\n');
-    for rule in rules {
+/// Every release has written this start and this end, with one rule in each line between them. [`is_own_form`] relies on it.
+const START: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<cr:ruleset \
+    xmlns:cr=\"urn:ietf:params:xml:ns:common-policy\" xmlns:pr=\"urn:ietf:params:xml:ns:pres-rules\">\n";
+const END: &str = "</cr:ruleset>\n";
+
+pub(super) fn document(ruleset: &Ruleset) -> String {
+    let mut writer = Writer(START.to_owned());
+    if ruleset.is_from_client {
+        // With this line the document is not in the own form, so it keeps its meaning.
+        writer.0.push_str("<!-- The rules of a client, changed by the server. -->\n");
+    }
+    for rule in &ruleset.rules {
         writer.rule(rule);
     }
-    writer.end("cr:ruleset");
-    writer.0.push('\n');
-    writer.0
+    writer.0 + END
+}
+
+/// Returns whether the document has the form in which Vedette writes rules of its own.
+pub(super) fn is_own_form(document: &[u8]) -> bool {
+    let lines =
+        std::str::from_utf8(document).ok().and_then(|text| text.strip_prefix(START)?.strip_suffix(END));
+    let is_rule = |line: &str| line.starts_with("<cr:rule id=\"") && line.ends_with("</cr:rule>\n");
+    lines.is_some_and(|lines| lines.split_inclusive('\n').all(is_rule))
 }
 
 struct Writer(String);
@@ -37,6 +53,11 @@ impl Writer {
             self.start("cr:transformations", &[]);
             self.permissions(&rule.shows);
             self.end("cr:transformations");
+        } else if rule.handling == Some(Handling::Allow) && rule.is_of_oma() {
+            // Without transformations the rule would show everything.
+            self.0.push_str(
+                "<cr:transformations><pr:provide-note>false</pr:provide-note></cr:transformations>",
+            );
         }
         self.end("cr:rule");
         self.0.push('\n');
@@ -59,7 +80,19 @@ impl Writer {
                 self.end("cr:validity");
             }
             Condition::OtherIdentity => self.empty("ocp:other-identity", &[("xmlns:ocp", OMA_COMMON_POLICY)]),
-            Condition::Unsupported { namespace, name } => self.empty(name, &[("xmlns", namespace)]),
+            Condition::Anonymous => self.empty("ocp:anonymous-request", &[("xmlns:ocp", OMA_COMMON_POLICY)]),
+            Condition::ExternalList { anchors, .. } => {
+                self.start("ocp:external-list", &[("xmlns:ocp", OMA_COMMON_POLICY)]);
+                anchors.iter().for_each(|anchor| self.empty("ocp:entry", &[("anc", anchor)]));
+                self.end("ocp:external-list");
+            }
+            // The condition itself would be refused when the document is stored.
+            Condition::Unsupported => {
+                self.condition(&Condition::Validity(vec![Period {
+                    from: Timestamp(0),
+                    until: Timestamp(1_000),
+                }]));
+            }
         }
     }
 

@@ -121,7 +121,7 @@ proptest! {
             }
             let _ = xcap::read(document.as_bytes(), &target);
             let _ = xcap::remove(document.as_bytes(), &target);
-            let _ = xcap::services_of("a", document.as_bytes(), Some(body.as_bytes()));
+            let _ = xcap::services_of(&["a"], document.as_bytes(), body.as_bytes());
         }
     }
 }

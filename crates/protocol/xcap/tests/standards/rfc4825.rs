@@ -100,10 +100,10 @@ fn the_complete_example_gives_the_documents_of_the_standard() {
     let of_nancy = format!("{uri}/~~/resource-lists/list/list/entry%5b2%5d/@uri");
     assert_eq!(get(&without_petri, &of_nancy).unwrap(), "\"sip:nancy@example.com\"");
 
-    let lists = Some(without_petri.as_bytes());
-    let read = xcap::services_of("sip:bill@example.com", service.as_bytes(), lists).unwrap();
+    let read =
+        xcap::services_of(&["sip:bill@example.com"], service.as_bytes(), without_petri.as_bytes()).unwrap();
     let entries = ["sip:bob@example.com", "sip:joe@example.com", "sip:nancy@example.com"];
-    assert_eq!(read[0].entries, entries);
+    assert_eq!(read[0].entries.iter().map(|entry| &entry.uri).collect::<Vec<_>>(), entries);
 }
 
 /// Section 10, with the document of section 6.4.

@@ -6,29 +6,35 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::http::{StatusCode, Uri};
 use calendar::UserCalendar;
+use facts::Fact;
 use presence::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, flag, parameters};
 use crate::caller::Caller;
 use crate::error::ApiError;
 
-/// The name of the document; see `Presence.GetDocument`.
-const CALENDAR: &str = "calendar";
-/// The largest stored document. Of a calendar with longer titles fewer meetings are kept.
-const MAX_STORED: usize = 60 * 1024;
+const CALENDAR: &str = Fact::Calendar.name();
 
 /// What a calendar file does not say.
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct Options {
+    /// For a file: the mail addresses of the owner, whose declined meetings do not count.
     #[serde(default)]
     owner: String,
+    /// For a file: the zone of whole days and of times without one, such as `Europe/Berlin`, if the file names none.
     #[serde(default)]
+    #[param(default = "UTC")]
     time_zone: String,
+    /// For a file: meetings mean "do not disturb".
     #[serde(default, deserialize_with = "flag")]
+    #[param(default = false)]
     do_not_disturb: bool,
+    /// For a file: watchers see the titles of meetings that are not private.
     #[serde(default, deserialize_with = "flag")]
+    #[param(default = false)]
     shows_titles: bool,
 }
 
@@ -42,12 +48,12 @@ pub struct Stored {
 }
 
 pub async fn calendar(service: Shared, caller: Caller, Presentity(owner): Presentity) -> Reply<UserCalendar> {
-    let held = service.document(&caller, &owner, CALENDAR).await?;
-    if held.document.is_empty() {
+    let stored = service.document(&caller, &owner, CALENDAR).await?;
+    if stored.document.is_empty() {
         let error = format!("{} has no calendar", owner.uri());
         return Err(ApiError::new(StatusCode::NOT_FOUND, error, "`PUT /v1/calendars/{uri}` sets one"));
     }
-    read(&held.document).map(Json)
+    read(&stored.document).map(Json)
 }
 
 /// Takes an iCalendar file, or JSON with a URL.
@@ -71,7 +77,7 @@ pub async fn set_calendar(
             with_meetings(&options, &sent, hint)?
         }
     };
-    let document = serde_json::to_vec(&calendar).unwrap_or_default();
+    let document = calendar.document();
     let stored = service.overwrite_document(&caller, &owner, CALENDAR, document.into()).await?;
     Ok(Json(Stored { calendar: read(&stored.document)?, passed_over }))
 }
@@ -123,10 +129,6 @@ fn with_meetings(
     let read = calendar.meetings(file, Timestamp(now));
     let (busy, passed_over) = read.map_err(|bad| ApiError::bad_request(bad.to_string(), hint))?;
     calendar.busy = busy;
-    let size = |calendar: &UserCalendar| serde_json::to_vec(calendar).map_or(0, |document| document.len());
-    while size(&calendar) > MAX_STORED {
-        calendar.busy.truncate(calendar.busy.len() / 10 * 9);
-    }
     Ok((calendar, passed_over))
 }
 

@@ -12,12 +12,12 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, Request, State as Shared};
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 use placement::PresentityKey;
 use presence::status::MAX_NOTE;
 use proto::v1;
 use serde::Deserialize;
 use tonic::Status;
+use utoipa::IntoParams;
 
 use crate::checks::with_plus;
 use crate::error::ApiError;
@@ -44,17 +44,26 @@ impl Default for CallState {
     }
 }
 
-#[derive(Deserialize)]
-struct Question {
+#[derive(Deserialize, IntoParams)]
+pub struct Question {
+    /// The user's domain.
     #[serde(default)]
+    #[param(required = true)]
     domain: String,
+    /// The user's name.
     #[serde(default)]
+    #[param(required = true)]
     user: String,
+    /// The account's password.
     #[serde(default)]
+    #[param(required = true)]
     password: String,
+    /// The other party.
     #[serde(default)]
     number: String,
+    /// Seconds after which the call counts as over; 0 ends the call. The default and the maximum is `http.max_call_duration`.
     #[serde(default)]
+    #[param(value_type = u32)]
     expires: String,
 }
 
@@ -68,13 +77,17 @@ struct Call {
 }
 
 impl CallState {
-    pub fn route(self) -> MethodRouter<Arc<Service>> {
-        get(async move |service, peer, query, request| {
-            match self.report(service, peer, query, request).await {
-                Ok(said) => format!("{said}\n").into_response(),
-                Err(error) => plainly(error),
-            }
-        })
+    pub async fn handle(
+        self,
+        service: Shared<Arc<Service>>,
+        peer: Peer,
+        query: Result<Query<Question>, QueryRejection>,
+        request: Request,
+    ) -> Response {
+        match self.report(service, peer, query, request).await {
+            Ok(result) => format!("{result}\n").into_response(),
+            Err(error) => plainly(error),
+        }
     }
 
     async fn report(
@@ -118,10 +131,10 @@ impl CallState {
 
     fn call(self, question: Question, Peer(peer): Peer) -> Option<Call> {
         let Question { domain, user, password, number, expires } = question;
-        let most = u32::try_from(self.max_call_duration.as_secs()).unwrap_or(u32::MAX);
+        let max = u32::try_from(self.max_call_duration.as_secs()).unwrap_or(u32::MAX);
         let expires = match &*expires {
-            "" => most,
-            seconds => u32::try_from(whole_in(seconds)?).unwrap_or(u32::MAX).min(most),
+            "" => max,
+            seconds => u32::try_from(whole_in(seconds)?).unwrap_or(u32::MAX).min(max),
         };
         let user = with_plus(&user).into_owned();
         let key = PresentityKey::of_username(&user, &domain, None)?;
@@ -166,7 +179,8 @@ fn in_own_words(status: Status) -> Status {
     let words = match status.code() {
         tonic::Code::Unauthenticated | tonic::Code::PermissionDenied => "wrong user or password",
         tonic::Code::InvalidArgument => "this domain or user is not served here",
-        tonic::Code::Unavailable => "no manager is available: retry in a few seconds",
+        // These name their cause, and do not quote the request.
+        tonic::Code::Unavailable | tonic::Code::ResourceExhausted => return status,
         _ => "the managers refuse this",
     };
     Status::new(status.code(), words)

@@ -4,9 +4,11 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use call_rules::CallRules;
+use facts::Fact;
 use placement::PresentityKey;
 use serde::Deserialize;
 use serde_json::Value;
+use utoipa::IntoParams;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, parameters};
 use crate::caller::Caller;
@@ -14,13 +16,13 @@ use crate::checks::with_plus;
 use crate::error::ApiError;
 use crate::json;
 
-/// The name of the document; see `Presence.GetDocument`.
-pub const RULES: &str = "call-rules";
+pub const RULES: &str = Fact::CallRules.name();
 
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct Call {
     called: String,
+    /// A URI or a number.
     #[serde(default)]
     caller: String,
 }

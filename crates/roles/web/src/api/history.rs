@@ -9,6 +9,7 @@ use futures_util::{StreamExt, stream};
 use presence::position::Position;
 use proto::v1;
 use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
 
 use super::csv;
 use super::input::{DayEdge, Parameters, Presentity, Shared, parameters, time};
@@ -20,18 +21,25 @@ const CSV: &str = "text/csv; charset=utf-8; header=present";
 const NDJSON: &str = "application/x-ndjson";
 /// The default name of a downloaded export.
 const CSV_FILE: &str = "attachment; filename=\"history.csv\"";
-/// The most changes in an answer about a presentity, and those without a range.
-const MOST_CHANGES: u32 = 10_000;
+/// The maximum of changes in an answer about a presentity, and their number without a range.
+const MAX_CHANGES: u32 = 10_000;
 const LATEST: u32 = 32;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct HistoryQuery {
+    /// `ndjson`: a Change in each line. `csv`: RFC 4180 with a head; a cell that a spreadsheet would take for a formula has an
+    /// apostrophe in front.
     #[serde(default)]
+    #[param(value_type = String, pattern = "json|csv|ndjson", default = "json")]
     format: Format,
+    /// A time (`2026-03-01T00:00:00Z`, or `2026-03-01` in UTC), or a position (`812.3`): then only later changes. `from` is the same.
     #[serde(alias = "from")]
     since: Option<String>,
+    /// Changes before this time. A date includes its day.
     to: Option<String>,
+    /// The maximum number of changes; the latest are returned. The default is 32, and 10,000 with `since` or `to`.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 10000)]
     limit: Option<String>,
 }
 
@@ -44,14 +52,19 @@ enum Format {
     Ndjson,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct ExportQuery {
+    /// As for one presentity, with the presentity as the first column or field.
     #[serde(default)]
+    #[param(value_type = String, pattern = "csv|ndjson", default = "csv")]
     format: ExportFormat,
+    /// Only the presentities of this domain.
     domain: Option<String>,
+    /// Changes from this time on (RFC 3339, or a date in UTC).
     #[serde(alias = "since")]
     from: Option<String>,
+    /// Changes before this time. A date includes its day.
     to: Option<String>,
 }
 
@@ -90,14 +103,14 @@ pub async fn history(
     let limit = match limit.as_deref().map(whole_in) {
         None => {
             if has_range {
-                MOST_CHANGES
+                MAX_CHANGES
             } else {
                 LATEST
             }
         }
-        Some(Some(limit @ 1..)) => u32::try_from(limit).unwrap_or(u32::MAX).min(MOST_CHANGES),
+        Some(Some(limit @ 1..)) => u32::try_from(limit).unwrap_or(u32::MAX).min(MAX_CHANGES),
         Some(_) => {
-            let hint = format!("write a number from 1 to {MOST_CHANGES}");
+            let hint = format!("write a number from 1 to {MAX_CHANGES}");
             return Err(ApiError::bad_request("`limit` is not a number of changes", hint));
         }
     };

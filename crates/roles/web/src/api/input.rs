@@ -7,6 +7,7 @@ use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, QueryRejection};
 use axum::extract::{FromRequestParts, Path, Query, State};
 use axum::http::request::Parts;
+use facts::Fact;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -57,7 +58,9 @@ pub fn parameters<T>(query: Parameters<T>, hint: &str) -> Result<T, ApiError> {
 
 pub fn body<T: DeserializeOwned>(body: Sent, hint: &str) -> Result<T, ApiError> {
     let body = body.map_err(|error| {
-        ApiError::new(error.status(), error.body_text(), format!("a body has at most {MAX_BODY} bytes"))
+        let hint =
+            format!("a body has at most {MAX_BODY} bytes, a list or a rule {}", Fact::List.max_bytes());
+        ApiError::new(error.status(), error.body_text(), hint)
     })?;
     if body.starts_with(&[0xff, 0xfe]) || body.starts_with(&[0xfe, 0xff]) {
         return Err(ApiError::bad_request("the body is UTF-16", "save it as UTF-8 and send it again"));

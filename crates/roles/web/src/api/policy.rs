@@ -1,25 +1,37 @@
-//! Rules, lists, and why a watcher sees what it sees.
+//! Lists, and why a watcher sees what it sees.
+
+use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
+use facts::Fact;
 use placement::PresentityKey;
+use presence::format::resource_lists::{self, Entry};
 use serde::Deserialize;
+use utoipa::IntoParams;
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, parameters};
+use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, flag, parameters};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::json;
 
-/// The name of the document; see `Presence.GetDocument`.
-const LIST: &str = "list";
+/// Other parameters are ignored, as in every release.
+#[derive(Deserialize, IntoParams)]
+pub struct ListQuery {
+    /// Also return the display names.
+    #[serde(default, deserialize_with = "flag")]
+    names: bool,
+}
 
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct Watching {
     watcher: String,
     presentity: String,
+    /// `presence` or `dialog`.
     #[serde(default)]
+    #[param(default = "presence")]
     event: String,
 }
 
@@ -47,13 +59,21 @@ pub async fn explain(
     }))
 }
 
-pub async fn list(service: Shared, caller: Caller, Presentity(address): Presentity) -> Reply<json::List> {
-    let found = service.document(&caller, &address, LIST).await?;
+pub async fn list(
+    service: Shared,
+    caller: Caller,
+    Presentity(address): Presentity,
+    query: Parameters<ListQuery>,
+) -> Reply<json::List> {
+    let ListQuery { names } = parameters(query, "there is `names=true`")?;
+    let found = service.document(&caller, &address, Fact::List.name()).await?;
     if found.document.is_empty() {
         let hint = "`PUT /v1/lists/{uri}` makes one";
         return Err(ApiError::new(StatusCode::NOT_FOUND, format!("{} is no list", address.uri()), hint));
     }
-    Ok(Json(written(&address, &found.document)))
+    let list = written(&address, &found.document)?;
+    // Older clients refuse a field that they do not know.
+    Ok(Json(if names { list } else { json::List { names: BTreeMap::new(), ..list } }))
 }
 
 pub async fn set_list(
@@ -62,19 +82,26 @@ pub async fn set_list(
     Presentity(address): Presentity,
     sent: Sent,
 ) -> Reply<json::List> {
-    let hint = r#"send {"entries": ["alice@vedette.test", "bob@vedette.test"]}"#;
-    let json::List { entries, .. } = body(sent, hint)?;
-    let keys = entries.iter().map(|entry| service.presentity(entry));
-    let keys = keys.collect::<Result<Vec<_>, _>>()?;
-    if keys.is_empty() {
+    let hint = r#"send {"entries": ["alice@vedette.test", "bob@vedette.test"], "names": {"bob@vedette.test": "Bob"}}"#;
+    let json::List { entries, names, .. } = body(sent, hint)?;
+    if entries.is_empty() {
         return Err(ApiError::bad_request(
             "the list has no entries",
             "`DELETE /v1/lists/{uri}` removes a list",
         ));
     }
-    let entries = keys.iter().map(PresentityKey::as_str).collect::<Vec<_>>().join(" ");
-    let stored = service.overwrite_document(&caller, &address, LIST, entries.into()).await?;
-    Ok(Json(written(&address, &stored.document)))
+    let uri = |address: &str| service.presentity(address).map(|key| key.uri());
+    let uris = entries.iter().map(|entry| uri(entry)).collect::<Result<Vec<_>, _>>()?;
+    let names = names.into_iter().map(|(entry, name)| Ok((uri(&entry)?, name)));
+    let mut names = names.collect::<Result<BTreeMap<_, _>, ApiError>>()?;
+    let entries: Vec<_> =
+        uris.into_iter().map(|uri| Entry { name: names.remove(&uri).unwrap_or_default(), uri }).collect();
+    if let Some(uri) = names.keys().next() {
+        return Err(ApiError::bad_request(format!("{uri} has a name and is not in `entries`"), hint));
+    }
+    let document = facts::lists::list(&entries, address.domain());
+    let stored = service.overwrite_document(&caller, &address, Fact::List.name(), document.into()).await?;
+    written(&address, &stored.document).map(Json)
 }
 
 pub async fn remove_list(
@@ -82,12 +109,19 @@ pub async fn remove_list(
     caller: Caller,
     Presentity(address): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &address, LIST, Bytes::new()).await?;
+    service.overwrite_document(&caller, &address, Fact::List.name(), Bytes::new()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn written(address: &PresentityKey, document: &[u8]) -> json::List {
-    let entries = String::from_utf8_lossy(document);
-    let entries = entries.split_whitespace().map(|entry| PresentityKey::restored(entry).uri()).collect();
-    json::List { list: address.uri(), entries }
+fn written(address: &PresentityKey, document: &[u8]) -> Result<json::List, ApiError> {
+    let entries = resource_lists::parse_stored(document).map_err(|bad| {
+        ApiError::new(StatusCode::BAD_GATEWAY, format!("the stored list cannot be read: {bad}"), "replace it")
+    })?;
+    let mut list = json::List { list: address.uri(), ..json::List::default() };
+    for Entry { uri, name } in entries {
+        let uri = facts::lists::key(&uri, address.domain()).map_or(uri, |key| key.uri());
+        list.names.extend((!name.is_empty()).then(|| (uri.clone(), name)));
+        list.entries.push(uri);
+    }
+    Ok(list)
 }

@@ -5,6 +5,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use proto::v1;
 use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, body, flag, parameters};
 use crate::caller::Caller;
@@ -14,9 +15,11 @@ use crate::json;
 
 const PIDF: &str = "application/pidf+xml";
 
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct Consistency {
+    /// Read through the log: every change that was acknowledged before is in the answer. Otherwise the answer is that of one
+    /// replica, which may lag by moments.
     #[serde(default, deserialize_with = "flag")]
     consistent: bool,
 }

@@ -1,31 +1,35 @@
 //! Who may see what of a presentity: rules as JSON, stored as the document that XCAP clients change.
 
+use std::collections::BTreeSet;
+
 use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
+use facts::Fact;
 use jiff::Timestamp as Moment;
 use placement::PresentityKey;
 use presence::policy::{
-    AttributeList, Condition, Except, Granted, Handling, Period, Permissions, PresenceAttribute, Rule,
-    Ruleset, Watchers,
+    AttributeList, BadDocument, Condition, Except, Granted, Handling, Period, Permissions, PresenceAttribute,
+    Rule, Ruleset, Watchers,
 };
 use presence::time::Timestamp;
+use xcap::Stored;
 
 use super::input::{Reply, Segments, Sent, Shared, body};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::json;
+use crate::service::Service;
 
-const RULES: &str = "pres-rules";
 const EVERYTHING: &str = "everything";
-/// Whether somebody can be reached, and how.
+/// Whether the presentity can be reached, and how.
 const AVAILABILITY: &str = "availability";
 const LOCATION: &str = "location";
 
 pub async fn rules(service: Shared, caller: Caller, Segments(owner): Segments<String>) -> Reply<json::Rules> {
     let owner = service.owner(&owner)?;
-    let held = service.document(&caller, &owner, RULES).await?;
-    Ok(Json(listed(&owner, &parsed(&held.document)?)))
+    let stored = service.document(&caller, &owner, Fact::Rules.name()).await?;
+    Ok(Json(listed(&owner, &parsed(&stored.document)?)))
 }
 
 pub async fn set_rule(
@@ -38,16 +42,15 @@ pub async fn set_rule(
     let hint =
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
     let rule = rule(json::Rule { id, ..body(sent, hint)? }, owner.domain())?;
-    let change = |held: &proto::v1::Document| {
-        let mut rules = parsed(&held.document)?.rules().to_vec();
+    let set = |present: &Ruleset| {
+        let mut rules = present.rules().to_vec();
         match rules.iter_mut().find(|known| known.id == rule.id) {
             Some(known) => *known = rule.clone(),
             None => rules.push(rule.clone()),
         }
-        document(rules)
+        present.with_rules(rules).map_err(refused)
     };
-    let (_, rules) = service.change_document(&caller, &owner, RULES, change).await?;
-    Ok(Json(listed(&owner, &rules)))
+    Ok(Json(listed(&owner, &change(&service, &caller, &owner, set).await?)))
 }
 
 pub async fn remove_rule(
@@ -56,25 +59,40 @@ pub async fn remove_rule(
     Segments((owner, id)): Segments<(String, String)>,
 ) -> Reply<json::Rules> {
     let owner = service.owner(&owner)?;
-    let change = |held: &proto::v1::Document| {
-        let mut rules = parsed(&held.document)?.rules().to_vec();
-        let before = rules.len();
-        rules.retain(|known| known.id != id);
-        if rules.len() == before {
+    let remove = |present: &Ruleset| {
+        let rules: Vec<_> = present.rules().iter().filter(|rule| rule.id != id).cloned().collect();
+        if rules.len() == present.rules().len() {
             let hint = "`GET /v1/rules/{uri}` lists them";
             return Err(ApiError::new(StatusCode::NOT_FOUND, format!("there is no rule {id:?}"), hint));
         }
-        document(rules)
+        present.with_rules(rules).map_err(refused)
     };
-    let (_, rules) = service.change_document(&caller, &owner, RULES, change).await?;
-    Ok(Json(listed(&owner, &rules)))
+    Ok(Json(listed(&owner, &change(&service, &caller, &owner, remove).await?)))
+}
+
+/// Stores the rules that `edit` makes of the present ones, and returns them.
+pub async fn change(
+    service: &Service,
+    caller: &Caller,
+    owner: &PresentityKey,
+    edit: impl Fn(&Ruleset) -> Result<Ruleset, ApiError>,
+) -> Result<Ruleset, ApiError> {
+    let change = |present: &proto::v1::Document| {
+        let rules = edit(&parsed(&present.document)?)?;
+        // The document of a client stays without rules too: without it every watcher would see everything.
+        let is_needed = rules.is_from_client() || !rules.rules().is_empty();
+        let document = if is_needed { rules.document() } else { String::new() };
+        let stored = Stored { document: document.as_bytes(), ..Stored::parse(&present.document) };
+        Ok::<_, ApiError>((Bytes::from(stored.to_bytes()), rules))
+    };
+    Ok(service.change_document(caller, owner, Fact::Rules.name(), change).await?.1)
 }
 
 pub fn parsed(document: &[u8]) -> Result<Ruleset, ApiError> {
     if document.is_empty() {
         return Ok(Ruleset::default());
     }
-    let damaged = |bad: presence::policy::BadDocument| {
+    let damaged = |bad: BadDocument| {
         ApiError::new(
             StatusCode::BAD_GATEWAY,
             format!("the stored rules cannot be read: {bad}"),
@@ -84,21 +102,21 @@ pub fn parsed(document: &[u8]) -> Result<Ruleset, ApiError> {
     Ruleset::parse(document).map_err(damaged)
 }
 
-/// Returns the document with these rules; without rules it is removed.
-fn document(rules: Vec<Rule>) -> Result<(Bytes, Ruleset), ApiError> {
-    let rules = Ruleset::new(rules).map_err(|bad| {
-        ApiError::bad_request(
-            bad.to_string(),
-            "an id has letters, digits, `-`, `_` and `.`, and begins with a letter",
-        )
-    })?;
-    let document = if rules.rules().is_empty() { String::new() } else { rules.document() };
-    Ok((document.into(), rules))
+pub fn refused(bad: BadDocument) -> ApiError {
+    let hint = match bad {
+        BadDocument::BadRuleId(_) => "an id has letters, digits, `-`, `_` and `.`, and begins with a letter",
+        _ => "name several watchers or a whole domain in one rule, or remove rules that are not needed",
+    };
+    ApiError::bad_request(bad.to_string(), hint)
 }
 
 fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
     let address = if owner.is_domain() { owner.to_string() } else { owner.uri() };
-    json::Rules { owner: address, rules: rules.rules().iter().map(written).collect() }
+    json::Rules {
+        owner: address,
+        from_client: rules.is_from_client(),
+        rules: rules.rules().iter().map(written).collect(),
+    }
 }
 
 /// Checks a rule. Addresses without a domain belong to `domain`.
@@ -115,6 +133,10 @@ fn rule(sent: json::Rule, domain: &str) -> Result<Rule, ApiError> {
         let hint = "name them in `watchers`, with * for everybody, or remove the rule";
         return Err(ApiError::bad_request("the rule has no watchers", hint));
     }
+    // The watchers that the rule names, and that a block on the page has excepted.
+    let is_named =
+        |except: &Except| matches!(except, Except::Id(uri) if watchers.contains(&Watchers::One(uri.clone())));
+    let suspended: Vec<_> = except.into_iter().filter(is_named).collect();
     let mut conditions = vec![Condition::Identity(watchers)];
     if !sent.spheres.is_empty() {
         conditions.push(Condition::Sphere(sent.spheres));
@@ -125,6 +147,9 @@ fn rule(sent: json::Rule, domain: &str) -> Result<Rule, ApiError> {
             return Err(ApiError::bad_request("the rule ends before it begins", "swap `from` and `until`"));
         }
         conditions.push(Condition::Validity(vec![Period { from, until }]));
+    }
+    if !suspended.is_empty() {
+        conditions.push(Condition::excluding(suspended));
     }
     let shows = match &sent.shows {
         None if handling == Handling::Allow => Permissions::everything(),
@@ -200,13 +225,24 @@ fn written(rule: &Rule) -> json::Rule {
         handling: rule.handling.unwrap_or(Handling::Block).as_str().to_owned(),
         ..json::Rule::default()
     };
-    let is_identity = |one: &Condition| matches!(one, Condition::Identity(_) | Condition::OtherIdentity);
-    if !rule.conditions.iter().any(is_identity) {
-        written.watchers.push("*".to_owned());
-    }
+    let mut excepted = BTreeSet::new();
+    let mut add_exceptions = |written: &mut json::Rule, except: &[Except]| {
+        let texts = except.iter().map(|except| match except {
+            Except::Id(uri) => uri.clone(),
+            Except::Domain(domain) => format!("*@{domain}"),
+        });
+        written.except.extend(texts.filter(|text| excepted.insert(text.clone())));
+    };
+    let mut has_identity = false;
     for condition in &rule.conditions {
         match condition {
+            // All conditions must hold, so a further identity narrows the first.
+            Condition::Identity(_) if has_identity => match condition.exclusions() {
+                Some(except) => add_exceptions(&mut written, except),
+                None => written.has_more = true,
+            },
             Condition::Identity(watchers) => {
+                has_identity = true;
                 written.has_more |= watchers.is_empty();
                 for watchers in watchers {
                     match watchers {
@@ -214,15 +250,7 @@ fn written(rule: &Rule) -> json::Rule {
                         Watchers::Many { domain, except } => {
                             let of = domain.as_ref().map_or(String::new(), |domain| format!("@{domain}"));
                             written.watchers.push(format!("*{of}"));
-                            for except in except {
-                                let except = match except {
-                                    Except::Id(uri) => uri.clone(),
-                                    Except::Domain(domain) => format!("*@{domain}"),
-                                };
-                                if !written.except.contains(&except) {
-                                    written.except.push(except);
-                                }
-                            }
+                            add_exceptions(&mut written, except);
                         }
                     }
                 }
@@ -237,8 +265,14 @@ fn written(rule: &Rule) -> json::Rule {
                         if until.date() == Moment::MAX { String::new() } else { until.date().to_string() };
                 }
             }
-            Condition::OtherIdentity | Condition::Unsupported { .. } => written.has_more = true,
+            Condition::OtherIdentity | Condition::ExternalList { .. } | Condition::Anonymous => {
+                (has_identity, written.has_more) = (true, true);
+            }
+            Condition::Unsupported => written.has_more = true,
         }
+    }
+    if !has_identity {
+        written.watchers.push("*".to_owned());
     }
     let shows = shown(&rule.shows);
     written.has_more |= permissions(&shows).ok().as_ref() != Some(&rule.shows);
@@ -280,10 +314,11 @@ mod tests {
             r#"{"id":"a","watchers":["*"],"handling":"allow","shows":["availability","activities","note","location"]}"#,
             r#"{"id":"a","watchers":["*"],"handling":"confirm","spheres":["work"],"from":"2026-03-01T08:00:00Z"}"#,
             r#"{"id":"a","watchers":["*"],"handling":"allow","shows":[]}"#,
+            r#"{"id":"a","watchers":["sip:a@x","sip:b@x"],"except":["sip:b@x"],"handling":"confirm"}"#,
         ] {
-            let stored = document(vec![rule(sent(text), "lab.test").unwrap()]).unwrap().0;
+            let stored = Ruleset::new(vec![rule(sent(text), "lab.test").unwrap()]).unwrap().document();
 
-            assert_eq!(written(&parsed(&stored).unwrap().rules()[0]), sent(text), "{text}");
+            assert_eq!(written(&parsed(stored.as_bytes()).unwrap().rules()[0]), sent(text), "{text}");
         }
     }
 

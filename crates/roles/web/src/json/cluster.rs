@@ -3,35 +3,40 @@
 use placement::ClusterId;
 use proto::v1;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// `GET /v1/status`: every member, whether it answers or not; every configured manager while the members are unknown.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
     pub managers: Vec<ManagerStatus>,
 }
 
 /// Has exactly one of `status` and `error`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ManagerStatus {
     pub address: String,
     pub reachable: bool,
+    /// Why the manager does not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub status: Option<NodeStatus>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct NodeStatus {
     pub node: u64,
     pub name: String,
     /// Sixteen hexadecimal digits.
     #[serde(default)]
+    #[schema(required)]
     pub cluster: String,
     /// The cluster's present level, which every member supports.
     #[serde(default)]
+    #[schema(required)]
     pub level: u32,
-    /// The version of the directory that names the members; 0 from a manager of the first release.
+    /// The version of the directory that names the members; 0 from a manager of level 1.
     #[serde(default)]
     pub directory: u64,
     /// Members whose state was found to differ since this manager started.
@@ -43,22 +48,23 @@ pub struct NodeStatus {
     pub groups: Vec<GroupStatus>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct Diverged {
     pub one: u64,
     pub other: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Member {
     pub node: u64,
     pub name: String,
     pub grpc: String,
     #[serde(default)]
+    #[schema(required)]
     pub sip: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct GroupStatus {
     /// 0 is the system group.
     pub group: u32,
@@ -72,11 +78,12 @@ pub struct GroupStatus {
     pub snapshot: u64,
     /// Voters.
     #[serde(default)]
+    #[schema(required)]
     pub voters: Vec<u64>,
     pub counts: GroupCounts,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct GroupCounts {
     pub presentities: u64,
     pub publications: u64,
@@ -89,38 +96,41 @@ pub struct GroupCounts {
 }
 
 /// `GET /v1/members`, and the response to a change of a member.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Members {
     pub members: Vec<MemberState>,
     /// Removed names. They can join again after they are added.
     pub removed: Vec<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct MemberState {
     pub node: u64,
     pub name: String,
+    /// `host:port` of its gRPC server.
     pub grpc: String,
+    /// `host:port` at which dispatchers reach it.
     pub sip: String,
-    /// "voter", "learner", "drained" or "leaving".
+    /// A learner has joined and does not vote in every group yet; a drained member votes, and leads and serves nothing.
+    #[schema(pattern = "voter|learner|drained|leaving")]
     pub state: String,
     /// Why it does not answer; empty otherwise.
     pub error: String,
 }
 
 /// How far an upgrade is: `GET /v1/upgrade`, and `POST /v1/upgrade/finish` when it is done.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeStatus {
     /// The cluster's present level.
     pub level: u32,
     /// The level that it can be raised to now; 0 if there is none.
     pub next: u32,
-    /// Why it cannot be raised though some members support more; empty otherwise.
+    /// Why it cannot be raised though some members support more, with the names of the members; empty otherwise.
     pub prevented: String,
     pub members: Vec<MemberSupport>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct MemberSupport {
     pub node: u64,
     pub name: String,

@@ -1,13 +1,17 @@
 //! Connectors, which report presence to other systems.
 
+use std::collections::BTreeMap;
+
 use presence::time::Timestamp;
 use proto::v1;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use utoipa::ToSchema;
 
 /// `GET /v1/connectors`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Connectors {
+    #[schema(value_type = Vec<ConnectorFields>)]
     pub connectors: Vec<Connector>,
 }
 
@@ -20,9 +24,65 @@ pub struct Connector {
     pub state: ConnectorState,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// A connector, with the settings of its kind. It can be changed and sent back.
+// The description of `Connector`. The managers parse the settings; a test of `ctl` compares the names.
+#[derive(ToSchema)]
+#[schema(as = Connector)]
+#[serde(deny_unknown_fields)]
+#[expect(dead_code, reason = "only its schema is used")]
+pub(crate) struct ConnectorFields {
+    /// That of the path. States whose source has this name are not sent back.
+    name: Option<String>,
+    #[schema(pattern = "webhook|graph|http")]
+    kind: String,
+    /// The domains whose users are reported. Empty: all, for a tenant those of its token.
+    domains: Option<Vec<String>>,
+    /// Requests at a time; a tenant has at most 8.
+    #[schema(default = 8)]
+    connections: Option<u32>,
+    /// Users whose state may wait; a tenant has at most 100,000.
+    #[schema(default = 100_000)]
+    presentities: Option<u32>,
+    /// For `http` with placeholders after the host.
+    url: Option<String>,
+    /// Of `webhook` and `graph`.
+    #[schema(write_only)]
+    secret: Option<String>,
+    /// Of `webhook`: signs too. An empty text removes it.
+    #[schema(write_only)]
+    previous_secret: Option<String>,
+    /// Of `graph`: a domain or the id of the tenant.
+    tenant: Option<String>,
+    /// Of `graph`: the id of the application.
+    client_id: Option<String>,
+    /// Of `graph`: the user principal name.
+    #[schema(default = "{user}@{domain}")]
+    user: Option<String>,
+    /// Of `graph`.
+    #[schema(default = 15)]
+    expiration_minutes: Option<u32>,
+    /// Of `graph`.
+    login_url: Option<String>,
+    /// Of `http`.
+    #[schema(default = "POST")]
+    method: Option<String>,
+    /// Of `http`: an object of texts. Answers have null for each value.
+    headers: Option<BTreeMap<String, Value>>,
+    /// Of `http`: the body, whose texts are templates.
+    json: Option<Value>,
+    /// Of `http`, instead of `json`.
+    form: Option<BTreeMap<String, String>>,
+    /// Of `graph`: an array of the statuses that Teams shows. Of `http`: an object with other names for statuses.
+    statuses: Option<Value>,
+    #[schema(nullable = false)]
+    state: Option<ConnectorState>,
+}
+
+/// The deliveries of a connector; ignored in a request.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ConnectorState {
-    /// `file` or `api`.
+    /// The settings file of the managers, or this API.
+    #[schema(pattern = "file|api")]
     pub defined_in: String,
     /// Why it does not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,6 +91,7 @@ pub struct ConnectorState {
     pub waiting: u64,
     /// The time of the last delivery by one of the present leaders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
     pub last_delivery: Option<String>,
     /// Why the last delivery failed. Removed by the next success.
     #[serde(default, skip_serializing_if = "Option::is_none")]

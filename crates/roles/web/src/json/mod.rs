@@ -1,7 +1,7 @@
 //! The JSON types of the API, used by `api` and `vedette ctl`.
 //!
-//! The field names are an interface of other programs: fields are added, never renamed. `openapi.json` documents
-//! them, and a test compares both.
+//! The field names are an interface of other programs: fields are added, never renamed. Their comments are
+//! the descriptions in `openapi.json`.
 
 /// Converts a message of the managers that has the same fields.
 macro_rules! from_message {
@@ -21,6 +21,7 @@ mod presence;
 mod typed;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 pub use cluster::*;
 pub use connectors::*;
@@ -29,8 +30,14 @@ pub use presence::*;
 pub use typed::whole_in;
 
 /// The body of every error.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Refusal {
+    /// What is wrong.
     pub error: String,
+    /// What to do about it.
     pub hint: String,
 }
+
+/// An object whose fields the manual describes.
+#[derive(ToSchema)]
+pub(crate) struct Object {}

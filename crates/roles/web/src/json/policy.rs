@@ -1,10 +1,13 @@
 //! Rules, lists, and why a watcher sees what it sees.
 
+use std::collections::BTreeMap;
+
 use proto::v1;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// `GET` and `PUT /v1/lists/{uri}`: a list to which phones subscribe under its address.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The address of the list; ignored in a request.
@@ -12,22 +15,29 @@ pub struct List {
     pub list: String,
     /// The addresses of people, or of other lists.
     pub entries: Vec<String>,
+    /// The names that phones show, by the address of the entry. A response has them if the request has, or `?names=true`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, String>,
 }
 
 /// `GET /v1/rules/{uri}`: who may see what of a presentity, or of the users of a domain whose own rules do not match.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Rules {
     /// An address, or a domain as `@vedette.test`.
     pub owner: String,
     pub rules: Vec<Rule>,
+    /// An XCAP client stored the rules. With `manager.confirm_unlisted_watchers` a watcher whom no rule matches waits for approval.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_client: bool,
 }
 
 fn everybody() -> Vec<String> {
     vec!["*".to_owned()]
 }
 
-/// A rule; `PUT /v1/rules/{uri}/{id}`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// Rules that name a watcher decide before those about domains and everybody. Of several that match, the highest handling counts,
+/// and the watcher sees what any of them shows.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
     /// Ignored in a request, whose path has it.
@@ -40,9 +50,10 @@ pub struct Rule {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub except: Vec<String>,
     /// `allow`, `polite-block` (the presentity seems to be offline), `confirm` (the watcher waits) or `block`.
+    #[schema(pattern = "allow|polite-block|confirm|block")]
     pub handling: String,
-    /// What the watcher sees: `everything`, or some of `availability`, `activities`, `note`, `mood`, ...; and `location`. Absent with
-    /// `allow`: everything.
+    /// What the watcher sees: `everything`, or some of `availability`, `activities`, `note`, `mood`, `place-type`, `sphere`, ...; and
+    /// `location`. Absent with `allow`: everything; empty: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shows: Option<Vec<String>>,
     /// The rule applies while the presentity is in one of these spheres, such as `work`.
@@ -51,7 +62,7 @@ pub struct Rule {
     /// RFC 3339; the rule applies from then on.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub from: String,
-    /// The rule applies until then.
+    /// RFC 3339; the rule applies until then.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub until: String,
     /// The rule has conditions or permissions that only XCAP can change.
@@ -60,15 +71,15 @@ pub struct Rule {
 }
 
 /// `GET /v1/explain`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Explanation {
     pub watcher: String,
     pub presentity: String,
-    /// `self`, `tenant`, `rule`, `default-rule` or `no-rule`.
+    #[schema(pattern = "self|tenant|rule|default-rule|no-rule")]
     pub decided_by: String,
     /// The ids of the rules that matched.
     pub rules: Vec<String>,
-    /// `allow`, `polite-block`, `confirm` or `block`.
+    #[schema(pattern = "allow|polite-block|confirm|block")]
     pub handling: String,
     /// The status that the watcher sees.
     pub status: String,
@@ -81,13 +92,13 @@ pub struct Explanation {
 }
 
 /// `GET /v1/call-decision`: what happens to a call.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CallDecision {
-    /// `ring`, `forward` or `refuse`.
+    #[schema(pattern = "ring|forward|refuse")]
     pub action: String,
     /// Where a forwarded call goes, a SIP or tel URI.
     pub target: String,
-    /// Why a call is refused.
+    /// Why a call is refused: the person's note if the caller may see it, or the name of the status.
     pub reason: String,
     /// Where a call that rings goes if the phone is busy; empty: nowhere.
     pub if_busy: String,
@@ -100,10 +111,11 @@ from_message!(CallDecision => CallDecision {
     action, target, reason, if_busy, if_unanswered, answer_seconds
 });
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ExplainedSubscription {
-    /// `active` or `pending`.
+    #[schema(pattern = "active|pending")]
     pub state: String,
+    /// The manager that notifies the watcher.
     pub owner_name: String,
     /// Seconds left.
     pub expires: u32,
@@ -115,9 +127,9 @@ pub struct ExplainedSubscription {
 }
 
 impl From<v1::ExplainedSubscription> for ExplainedSubscription {
-    fn from(held: v1::ExplainedSubscription) -> Self {
+    fn from(subscription: v1::ExplainedSubscription) -> Self {
         let v1::ExplainedSubscription { state, owner_name, expires, call_id, last_notify, is_list, .. } =
-            held;
+            subscription;
         ExplainedSubscription { state, owner_name, expires, call_id, last_notify, is_list }
     }
 }

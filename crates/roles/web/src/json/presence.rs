@@ -3,27 +3,31 @@
 use presence::time::Timestamp;
 use proto::v1;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::typed;
 
 /// `GET /v1/presence/{uri}`, and each event of `GET /v1/events`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PresentityState {
     pub presentity: String,
+    /// A log position, "index.offset".
+    #[schema(examples("812.3"))]
     pub position: String,
-    /// `open` or `closed`.
+    #[schema(pattern = "open|closed")]
     pub basic: String,
     pub notes: Vec<String>,
     pub activities: Vec<String>,
     /// The status with the highest precedence: `donotdisturb`, `on-the-phone`, ..., `unreachable`.
     #[serde(default)]
+    #[schema(required)]
     pub status: String,
     pub counts: PresentityCounts,
     /// The composed document, application/pidf+xml.
     pub document: String,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PresentityCounts {
     pub publications: u32,
     pub sources: u32,
@@ -31,17 +35,18 @@ pub struct PresentityCounts {
 }
 
 /// `GET /v1/watchers/{uri}`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Watchers {
     pub presentity: String,
     /// Live subscriptions.
     pub watchers: Vec<Watcher>,
     /// API clients that follow the presentity.
     #[serde(default)]
+    #[schema(required)]
     pub followers: Vec<Follower>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Follower {
     /// The address; empty if unknown.
     pub program: String,
@@ -51,13 +56,13 @@ pub struct Follower {
 }
 
 /// `GET /v1/presence/{uri}/sources`: the live sources of a presentity.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Sources {
     pub presentity: String,
     pub sources: Vec<Source>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Source {
     /// The name of an API source, or `phone` and its address.
     pub source: String,
@@ -72,50 +77,57 @@ pub struct Source {
     pub contacts: Vec<Contact>,
     /// Seconds left; 0 for a source that stays until it is removed.
     pub expires: u32,
-    /// The log position of its document.
+    /// The log position of its document, "index.offset".
+    #[schema(examples("812.3"))]
     pub position: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Watcher {
     pub watcher: String,
     pub event: String,
+    #[schema(pattern = "active|pending|terminated")]
     pub state: String,
     /// Seconds left.
     pub expires: u32,
     /// The node that notifies this watcher.
     pub owner: u64,
     #[serde(default)]
+    #[schema(required)]
     pub owner_name: String,
     pub call_id: String,
-    /// As set by billing; else empty.
+    /// As set by billing; absent otherwise.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tenant: String,
 }
 
-/// The body of `PUT /v1/presence/{uri}/sources/{id}`. An unknown field is refused, because with a misspelt `expires`
+/// A status, contacts, or both; or a mailbox. An unknown field is refused, because with a misspelt `expires`
 /// the source would never expire.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetSource {
-    /// Empty: only `contacts` are set.
+    /// A status name: `available`, `away`, `busy`, `donotdisturb`, ... Empty or absent: only `contacts` are set.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub status: String,
+    /// At most 1,024 bytes.
     #[serde(default)]
     pub note: String,
     /// Seconds until the source is dropped; 0, as when absent, keeps it until it is removed. At most a year.
     #[serde(default, deserialize_with = "typed::whole")]
+    #[schema(value_type = u32, maximum = 31622400)]
     pub expires: u64,
     /// Other contacts of the presentity. Each makes it reachable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 8, example = json!([{ "uri": "tel:+4930123456", "priority": 0.8 }]))]
     pub contacts: Vec<Contact>,
     /// The presentity's voicemail, instead of a status and contacts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub mailbox: Option<Mailbox>,
 }
 
-/// The number of voice messages.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+/// The number of voice messages, for phones that subscribe to `message-summary`.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Mailbox {
     #[serde(default)]
@@ -124,39 +136,46 @@ pub struct Mailbox {
     pub old: u32,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Contact {
     /// `tel:+4930123456`, `sip:alice@mobile.example.com`.
+    #[schema(examples("tel:+4930123456"))]
     pub uri: String,
     /// From 0 to 1 in steps of 0.001; the highest is tried first.
     #[serde(default, deserialize_with = "typed::real")]
+    #[schema(minimum = 0, maximum = 1, default = 0)]
     pub priority: f64,
 }
 
 /// The response to a PUT or DELETE of a source.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct SourceChanged {
     pub presentity: String,
     pub source: String,
+    /// A log position, "index.offset".
+    #[schema(examples("812.3"))]
     pub position: String,
 }
 
 /// `GET /v1/history/{uri}`, oldest first.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct History {
     pub presentity: String,
     pub changes: Vec<Change>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Change {
+    /// A log position, "index.offset".
+    #[schema(examples("812.3"))]
     pub position: String,
     /// RFC 3339, in UTC, by the log's clock.
+    #[schema(format = DateTime)]
     pub at: String,
     /// The name of an API source, or `phone` and its address.
     pub source: String,
-    /// `said`, `removed` or `expired`.
+    #[schema(pattern = "said|removed|expired")]
     pub what: String,
     /// The status name; empty if the document contained none.
     pub status: String,
@@ -166,7 +185,7 @@ pub struct Change {
 }
 
 /// The body of `POST /v1/feature-codes/{code}`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FeatureCode {
     /// The account whose status is set.
@@ -180,11 +199,13 @@ pub struct FeatureCode {
 }
 
 /// The response to a feature code.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Dialled {
     pub account: String,
     /// The status that is set now.
     pub status: String,
+    /// A log position, "index.offset".
+    #[schema(examples("812.3"))]
     pub position: String,
 }
 

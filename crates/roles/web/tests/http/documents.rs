@@ -68,6 +68,7 @@ async fn an_explanation_has_the_last_notify_from_the_owner() {
 
 const ROOT: &str = "/xcap-root";
 const LISTS: &str = "/xcap-root/resource-lists/users/sip:alice@vedette.test/index";
+const LISTS_TYPE: &str = "application/resource-lists+xml";
 const DIGEST: &str =
     "Digest username=\"alice\", realm=\"vedette.test\", nonce=\"n\", uri=\"/\", response=\"right\"";
 const FRIENDS: &str = "<resource-lists xmlns=\"urn:ietf:params:xml:ns:resource-lists\"><list name=\"friends\">\
@@ -86,7 +87,7 @@ async fn an_xcap_client_logs_in_by_digest_and_changes_single_elements() {
     assert_eq!(stranger.status(), StatusCode::UNAUTHORIZED);
     assert!(stranger.headers()[header::WWW_AUTHENTICATE].to_str().unwrap().starts_with("Digest realm="));
 
-    let made = xcap(&api, Method::PUT, LISTS, "application/resource-lists+xml", FRIENDS).await;
+    let made = xcap(&api, Method::PUT, LISTS, LISTS_TYPE, FRIENDS).await;
     assert_eq!(made.status(), StatusCode::CREATED);
     let tag = made.headers()[header::ETAG].clone();
     let carol = format!(
@@ -108,7 +109,7 @@ async fn an_xcap_client_logs_in_by_digest_and_changes_single_elements() {
 #[tokio::test]
 async fn the_lists_to_which_a_user_can_subscribe_are_made_from_its_documents() {
     let (manager, api) = Api::with_manager().await;
-    xcap(&api, Method::PUT, LISTS, "application/resource-lists+xml", FRIENDS).await;
+    xcap(&api, Method::PUT, LISTS, LISTS_TYPE, FRIENDS).await;
     let reference = format!("http://{}{LISTS}/~~/resource-lists/list%5B@name=%22friends%22%5D", api.address);
     let services = format!(
         "<rls-services xmlns=\"urn:ietf:params:xml:ns:rls-services\"><service uri=\"sip:buddies@vedette.test\">\
@@ -119,17 +120,119 @@ async fn the_lists_to_which_a_user_can_subscribe_are_made_from_its_documents() {
     let made = xcap(&api, Method::PUT, &path, "application/rls-services+xml", &services).await;
 
     assert_eq!(made.status(), StatusCode::CREATED, "{}", made.text().await.unwrap());
-    assert_eq!(
-        manager.document("sip:alice@vedette.test", "own-lists"),
-        "buddies@vedette.test bob@vedette.test"
-    );
+    let own_lists = || manager.document("sip:alice@vedette.test", "own-lists");
+    assert_eq!(own_lists(), "buddies@vedette.test bob@vedette.test");
+
+    let largest = xcap(&api, Method::PUT, LISTS, LISTS_TYPE, &named_friends(2_000)).await;
+    let too_long = xcap(&api, Method::PUT, LISTS, LISTS_TYPE, &named_friends(2_001)).await;
+
+    assert_eq!((largest.status(), too_long.status()), (StatusCode::OK, StatusCode::CONFLICT));
+    assert!(too_long.text().await.unwrap().contains("has 2001 entries; the limit is 2000"));
+    assert_eq!(own_lists().matches("<display-name>Friend ").count(), 2_000);
+}
+
+#[tokio::test]
+async fn a_request_for_another_name_neither_reads_nor_changes_the_document() {
+    let (_manager, api) = Api::with_manager().await;
+    let own = LISTS.replace("index", "contacts.xml");
+    let status =
+        async |method, path| xcap(&api, method, path, LISTS_TYPE, &named_friends(1)).await.status().as_u16();
+
+    xcap(&api, Method::PUT, &own, LISTS_TYPE, FRIENDS).await;
+
+    assert_eq!(status(Method::GET, LISTS).await, 404);
+    assert_eq!(status(Method::PUT, LISTS).await, 409);
+    assert_eq!(status(Method::DELETE, LISTS).await, 404);
+    assert_eq!(xcap(&api, Method::GET, &own, "", "").await.text().await.unwrap(), FRIENDS);
+    assert_eq!((status(Method::DELETE, &own).await, status(Method::PUT, LISTS).await), (200, 201));
+}
+
+#[tokio::test]
+async fn a_get_obeys_its_conditions_and_a_wrong_password_gets_a_challenge() {
+    let (_manager, api) = Api::with_manager().await;
+    xcap(&api, Method::PUT, LISTS, LISTS_TYPE, FRIENDS).await;
+    let get = |path, digest: &str| {
+        api.http.request(Method::GET, api.url(path)).header(header::AUTHORIZATION, digest)
+    };
+
+    for path in [LISTS, "/xcap-root/xcap-caps/global/index"] {
+        let tag =
+            get(path, DIGEST).send().await.unwrap().headers()[header::ETAG].to_str().unwrap().to_owned();
+        for (condition, tag, expected) in [
+            (header::IF_MATCH, &*tag, 200),
+            (header::IF_MATCH, "\"other\"", 412),
+            (header::IF_NONE_MATCH, &*tag, 304),
+            (header::IF_NONE_MATCH, "\"other\"", 200),
+        ] {
+            let response = get(path, DIGEST).header(condition, tag).send().await.unwrap();
+            assert_eq!(response.status().as_u16(), expected, "{path} {tag}");
+        }
+    }
+    let wrong = get(LISTS, &DIGEST.replace("right", "wrong")).send().await.unwrap();
+    assert_eq!(wrong.status(), StatusCode::UNAUTHORIZED);
+    assert!(wrong.headers()[header::WWW_AUTHENTICATE].to_str().unwrap().starts_with("Digest realm="));
+}
+
+#[tokio::test]
+async fn a_change_by_the_api_keeps_the_name_the_lists_and_the_meaning_of_a_clients_rules() {
+    let (_manager, api) = Api::with_manager().await;
+    let path = "/xcap-root/org.openmobilealliance.pres-rules/users/sip:alice@vedette.test/pres-rules";
+    let by_list = |user: &str| {
+        format!(
+            "<ruleset xmlns='urn:ietf:params:xml:ns:common-policy'><rule id='friends'><conditions>\
+             <external-list xmlns='urn:oma:xml:xdm:common-policy'><entry anc='http://x{}/~~/resource-lists/list'/>\
+             </external-list></conditions></rule></ruleset>",
+            LISTS.replace("alice", user)
+        )
+    };
+    let put = async |user| {
+        xcap(&api, Method::PUT, path, "application/auth-policy+xml", &by_list(user)).await.status()
+    };
+    assert_eq!((put("bob").await, put("alice").await), (StatusCode::CONFLICT, StatusCode::CREATED));
+
+    json(send(&api, Method::PUT, &format!("{RULES}/all"), json!({"handling": "block"})).await).await;
+    let edited = xcap(&api, Method::GET, path, "", "").await.text().await.unwrap();
+    json(send(&api, Method::DELETE, &format!("{RULES}/all"), json!(null)).await).await;
+    json(send(&api, Method::DELETE, &format!("{RULES}/friends"), json!(null)).await).await;
+
+    assert!(edited.contains("/~~/resource-lists/list") && edited.ends_with("</cr:ruleset>\n"), "{edited}");
+    let left = json(send(&api, Method::GET, RULES, json!(null)).await).await;
+    assert_eq!(left, json!({"owner": "sip:alice@vedette.test", "rules": [], "from_client": true}));
+    let other = xcap(&api, Method::GET, &path.replace("test/pres-rules", "test/index"), "", "").await;
+    assert_eq!(other.status(), StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn a_list_has_two_thousand_names_for_the_clients_that_ask_for_them() {
+    let (_manager, api) = Api::with_manager().await;
+    let path = "/v1/lists/team@vedette.test";
+    let entries: Vec<_> = (0..2_000).map(|number| format!("sip:first.last{number}@vedette.test")).collect();
+    let names: serde_json::Map<_, _> =
+        entries.iter().map(|uri| (uri.clone(), json!("First <&> Last"))).collect();
+    let list = json!({"list": "sip:team@vedette.test", "entries": entries, "names": names});
+
+    let stored = json(send(&api, Method::PUT, path, list.clone()).await).await;
+    let with_names = json(send(&api, Method::GET, &format!("{path}?names=true"), json!(null)).await).await;
+    let without = json(send(&api, Method::GET, path, json!(null)).await).await;
+    let stray = json!({"entries": ["a@vedette.test"], "names": {"b@vedette.test": "B"}});
+
+    assert!(stored == list && with_names == list);
+    assert!(without == json!({"list": "sip:team@vedette.test", "entries": entries}));
+    assert_eq!(send(&api, Method::PUT, path, stray).await.status(), StatusCode::BAD_REQUEST);
+}
+
+fn named_friends(count: usize) -> String {
+    let entry = |number| {
+        format!("<entry uri='sip:{number}@vedette.test'><display-name>Friend {number}</display-name></entry>")
+    };
+    FRIENDS.replace("<entry uri=\"sip:bob@vedette.test\"/>", &(0..count).map(entry).collect::<String>())
 }
 
 #[tokio::test]
 async fn an_xcap_refusal_has_the_conflict_and_others_have_no_access() {
     let (_manager, api) = Api::with_manager().await;
 
-    let bad = xcap(&api, Method::PUT, LISTS, "application/resource-lists+xml", "<resource-lists").await;
+    let bad = xcap(&api, Method::PUT, LISTS, LISTS_TYPE, "<resource-lists").await;
     let of_bob = LISTS.replace("alice", "bob");
     let foreign = xcap(&api, Method::GET, &of_bob, "", "").await;
     let capabilities = api.get("/xcap-root/xcap-caps/global/index").await;

@@ -1,0 +1,181 @@
+//! Every route of the API: its handler, and what the OpenAPI document and the front page say about it.
+
+use facts::Fact;
+use serde_json::json;
+
+use super::{CallState, calendars, calls, cluster, connectors, history, policy, presence, rules};
+use crate::events;
+use crate::json::{self as types, Object};
+use crate::openapi::{self, Route, TEXT};
+
+const NDJSON: &str = "application/x-ndjson";
+const CSV: &str = "text/csv";
+
+pub fn routes(call_state: CallState) -> Vec<Route> {
+    [of_presence(call_state), of_documents(), of_cluster(), of_server()].into_iter().flatten().collect()
+}
+
+// The tables are not formatted by rustfmt, which gives up on calls with long texts.
+#[rustfmt::skip]
+fn of_presence(call_state: CallState) -> Vec<Route> {
+    let source = "Names the source within the presentity, in 1 to 128 bytes: `portal`, `calendar`. The status of `portal` (also \
+        `portal:NAME`), `ctl` and `feature-code` is one that a person chose: it outweighs those of phones and other sources, except \
+        calls and do not disturb.";
+    let (text, recorded) = (json!({ "type": "string" }), "The change is recorded.");
+    vec![
+        Route::new("GET /v1/presence/{uri} presence", presence::presence, "What the watchers of a presentity see")
+            .open().query::<presence::Consistency>().returns::<types::PresentityState>("")
+            .answers(200, &["application/pidf+xml"], "The composed state; as `application/pidf+xml` the document alone."),
+        Route::new("GET /v1/watchers/{uri} watchers", presence::watchers, "Who watches a presentity")
+            .open().returns::<types::Watchers>("The subscriptions."),
+        Route::new("GET /v1/presence/{uri}/sources sources", presence::sources, "The live sources of a presentity\n\
+            What programs set and phones publish at present; what watchers see is composed of it.")
+            .open().returns::<types::Sources>("Programs by their names, then phones."),
+        Route::new("PUT /v1/presence/{uri}/sources/{id} setSource", presence::set_source, "Set one source\n\
+            Replaces the earlier state of the same source. Answered once it is on the disks of a majority.")
+            .segment("id", source).takes::<types::SetSource>(json!({ "status": "away", "note": "Lunch", "expires": 3600 }))
+            .returns::<types::SourceChanged>(recorded),
+        Route::new("DELETE /v1/presence/{uri}/sources/{id} removeSource", presence::remove_source, "Remove one source\n\
+            Removing what is not there is no error.")
+            .segment("id", source).returns::<types::SourceChanged>(recorded),
+        Route::new("GET /v1/events events", events::follow, "Changes, live: ?presentity={uri}\n\
+            Server-sent events. Each has as its data the present PresentityState of one presentity; states in between may be \
+            skipped, the last never. A stream ends when the server or the right to read does; `retry:` says when to come back. With \
+            the id of the last event seen, only newer states are sent. An id of another stream is ignored.")
+            .open().answers(200, &["text/event-stream"], "Events, each with `id` and `data`.")
+            .parameter(json!({ "name": "presentity", "in": "query", "required": true, "schema": { "type": "array", "items": text },
+                "description": "One to 32 addresses, a parameter each." }))
+            .parameter(json!({ "name": "after", "in": "query", "schema": text,
+                "description": "The id of an event of the same presentities; for a single one also a `position`." }))
+            .parameter(json!({ "name": "Last-Event-ID", "in": "header", "schema": text,
+                "description": "As `after`, and instead of it; browsers send it by themselves." })),
+        Route::new("GET /v1/history/{uri} history", history::history, "The past changes of a presentity, with source and time")
+            .open().query::<history::HistoryQuery>().returns::<types::History>("").answers(200, &[NDJSON, CSV], "Oldest first."),
+        Route::new("DELETE /v1/history/{uri} deleteHistory", history::delete, "Delete what was recorded of a presentity\n\
+            At all managers; those that are down delete it later. The present state stays, and later changes are recorded.")
+            .answers(204, &[], "The deletion is recorded."),
+        Route::new("GET /v1/history exportHistory", history::export, "The recorded changes of everybody\n\
+            Sorted by day (UTC), presentity and time. Needs a token, also where reading is open; that of a tenant opens its domains. \
+            A manager serves four exports at a time.")
+            .query::<history::ExportQuery>()
+            .answers(200, &[CSV, NDJSON], "A stream of any length. After an error the connection is closed before its end."),
+        Route::new("POST /v1/feature-codes/{code} dial", presence::dial, "A feature code, from a voice menu")
+            .segment("code", "What was dialled, percent-encoded: `%2A48`, or `%2A485` with the digit.")
+            .takes::<types::FeatureCode>(json!({ "account": "alice@vedette.test", "digit": "5" }))
+            .returns::<types::Dialled>("The status is set."),
+        Route::new("GET /call_state.htm callState", async move |service, peer, query, request| call_state.handle(service, peer, query, request).await,
+            "A PBX reports a call: ?domain=&user=&password=&number=\n\
+            With a number the user is on the phone; without one, or with an empty one, the call has ended. Watchers do not see the \
+            number unless the operator permits it. Answers are one line of text.")
+            .public().query::<super::call_state::Question>().answers(200, &[TEXT], "Recorded.")
+            .answers(400, &[TEXT], "The parameters are not understood, or the user's domain is not served.")
+            .answers(403, &[TEXT], "Wrong user or password; nothing is changed.").answers(405, &[TEXT], "Only GET is understood.")
+            .answers(429, &[TEXT], "Too many requests, or too many wrong passwords.").answers(503, &[TEXT], "No manager is available, or billing does not answer.")
+            .answers(504, &[TEXT], "Whether it was recorded is not known."),
+    ]
+}
+
+#[rustfmt::skip]
+fn of_documents() -> Vec<Route> {
+    let rule = "Letters, digits, `-`, `_` and `.`; begins with a letter.";
+    let connector = "1 to 64 letters, digits, `-`, `_` or `.`";
+    vec![
+        Route::new("GET /v1/explain explain", policy::explain, "Why a watcher sees what it sees: ?watcher=&presentity=")
+            .query::<policy::Watching>().returns::<types::Explanation>("The decision, the document and the subscriptions."),
+        Route::new("GET /v1/rules/{uri} rules", rules::rules, "Who may see what\n\
+            The address may be a domain, as `@vedette.test`: its rules count for users without a rule that matches.")
+            .returns::<types::Rules>("In the order of the document."),
+        Route::new("PUT /v1/rules/{uri}/{id} setRule", rules::set_rule, "Set a rule")
+            .segment("id", rule).takes::<types::Rule>(json!({ "watchers": ["bob@vedette.test"], "handling": "allow" }))
+            .max_body(Fact::List.max_bytes()).returns::<types::Rules>("All rules."),
+        Route::new("DELETE /v1/rules/{uri}/{id} removeRule", rules::remove_rule, "Remove a rule")
+            .segment("id", rule).returns::<types::Rules>("The rules that are left."),
+        Route::new("GET /v1/lists/{uri} list", policy::list, "A list to which phones subscribe")
+            .query::<policy::ListQuery>().returns::<types::List>("The list."),
+        Route::new("PUT /v1/lists/{uri} setList", policy::set_list, "Set a list")
+            .takes::<types::List>(json!({ "entries": ["bob@vedette.test"], "names": { "bob@vedette.test": "Bob" } }))
+            .max_body(Fact::List.max_bytes()).returns::<types::List>("The list."),
+        Route::new("DELETE /v1/lists/{uri} removeList", policy::remove_list, "Remove a list").answers(204, &[], "There is no list."),
+        Route::new("GET /v1/call-rules/{uri} callRules", calls::rules, "What happens to a user's calls")
+            .returns::<Object>("The rules; `{}` if there are none."),
+        Route::new("PUT /v1/call-rules/{uri} setCallRules", calls::set_rules, "Set the call rules\n\
+            Forwards per status, do not disturb with hours, and callers that ring through. The manual has all fields: docs/calls.md.")
+            .takes::<Object>(json!({ "forward": { "default": { "busy": "201", "no_answer": "201" } } }))
+            .returns::<Object>("The rules in their full form."),
+        Route::new("DELETE /v1/call-rules/{uri} removeCallRules", calls::remove_rules, "Remove the call rules")
+            .answers(204, &[], "There are no rules."),
+        Route::new("GET /v1/call-decision decideCall", calls::decide, "What happens to a call: ?called=&caller=\n\
+            By the status and the call rules of the called user, for PBXs that ask before they let a phone ring.")
+            .query::<calls::Call>().returns::<types::CallDecision>("The decision."),
+        Route::new("GET /v1/calendars/{uri} calendar", calendars::calendar, "The calendar of a user")
+            .returns::<Object>("Its URL, or the meetings of the file that was sent."),
+        Route::new("PUT /v1/calendars/{uri} setCalendar", calendars::set_calendar, "Let meetings set the status of a user\n\
+            An iCalendar file of up to 1 MiB, of which the next 250 meetings within a year are kept; or JSON with a URL, which is \
+            read every quarter of an hour.")
+            .query::<calendars::Options>().takes::<Object>(json!({ "url": "https://example.com/alice.ics", "do_not_disturb": true }))
+            .or_takes("text/calendar").max_body(calendar::MAX_BYTES)
+            .returns::<Object>("The calendar as it is stored; `passed_over` has the lines of a file that were not understood."),
+        Route::new("DELETE /v1/calendars/{uri} removeCalendar", calendars::remove_calendar, "Remove the calendar")
+            .answers(204, &[], "There is no calendar."),
+        Route::new("GET /v1/connectors connectors", connectors::connectors, "The connectors, which report presence to other systems\n\
+            An operator's token lists all, a tenant's those that report its own domains only.")
+            .returns::<types::Connectors>("The connectors with their deliveries."),
+        Route::new("GET /v1/connectors/{name} connector", connectors::connector, "A connector")
+            .segment("name", connector).returns::<types::ConnectorFields>("The connector with its deliveries."),
+        Route::new("PUT /v1/connectors/{name} setConnector", connectors::set_connector, "Set a connector\n\
+            Secrets and values of headers that are left out or null stay as they are, unless `url` leads to another server. 409: the \
+            name is taken, perhaps in the managers' settings file, or a domain has too many connectors.")
+            .segment("name", connector).returns::<types::ConnectorFields>("The connector without its secrets.")
+            .takes::<types::ConnectorFields>(json!({
+                "kind": "webhook", "url": "https://helpdesk.example/presence", "secret": "whsec_...", "domains": ["acme.example"] })),
+        Route::new("DELETE /v1/connectors/{name} removeConnector", connectors::remove_connector, "Remove a connector")
+            .segment("name", connector).answers(204, &[], "The connector does not exist any more."),
+    ]
+}
+
+#[rustfmt::skip]
+fn of_cluster() -> Vec<Route> {
+    let (name, changed) = ("The name of a manager, such as `manager-2`.", "The members after the change.");
+    vec![
+        Route::new("GET /v1/status status", cluster::status, "Members, groups, leaders, log positions\n\
+            Where reading needs a token, the operator's.")
+            .open().returns::<types::ClusterStatus>("Every member, whether it answers or not; every configured manager while no member is known."),
+        Route::new("GET /v1/members members", cluster::members, "The members of the cluster\nWhere reading needs a token, the operator's.")
+            .open().returns::<types::Members>("The managers that belong to the cluster, and the part that each takes."),
+        Route::new("PUT /v1/members/{name} addMember", cluster::add_member, "Take a member back\n\
+            Ends a drain or a removal that is under way, and lets a name join again that was removed. A manager with a new name joins \
+            by itself. Needs the operator's token.")
+            .segment("name", name).returns::<types::Members>(changed),
+        Route::new("POST /v1/members/{name}/drain drainMember", cluster::drain_member, "Drain a member\n\
+            For maintenance: it goes on voting, and leads and serves nothing until it starts again or is added. Needs the operator's token.")
+            .segment("name", name).returns::<types::Members>(changed),
+        Route::new("DELETE /v1/members/{name} removeMember", cluster::remove_member, "Remove a member\n\
+            It hands over what it leads and serves, and is out of the cluster some seconds later; until it is added it does not join \
+            again. Refused with 409 unless a majority of the others answers. Needs the operator's token.")
+            .segment("name", name).returns::<types::Members>("The members after the decision: this one is leaving."),
+        Route::new("GET /v1/upgrade upgrade", cluster::upgrade, "How far an upgrade of the managers is\n\
+            Where reading needs a token, the operator's.")
+            .open().returns::<types::UpgradeStatus>("The cluster's present level, and what the build of each member supports."),
+        Route::new("POST /v1/upgrade/finish finishUpgrade", cluster::finish_upgrade, "Finish an upgrade\n\
+            Raises the cluster's level to what every member supports; older releases cannot take part from then on. Refused with 409 \
+            while a member runs an older release or does not answer. Repeating it is harmless. Needs the operator's token.")
+            .returns::<types::UpgradeStatus>("The cluster's new level; the present one if no member supports more."),
+        Route::new("GET /v1/backup backup", cluster::backup, "A backup of the cluster\n\
+            One file from which `vedette restore` founds a new cluster. It holds every change that was acknowledged before, and no \
+            passwords. A manager takes one at a time. Needs the operator's token, also where reading is open.")
+            .answers(200, &["application/octet-stream"], "The file. `vedette restore` recognises a file that was cut off."),
+    ]
+}
+
+#[rustfmt::skip]
+fn of_server() -> Vec<Route> {
+    vec![
+        Route::new("GET / index", openapi::index, "The routes, for people").public().answers(200, &[TEXT], "A page of text."),
+        Route::new("GET /v1/openapi.json openapi", openapi::document, "This API for programs").public().returns::<Object>("OpenAPI 3.1."),
+        // Every role serves these; see `health`.
+        Route::described("GET /healthz health", "Whether the process runs").public().answers(200, &[TEXT], "It does."),
+        Route::described("GET /readyz ready", "Whether requests should be sent here")
+            .public().answers(200, &[TEXT], "They should.").answers(503, &[TEXT], "Why they should not."),
+        Route::described("GET /metrics metrics", "Metrics in the Prometheus text format").public().answers(200, &[TEXT], "All metrics."),
+    ]
+}
