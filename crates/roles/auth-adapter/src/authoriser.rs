@@ -16,7 +16,7 @@ use tracing::{info, warn};
 
 use crate::backend::{AccountChange, Backend, Failure};
 use crate::breaker::{Breaker, Permit};
-use crate::cache::{Cache, Found};
+use crate::cache::{Answers, Found};
 use crate::config::{Fallback, Rules};
 use crate::metrics;
 use crate::request::{AuthorisationRequest, CacheKey};
@@ -48,7 +48,7 @@ pub struct Authoriser {
 }
 
 struct State {
-    cache: Cache,
+    cache: Answers,
     breaker: Breaker,
     pending_calls: BTreeMap<CacheKey, PendingCall>,
     next_warning: sip::Instant,
@@ -86,7 +86,7 @@ impl Authoriser {
             );
         }
         let state = State {
-            cache: Cache::new(rules.cache_entries, rules.stale_for),
+            cache: Answers::new(rules.cache_entries, rules.stale_for),
             breaker: Breaker::new(rules.breaker),
             pending_calls: BTreeMap::new(),
             next_warning: sip::Instant(0),

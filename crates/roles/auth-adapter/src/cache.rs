@@ -1,13 +1,11 @@
 //! A cache of answers, of limited size.
 //!
-//! An answer is *fresh* for the time that billing set, then *stale*: used only while billing fails. There are two
-//! generations: when the young one is full it replaces the old one. A used entry moves to the young one, so recently
-//! used entries are kept.
+//! An answer is *fresh* for the time that billing set, then *stale*: used only while billing fails.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use limits::Cache;
 use placement::PresentityKey;
 use sip::Instant;
 
@@ -15,11 +13,9 @@ use crate::request::{AuthorisationRequest, CacheKey};
 use crate::response::CheckedResponse;
 
 #[derive(Debug)]
-pub struct Cache {
-    young: BTreeMap<CacheKey, Entry>,
-    old: BTreeMap<CacheKey, Entry>,
-    /// Entries of one generation, half of the limit. Evicted answers cost further calls.
-    generation: usize,
+pub struct Answers {
+    /// Evicted answers cost further calls.
+    entries: Cache<CacheKey, Entry>,
     stale_for: Duration,
     /// Incremented when all answers expire.
     expiry_count: u64,
@@ -45,29 +41,21 @@ pub enum Found {
     Stale(CheckedResponse),
 }
 
-impl Cache {
-    pub fn new(entries: usize, stale_for: Duration) -> Cache {
-        let generation = entries.div_ceil(2);
-        Cache {
-            young: BTreeMap::new(),
-            old: BTreeMap::new(),
-            generation,
-            stale_for,
-            expiry_count: 0,
-            gap_count: 0,
-        }
+impl Answers {
+    pub fn new(entries: usize, stale_for: Duration) -> Answers {
+        Answers { entries: Cache::new(entries), stale_for, expiry_count: 0, gap_count: 0 }
     }
 
     /// Returns an answer to this request, a fresh one rather than a stale one.
     pub fn find(&mut self, request: &AuthorisationRequest, now: Instant) -> Option<Found> {
-        let held = self.find_key(&request.key(), now);
-        if matches!(held, Some(Found::Fresh(..) | Found::Unconfirmed(..))) {
-            return held;
+        let for_any_digest = self.find_key(&request.key(), now);
+        if matches!(for_any_digest, Some(Found::Fresh(..) | Found::Unconfirmed(..))) {
+            return for_any_digest;
         }
         let with_digest = request.key_with_digest().and_then(|key| self.find_key(&key, now));
         match with_digest {
             Some(Found::Fresh(..) | Found::Unconfirmed(..)) => with_digest,
-            _ => held.or(with_digest),
+            _ => for_any_digest.or(with_digest),
         }
     }
 
@@ -76,30 +64,20 @@ impl Cache {
         let key = if answer.depends_on_digest { request.key_with_digest() } else { Some(request.key()) };
         if let Some(key) = key.filter(|_| !answer.lifetime().is_zero()) {
             let fresh_until = now + answer.lifetime();
-            self.keep(
-                key,
-                Entry {
-                    answer: answer.clone(),
-                    expiry_count: self.expiry_count,
-                    gap_count: self.gap_count,
-                    fresh_until,
-                },
-            );
+            let Answers { expiry_count, gap_count, .. } = *self;
+            self.entries.insert(key, Entry { answer: answer.clone(), expiry_count, gap_count, fresh_until });
         }
     }
 
     /// Removes the answers for a changed account. They are known to be wrong, so they do not become stale.
     pub fn forget(&mut self, account: &PresentityKey) {
-        for generation in [&mut self.young, &mut self.old] {
-            generation.extract_if(keys_of(account), |_, _| true).for_each(drop);
-        }
+        self.entries.remove_range(keys_of(account));
     }
 
     /// Returns whether there is an answer, of any age, that grants this account something. A denial may concern an
     /// account that does not exist.
     pub fn has_granted(&self, account: &PresentityKey) -> bool {
-        let mut held = [&self.young, &self.old].into_iter().flat_map(|held| held.range(keys_of(account)));
-        held.any(|(_, entry)| entry.answer.is_grant())
+        self.entries.range(keys_of(account)).any(|(_, entry)| entry.answer.is_grant())
     }
 
     /// Makes all answers stale, because any account may have changed.
@@ -113,14 +91,11 @@ impl Cache {
     }
 
     pub fn len(&self) -> usize {
-        self.young.len() + self.old.len()
+        self.entries.len()
     }
 
     fn find_key(&mut self, key: &CacheKey, now: Instant) -> Option<Found> {
-        if let Some(entry) = self.old.remove(key) {
-            self.keep(key.clone(), entry);
-        }
-        let entry = self.young.get(key)?;
+        let entry = self.entries.get(key)?;
         let (answer, left) = (entry.answer.clone(), entry.fresh_until - now);
         if entry.expiry_count == self.expiry_count && !left.is_zero() {
             let is_doubtful = entry.gap_count != self.gap_count;
@@ -131,15 +106,6 @@ impl Cache {
             });
         }
         (now < entry.fresh_until + self.stale_for).then_some(Found::Stale(answer))
-    }
-
-    fn keep(&mut self, key: CacheKey, entry: Entry) {
-        if self.young.len() >= self.generation && !self.young.contains_key(&key) {
-            self.old = std::mem::take(&mut self.young);
-        }
-        // There must be only one answer for a key.
-        self.old.remove(&key);
-        self.young.insert(key, entry);
     }
 }
 
@@ -183,8 +149,8 @@ mod tests {
         answer(Decision::Verify, &"ab".repeat(16), 60)
     }
 
-    fn cache() -> Cache {
-        Cache::new(100, Duration::from_secs(600))
+    fn cache() -> Answers {
+        Answers::new(100, Duration::from_secs(600))
     }
 
     #[test]
