@@ -1,1 +1,181 @@
 //! Calls: the decision, the one status, and the keys of phones.
+
+use sip::{Message, Method, Name};
+
+use crate::phone::{PHONE, body, header, publish, statuses, subscribe, text, to_tag};
+use crate::policy::{one, rules};
+use crate::server::{SECRET, Server, udp};
+
+const ALICE: &str = "alice@lab.test";
+const FORWARD_TO_201: &str = r#"{"forward": {"default": {"always": "201"}}}"#;
+const EVERYTHING: &str =
+    "<pr:provide-persons><pr:all-persons/></pr:provide-persons><pr:provide-all-attributes/>";
+const DND: &str = r#"<presence xmlns="urn:ietf:params:xml:ns:pidf" xmlns:dm="urn:ietf:params:xml:ns:pidf:data-model" xmlns:rpid="urn:ietf:params:xml:ns:pidf:rpid" entity="sip:alice@lab.test"><tuple id="t"><status><basic>closed</basic></status></tuple><dm:person id="p"><rpid:activities><rpid:busy/></rpid:activities><dm:note>At the clinic</dm:note></dm:person></presence>"#;
+
+#[test]
+fn keys_and_programs_change_the_same_rules() {
+    let mut server = Server::open();
+    let mut keys = Keys::subscribe(&mut server);
+
+    let sent = server.store(ALICE, "call-rules", FORWARD_TO_201);
+    assert_eq!(shown(&mut server, &sent).as_deref(), Some("201"));
+    assert_eq!(keys.press(&mut server, Some("202")).as_deref(), Some("202"));
+    assert_eq!(forwarded_to(&mut server).as_deref(), Some("202"));
+    assert_eq!((keys.press(&mut server, None), forwarded_to(&mut server)), (None, None));
+
+    keys.press(&mut server, Some("203"));
+    let sent = server.store(ALICE, "call-rules", "");
+    assert_eq!((shown(&mut server, &sent), forwarded_to(&mut server)), (None, None));
+}
+
+#[test]
+fn a_repeated_key_does_not_undo_a_later_change() {
+    let mut server = Server::open();
+    let request = Keys::subscribe(&mut server).request(Some("202"));
+    server.receive(&udp(PHONE), &request);
+    server.store(ALICE, "call-rules", FORWARD_TO_201);
+
+    let repeated = server.receive(&udp(PHONE), &request.replacen(";rport", "again;rport", 1));
+
+    assert_eq!((statuses(&repeated), forwarded_to(&mut server).as_deref()), (vec![200], Some("201")));
+}
+
+#[test]
+fn a_refused_caller_learns_no_more_than_as_a_watcher() {
+    let mut server = Server::open();
+    server.receive(&udp(PHONE), &publish(1, "Event: presence\n", DND));
+    let reasons = |server: &mut Server| {
+        let callers = [
+            "bob@lab.test",
+            "carol@lab.test",
+            "dave@lab.test",
+            "eve@lab.test",
+            "anonymous@anonymous.invalid",
+        ];
+        callers.map(|caller| reason(server, &format!("sip:{caller}")))
+    };
+    assert_eq!(reasons(&mut server), ["At the clinic"; 5]);
+
+    let availability = "<pr:provide-services><pr:all-services/></pr:provide-services>";
+    let restricted = [
+        (&*one("bob"), "polite-block", ""),
+        (&one("carol"), "confirm", ""),
+        (&one("dave"), "allow", availability),
+        (&one("eve"), "block", ""),
+    ];
+    server.store(ALICE, "pres-rules", &rules(&restricted));
+
+    assert_eq!(reasons(&mut server), ["Temporarily Unavailable"; 5]);
+}
+
+#[test]
+fn presence_shows_do_not_disturb_while_calls_are_refused_in_every_status() {
+    const MINUTE: u64 = 60_000;
+    let mut server = Server::open();
+    let noted = DND.replace("closed", "open").replace("rpid:busy", "rpid:away");
+    server.receive(&udp(PHONE), &publish(1, "Event: presence\nExpires: 3600\n", &noted));
+    server.store(
+        ALICE,
+        "pres-rules",
+        &rules(&[(&one("carol"), "polite-block", ""), (&one("bob"), "allow", EVERYTHING)]),
+    );
+    server.subscribed(&subscribe(1, "", "Event: presence\nExpires: 3600\n"));
+    // The clock of the server begins at 00:16:40.
+    let hours = r#"{"time_zone": "UTC", "do_not_disturb": {"in_every_status": true, "hours": "0:20-0:30"}}"#;
+    let sent = server.store(ALICE, "call-rules", hours);
+    notified(&mut server, &sent);
+    // Returns whether the last NOTIFY shows do not disturb.
+    let after = |server: &mut Server, millis| {
+        let sent: Vec<_> = [millis, 1_000].into_iter().flat_map(|millis| server.advance(millis)).collect();
+        notified(server, &sent).map(|body| body.contains("donotdisturb"))
+    };
+
+    assert_ne!(after(&mut server, MINUTE), Some(true));
+    assert_eq!(after(&mut server, 3 * MINUTE), Some(true));
+    let reasons = ["sip:bob@lab.test", "sip:carol@lab.test"].map(|caller| reason(&mut server, caller));
+    assert_eq!(reasons, ["Do not disturb", "Temporarily Unavailable"]);
+    assert_eq!(after(&mut server, 5 * MINUTE), None);
+    assert_eq!(after(&mut server, 5 * MINUTE), Some(false));
+    assert_eq!(call(&mut server, "sip:bob@lab.test").status(), Some(200));
+
+    let sent = server.store(ALICE, "call-rules", r#"{"do_not_disturb": {"in_every_status": true}}"#);
+    notified(&mut server, &sent);
+    assert_eq!(after(&mut server, 1_000), Some(true));
+    let sent = server.store(ALICE, "call-rules", "");
+    notified(&mut server, &sent);
+    assert_eq!(after(&mut server, 1_000), Some(false));
+}
+
+/// The subscription of alice's phone to its keys.
+struct Keys {
+    to_tag: String,
+    cseq: u32,
+}
+
+impl Keys {
+    fn subscribe(server: &mut Server) -> Keys {
+        let (answer, _) = server.subscribed(&Keys::subscription(1, ""));
+        Keys { to_tag: to_tag(&answer), cseq: 1 }
+    }
+
+    fn subscription(cseq: u32, to_tag: &str) -> String {
+        let request = subscribe(cseq, to_tag, "Event: as-feature-event\nExpires: 600\n");
+        request.replace("<sip:bob@lab", "<sip:alice@lab").replace("Content-Length: 0", "Content-Length: ?")
+    }
+
+    /// Returns the request that forwards all calls to a target, or ends that.
+    fn request(&mut self, target: Option<&str>) -> String {
+        self.cseq += 1;
+        let (is_on, target) = (target.is_some(), target.unwrap_or_default());
+        let request = Keys::subscription(self.cseq, &self.to_tag)
+            .replace("Content-Length", "Content-Type: application/x-as-feature-event+xml\nContent-Length");
+        format!(
+            "{request}<SetForwarding><forwardingType>forwardImmediate</forwardingType>\
+             <activateForward>{is_on}</activateForward><forwardDN>{target}</forwardDN></SetForwarding>"
+        )
+    }
+
+    /// Returns the target that the key shows afterwards.
+    fn press(&mut self, server: &mut Server, target: Option<&str>) -> Option<String> {
+        let sent = server.receive(&udp(PHONE), &self.request(target));
+        assert_eq!(statuses(&sent), [200]);
+        shown(server, &sent)
+    }
+}
+
+/// Answers the NOTIFY among the messages and those that follow it. Returns the body of the last NOTIFY.
+fn notified(server: &mut Server, sent: &[Message]) -> Option<String> {
+    let notify = sent.iter().find(|sent| sent.is_request() && sent.method() == Method::Notify)?;
+    let following = server.receive_response(&udp(PHONE), notify, 200);
+    notified(server, &following).or(Some(body(notify)))
+}
+
+/// Returns the target on the key that forwards all calls, if the key is on.
+fn shown(server: &mut Server, sent: &[Message]) -> Option<String> {
+    let body = notified(server, sent).expect("a NOTIFY");
+    let key = body.split("--vedette").find(|part| part.contains("forwardImmediate")).expect("the key");
+    let target = || key.split_once("<forwardTo>").unwrap().1.split('<').next().unwrap().to_owned();
+    key.contains("<forwardStatus>true").then(target)
+}
+
+/// Asks about a call to alice, as a dispatcher does.
+fn call(server: &mut Server, caller: &str) -> Message {
+    static CALLS: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
+    let number = CALLS.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+    let question = format!(
+        "OPTIONS sip:{ALICE} SIP/2.0\nVia: SIP/2.0/TCP 127.0.0.1:7060;branch=z9hG4bKc{number}\nMax-Forwards: 70\n\
+         From: <{caller}>;tag=c\nTo: <sip:{ALICE}>\nCall-ID: call{number}\nCSeq: 1 OPTIONS\nContent-Length: 0\n\n"
+    );
+    server.receive_report(&question, SECRET).remove(0)
+}
+
+fn forwarded_to(server: &mut Server) -> Option<String> {
+    let answer = call(server, "sip:300@lab.test");
+    let target = || header(&answer, Name::Contact).replace("<sip:", "").replace("@lab.test>", "");
+    (answer.status() == Some(302)).then(target)
+}
+
+fn reason(server: &mut Server, caller: &str) -> String {
+    let answer = text(&call(server, caller));
+    answer.lines().next().and_then(|line| line.strip_prefix("SIP/2.0 480 ")).expect("a refusal").to_owned()
+}

@@ -230,7 +230,8 @@ fn the_do_not_disturb_key_of_a_phone_sets_the_status_and_follows_it() {
         .filter(|sent| sent.is_request())
         .for_each(|sent| drop(server.receive_response(&udp(PHONE), sent, 200)));
 
-    let off = server.receive(&udp(PHONE), &pressed(3, &to_tag(&on[0]), false));
+    let accepted = on.iter().find(|sent| !sent.is_request()).unwrap();
+    let off = server.receive(&udp(PHONE), &pressed(3, &to_tag(accepted), false));
     assert!(
         !notes(&off).contains("Do not disturb") && notes(&off).contains("<doNotDisturbOn>false<"),
         "{}",

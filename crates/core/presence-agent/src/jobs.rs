@@ -27,6 +27,7 @@ use crate::agent::Output;
 use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
+use crate::features::calls::quiet_hours::QuietHours;
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
 use crate::shard::{Capability, Effect, Outcome, Presentity};
@@ -48,6 +49,7 @@ pub(crate) struct Jobs {
     proposed: usize,
     calendars: Calendars,
     reports: Reports,
+    quiet_hours: QuietHours,
     mailboxes: Mailboxes,
     name_migration: NameMigration,
 }
@@ -115,6 +117,7 @@ pub(crate) trait Job {
 enum JobName {
     Calendars,
     Reports,
+    QuietHours,
 }
 
 /// What follows a visit.
@@ -125,7 +128,7 @@ pub(crate) enum Next {
     Nothing,
 }
 
-const JOBS: [JobName; 2] = [JobName::Calendars, JobName::Reports];
+const JOBS: [JobName; 3] = [JobName::Calendars, JobName::Reports, JobName::QuietHours];
 const RETRY: Duration = Duration::from_secs(2);
 /// A step scans until the end of the slot in which it has read this many presentities, and makes this many visits.
 const SCANNED: usize = 2_000;
@@ -147,6 +150,7 @@ impl Jobs {
             proposed: 0,
             calendars: Calendars::default(),
             reports: Reports::default(),
+            quiet_hours: QuietHours,
             mailboxes: Mailboxes::new(config),
             name_migration: NameMigration::default(),
         }
@@ -352,6 +356,7 @@ impl Jobs {
         match name {
             JobName::Calendars => &mut self.calendars,
             JobName::Reports => &mut self.reports,
+            JobName::QuietHours => &mut self.quiet_hours,
         }
     }
 }

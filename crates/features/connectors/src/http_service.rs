@@ -72,7 +72,9 @@ impl HttpService {
 
     /// Returns `None` if the values do not fit into the template, such as a user `..` in a path.
     pub fn request(&self, state: &State) -> Option<Request<Bytes>> {
-        let status = self.statuses.get(&state.status).map_or(state.status.name(), String::as_str);
+        let as_busy = || self.statuses.get(&Status::OnThePhone).filter(|_| state.status == Status::Occupied);
+        let status =
+            self.statuses.get(&state.status).or_else(as_busy).map_or(state.status.name(), String::as_str);
         let values = Values::new(state, &state.key()?, status);
         let uri: Uri = self.url.encoded(&values).parse().ok()?;
         if has_dot_segment(uri.path()) {

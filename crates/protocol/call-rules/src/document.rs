@@ -69,9 +69,9 @@ pub struct DoNotDisturb {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Forwards {
-    by_status: BTreeMap<Status, Forwarding>,
+    pub by_status: BTreeMap<Status, Forwarding>,
     /// For the other statuses.
-    default: Forwarding,
+    pub default: Forwarding,
 }
 
 /// What happens to the calls in one status. Of each list the first forward applies whose hours hold.
@@ -222,8 +222,10 @@ fn status(name: &str) -> Result<Option<Status>, String> {
     if name.trim().eq_ignore_ascii_case(DEFAULT) {
         return Ok(None);
     }
-    Status::parse(name).map(Some).ok_or_else(|| {
-        let names: Vec<_> = Status::names().chain([DEFAULT]).collect();
+    // Calls are not forwarded by it, and managers of level 2 could not read such rules.
+    let has_forwards = |name: &&str| Status::parse(name) != Some(Status::Occupied);
+    Some(name).filter(has_forwards).and_then(Status::parse).map(Some).ok_or_else(|| {
+        let names: Vec<_> = Status::names().filter(has_forwards).chain([DEFAULT]).collect();
         format!("{} is not a status; write one of {}", quoted(name), names.join(", "))
     })
 }

@@ -1,12 +1,13 @@
 //! Call rules without I/O: whether a call or a message to a user rings, goes elsewhere or is refused.
 //!
 //! `CallRules::parse_for` reads the settings of a user, a JSON document that `document` describes. `CallRules::decide` answers
-//! for one call, and `CallRules::next_change` says how long the answer counts. A SIP server and PBXs use the same rules.
+//! for one call, and `keys` shows and changes the rules for the forward keys of phones. A SIP server and PBXs use the same rules.
 
 mod bad_rules;
 mod document;
 mod hours;
 mod json;
+mod keys;
 mod number;
 mod party;
 mod pattern;
@@ -15,5 +16,5 @@ mod target;
 mod zone;
 
 pub use bad_rules::BadRules;
-pub use rules::{Call, CallRules, Decision, KeyForwards};
+pub use rules::{Call, CallRules, Decision, QuietHours};
 pub use target::Target;

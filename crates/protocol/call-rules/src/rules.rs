@@ -6,6 +6,7 @@ use presence::time::Timestamp;
 
 use crate::bad_rules::BadRules;
 use crate::document::{Document, Forward};
+use crate::hours::Condition;
 use crate::json;
 use crate::party::{Callers, Party};
 use crate::target::Target;
@@ -14,13 +15,13 @@ use crate::target::Target;
 const DO_NOT_DISTURB: &str = "Do not disturb";
 /// Characters of the longest reason for a refusal.
 const REASON: usize = 100;
-/// How often `next_change` skips a time at which hours begin or end but nothing changes, because others hold too.
+/// How often `next_change_of` skips a time at which hours begin or end but nothing changes, because others hold too.
 const SKIPPED: usize = 32;
 
 /// The settings of one user. Without any, every call rings unless the status is "do not disturb".
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CallRules {
-    document: Document,
+    pub(crate) document: Document,
 }
 
 /// A call or a message to the user.
@@ -28,19 +29,17 @@ pub struct CallRules {
 pub struct Call<'a> {
     /// The URI or the number that a trusted peer asserted. Empty if there is none: such a caller is on no list.
     pub caller: &'a str,
-    /// The status that the person set. With one that only follows from a call, as `OnThePhone`, the forwards of "away" would not
-    /// apply during the call.
+    /// The `status_for_calls` of the composed presence.
     pub status: Status,
     pub now: Timestamp,
 }
 
-/// The forwards that a person has set with the keys of a phone. They apply where the rules have none.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeyForwards {
-    pub always: Option<Target>,
-    pub busy: Option<Target>,
-    /// With the seconds after which the call is forwarded.
-    pub no_answer: Option<(Target, u32)>,
+/// The hours in which do not disturb applies in every status, at one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuietHours {
+    pub is_quiet: bool,
+    /// `is_quiet` stays the same at least until then; `None`: for ever.
+    pub until: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +99,7 @@ impl CallRules {
     /// Decides in this order: do not disturb, callers that ring through, forwards. To a message `Ring` means delivery.
     ///
     /// `comment`: what the person wrote about the status.
-    pub fn decide(&self, call: &Call<'_>, comment: Option<&str>, keys: KeyForwards) -> Decision {
+    pub fn decide(&self, call: &Call<'_>, comment: Option<&str>) -> Decision {
         let Document { do_not_disturb, ring_through, forward, .. } = &self.document;
         let at = self.local(call.now);
         let caller = Party::parse(call.caller);
@@ -119,22 +118,28 @@ impl CallRules {
             return ring;
         }
         let forwarding = forward.of(call.status);
-        if let Some(target) = first(&forwarding.always, at).map(|forward| forward.to.clone()).or(keys.always)
-        {
+        if let Some(target) = first(&forwarding.always, at).map(|forward| forward.to.clone()) {
             return Decision::Forward(target);
         }
         let if_unanswered = first(&forwarding.no_answer, at).map(|one| (one.to.clone(), one.delay()));
         Decision::Ring {
-            if_busy: first(&forwarding.busy, at).map(|forward| forward.to.clone()).or(keys.busy),
-            if_unanswered: if_unanswered.or(keys.no_answer),
+            if_busy: first(&forwarding.busy, at).map(|forward| forward.to.clone()),
+            if_unanswered,
         }
     }
 
-    /// Returns the first time after `now` when hours begin or end. Until then the same call gets the same decision; after it,
-    /// perhaps another.
-    pub fn next_change(&self, now: Timestamp) -> Option<Timestamp> {
+    /// Returns `None` if do not disturb depends on the status.
+    pub fn quiet_hours(&self, now: Timestamp) -> Option<QuietHours> {
+        let condition = self.document.do_not_disturb.condition();
+        self.document.do_not_disturb.in_every_status.then(|| QuietHours {
+            is_quiet: condition.holds(self.local(now)),
+            until: self.next_change_of(&[condition], now),
+        })
+    }
+
+    /// Returns the first time after `now` when the hours of a condition begin or end.
+    fn next_change_of(&self, conditions: &[Condition<'_>], now: Timestamp) -> Option<Timestamp> {
         let zone = self.document.time_zone.as_ref()?;
-        let conditions: Vec<_> = self.document.conditions().collect();
         let state = |at| conditions.iter().map(|one| one.holds(zone.local(at))).collect::<Vec<_>>();
         let boundary = |after| conditions.iter().filter_map(|one| one.next_boundary(after)).min();
         let mut at = now.date();
@@ -148,7 +153,7 @@ impl CallRules {
         u64::try_from(at.as_millisecond()).ok().map(Timestamp)
     }
 
-    fn check(&self) -> Result<(), BadRules> {
+    pub(crate) fn check(&self) -> Result<(), BadRules> {
         let document = &self.document;
         let hours = || document.conditions().flat_map(|one| one.hours.iter().chain(one.except));
         let callers = document.ring_through.len() + document.do_not_disturb.ring_through.len();

@@ -163,8 +163,8 @@ mod tests {
 
     #[track_caller]
     fn says(inside: &str, status: Option<Status>, basic: Option<Basic>) {
-        let said = summarize(&presence(inside));
-        assert_eq!((said.status, said.basic), (status, basic), "{inside}");
+        let summary = summarize(&presence(inside));
+        assert_eq!((summary.status, summary.basic), (status, basic), "{inside}");
     }
 
     #[test]
@@ -199,8 +199,8 @@ mod tests {
     fn busy_means_two_things() {
         let busy = person("<rpid:activities><rpid:busy/></rpid:activities>");
 
-        says(&busy, Some(Status::OnThePhone), None);
-        says(&(tuple("open", "") + &busy), Some(Status::OnThePhone), Some(Basic::Open));
+        says(&busy, Some(Status::Occupied), None);
+        says(&(tuple("open", "") + &busy), Some(Status::Occupied), Some(Basic::Open));
         says(&(tuple("closed", "") + &busy), Some(Status::DoNotDisturb), Some(Basic::Closed));
     }
 

@@ -15,6 +15,7 @@ use presence::time::Timestamp;
 use sip::Instant;
 
 use super::rules::Sight;
+use crate::features::calls;
 use crate::shard::Presentity;
 
 /// A document that was not used for one or two [`GENERATION`]s is dropped.
@@ -151,16 +152,36 @@ fn compose(
     presentity: Option<&Presentity>,
 ) -> Composed {
     let entity = key.uri();
-    let Some(presentity) = presentity else {
-        return hashed(package.compose(view, &Facts { entity: &entity, ..Facts::default() }));
+    let mut facts = Facts { entity: &entity, ..Facts::default() };
+    let scopes: Vec<_>;
+    if let Some(presentity) = presentity {
+        // The scope is the first request of a publication, which stays the same when the entity-tag changes, so that
+        // tuples keep their ids.
+        scopes = presentity
+            .publications
+            .iter()
+            .map(|(_, publication)| format!("{:?}", publication.made_by.key))
+            .collect();
+        (facts.contributions, facts.is_reachable) =
+            (contributions(presentity, &scopes), presentity.is_reachable());
+    }
+    if package.name == package::FEATURE_KEYS {
+        let status = package::presence().compose(View::Watcher, &facts).status_for_calls;
+        facts.forwards = calls::rules::parsed(key, presentity).unwrap_or_default().keys(status).into();
+    }
+    let composed = match part {
+        Some(part) => package.compose_part(view, &facts, part),
+        None => package.compose(view, &facts),
     };
-    // The scope is the first request of a publication, which stays the same when the entity-tag changes, so that
-    // tuples keep their ids.
-    let scopes: Vec<_> =
-        presentity.publications.iter().map(|(_, held)| format!("{:?}", held.made_by.key)).collect();
-    let published = presentity.publications.iter().zip(&scopes).map(|((_, held), scope)| {
-        let (newest, document, origin) = (held.documented_at.0, &*held.document, Origin::Device);
-        (&*held.event, Contribution { scope, newest, document, origin })
+    Composed { hash: placement::hash(&composed.document), ..composed }
+}
+
+/// Returns the documents of all sources, each with its package. `scopes` are those of the publications.
+fn contributions<'a>(presentity: &'a Presentity, scopes: &'a [String]) -> Vec<(&'a str, Contribution<'a>)> {
+    let published = presentity.publications.iter().zip(scopes).map(|((_, publication), scope)| {
+        let (newest, document, origin) =
+            (publication.documented_at.0, &*publication.document, Origin::Device);
+        (&*publication.event, Contribution { scope, newest, document, origin })
     });
     let sources = presentity.sources.iter().map(|(name, source)| {
         let event = if source.event.is_empty() { package::PRESENCE } else { &source.event };
@@ -168,22 +189,11 @@ fn compose(
         let origin = if event == package::PRESENCE { Origin::of_source(name) } else { Origin::Observed };
         (event, Contribution { scope: name, newest, document, origin })
     });
-    let permanent = presentity.documents.get(Fact::PermanentStatus).map(|held| {
-        let (newest, document, origin) = (held.changed_at.0, &*held.document, Origin::Program);
+    let permanent = presentity.documents.get(Fact::PermanentStatus).map(|stored| {
+        let (newest, document, origin) = (stored.changed_at.0, &*stored.document, Origin::Program);
         (package::PRESENCE, Contribution { scope: Fact::PermanentStatus.name(), newest, document, origin })
     });
-    let contributions = published.chain(sources).chain(permanent).collect();
-    let is_reachable = presentity.is_reachable();
-    let facts = Facts { entity: &entity, contributions, is_reachable, ..Facts::default() };
-    let composed = match part {
-        Some(part) => package.compose_part(view, &facts, part),
-        None => package.compose(view, &facts),
-    };
-    hashed(composed)
-}
-
-fn hashed(composed: Composed) -> Composed {
-    Composed { hash: placement::hash(&composed.document), ..composed }
+    published.chain(sources).chain(permanent).collect()
 }
 
 #[cfg(test)]
@@ -194,7 +204,7 @@ mod tests {
         documents.composed(key, package::presence(), View::Watcher, None, Some(&Presentity::default()))
     }
 
-    fn held(documents: &Documents) -> usize {
+    fn cached(documents: &Documents) -> usize {
         documents.cache.len()
     }
 
@@ -206,10 +216,10 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &shown(&mut documents, "alice@lab.test")));
 
         documents.forget_old(Instant(0) + GENERATION);
-        assert_eq!(held(&documents), 1);
+        assert_eq!(cached(&documents), 1);
         documents.forget_old(Instant(0) + 2 * GENERATION);
 
-        assert_eq!(held(&documents), 0);
+        assert_eq!(cached(&documents), 0);
     }
 
     #[test]
@@ -224,7 +234,7 @@ mod tests {
             documents.composed("alice@lab.test", package::presence(), View::Watcher, None, Some(&changed));
 
         assert!(!Arc::ptr_eq(&first, &second));
-        assert_eq!(held(&documents), 1);
+        assert_eq!(cached(&documents), 1);
     }
 
     #[test]
@@ -243,7 +253,7 @@ mod tests {
         assert!(Arc::ptr_eq(&bob, &carol) && !Arc::ptr_eq(&bob, &eve));
         assert!(presence.document.starts_with(b"<?xml") && presence.document != bob.document);
         assert!(Arc::ptr_eq(&bob, &shown_to("bob@lab.test", dialog)), "the others did not evict it");
-        assert_eq!(held(&documents), 1);
+        assert_eq!(cached(&documents), 1);
     }
 
     #[test]
@@ -264,11 +274,11 @@ mod tests {
         for n in 0..4 {
             shown(&mut documents, &format!("user{n}@lab.test"));
         }
-        assert_eq!((held(&documents), documents.forget_old(Instant(0))), (4, false));
+        assert_eq!((cached(&documents), documents.forget_old(Instant(0))), (4, false));
 
         shown(&mut documents, "another@lab.test");
 
-        assert!(held(&documents) <= 4);
+        assert!(cached(&documents) <= 4);
         assert_eq!((documents.forget_old(Instant(0)), documents.forget_old(Instant(0))), (true, false));
     }
 }

@@ -65,6 +65,9 @@ impl Graph {
             let status = Status::parse(name);
             status.ok_or_else(|| Flaw::Status(name.clone()))
         });
+        let mut shown = shown.collect::<Result<BTreeSet<_>, _>>()?;
+        // The name `busy` stands for both.
+        shown.extend(shown.contains(&Status::OnThePhone).then_some(Status::Occupied));
         let url = settings.url.trim_end_matches('/').to_owned();
         let uri = client.guard().check_url(&url)?;
         Ok(Graph {
@@ -72,7 +75,7 @@ impl Graph {
             url,
             application: settings.client_id.clone(),
             user: Template::parse(&settings.user)?,
-            shown: shown.collect::<Result<_, _>>()?,
+            shown,
             expiration: Duration::from_secs(60 * minutes),
             users: Mutex::default(),
         })

@@ -106,12 +106,16 @@ fn calls_can_be_refused_each_night_in_every_status() {
     );
     let night = "2026-07-27T23:00+02:00";
 
+    let quiet = |is_quiet, until| Some(QuietHours { is_quiet, until: Some(time(until)) });
+    assert_eq!(rules.quiet_hours(time(MONDAY_NOON)), quiet(false, "2026-07-27T22:00+02:00"));
+    assert_eq!(rules.quiet_hours(time(night)), quiet(true, "2026-07-28T06:00+02:00"));
+    assert_eq!(parse(RULES).quiet_hours(time(MONDAY_NOON)), None);
     assert_eq!(decide(&rules, "999", Status::Available, night), "refuse: Do not disturb");
     assert_eq!(decide(&rules, "100", Status::Available, night), "ring");
     assert_eq!(decide(&rules, "999", Status::Available, MONDAY_NOON), "ring");
     let call = Call { caller: "", status: Status::Away, now: time(night) };
     let refusal = Decision::Refuse { reason: "Do not disturb".into() };
-    assert_eq!(rules.decide(&call, Some("Back at noon"), KeyForwards::default()), refusal);
+    assert_eq!(rules.decide(&call, Some("Back at noon")), refusal);
 }
 
 #[test]
@@ -189,7 +193,7 @@ fn no_time_is_too_late_to_decide() {
     let rules = parse(RULES);
 
     for now in [0, i64::MAX as u64, 253_402_207_200_000, 253_402_207_199_999, u64::MAX].map(Timestamp) {
-        rules.decide(&Call { caller: "", status: Status::Away, now }, None, KeyForwards::default());
+        rules.decide(&Call { caller: "", status: Status::Away, now }, None);
         let next = rules.next_change(now);
         assert!(next.is_none_or(|next| next > now), "{now:?} {next:?}");
     }
@@ -208,7 +212,7 @@ fn a_reason_is_a_phrase_of_one_line() {
     ] {
         let call = Call { caller: "", status: Status::DoNotDisturb, now: Timestamp(0) };
 
-        let decision = CallRules::default().decide(&call, Some(comment), KeyForwards::default());
+        let decision = CallRules::default().decide(&call, Some(comment));
 
         assert_eq!(decision, Decision::Refuse { reason: reason.into() });
     }
@@ -411,7 +415,7 @@ proptest! {
                 prop_assert_eq!(callers.to_string().parse(), Ok(callers));
             }
             let call = Call { caller: &text, status: Status::Away, now: Timestamp(now) };
-            parse(RULES).decide(&call, Some(&text), KeyForwards::default());
+            parse(RULES).decide(&call, Some(&text));
         }
     }
 }
@@ -436,12 +440,12 @@ fn shown(at: Timestamp) -> String {
 
 fn holds(rules: &CallRules, now: Timestamp) -> bool {
     let call = Call { caller: "", status: Status::Available, now };
-    matches!(rules.decide(&call, None, KeyForwards::default()), Decision::Forward(_))
+    matches!(rules.decide(&call, None), Decision::Forward(_))
 }
 
 /// Formats a decision in one line.
 fn decide(rules: &CallRules, caller: &str, status: Status, at: &str) -> String {
-    match rules.decide(&Call { caller, status, now: time(at) }, None, KeyForwards::default()) {
+    match rules.decide(&Call { caller, status, now: time(at) }, None) {
         Decision::Ring { if_busy, if_unanswered } => {
             let busy = if_busy.map(|to| format!(", busy: {to}"));
             let unanswered = if_unanswered.map(|(to, delay)| format!(", after {delay} s: {to}"));
@@ -449,5 +453,11 @@ fn decide(rules: &CallRules, caller: &str, status: Status, at: &str) -> String {
         }
         Decision::Forward(to) => format!("forward: {to}"),
         Decision::Refuse { reason } => format!("refuse: {reason}"),
+    }
+}
+
+impl CallRules {
+    fn next_change(&self, now: Timestamp) -> Option<Timestamp> {
+        self.next_change_of(&self.document.conditions().collect::<Vec<_>>(), now)
     }
 }

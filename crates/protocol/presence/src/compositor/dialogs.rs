@@ -31,9 +31,7 @@ pub fn compose(view: View, entity: &str, dialogs: &[Contribution], statuses: &[C
         is_held: false,
         remote: None,
     };
-    let mut shown = match (foremost(&parsed), statuses.call()) {
-        // The person hides everything.
-        _ if matches!(statuses.decisive(), Some((Status::Unreachable, _))) => idle,
+    let mut shown = match (foremost(&parsed), statuses.lamp()) {
         (Some(dialog), _) => dialog,
         (None, Some(state)) => {
             let direction = (state == DialogState::Early).then_some(Direction::Recipient);
@@ -179,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reported_status_lights_the_lamp_and_a_person_can_hide() {
+    fn a_reported_status_lights_the_lamp() {
         for (status, state) in [
             (Status::Ringing, "early"),
             (Status::OnThePhone, "confirmed"),
@@ -191,12 +189,6 @@ mod tests {
             let shown = shown_in(View::Watcher, &[], &contributions(&document, Origin::Person));
             assert!(shown.contains(&format!("<state>{state}</state>")), "{status:?}: {shown}");
         }
-
-        let hidden =
-            [String::from_utf8(Status::document(Some(Status::Unreachable), ALICE, None, &[])).unwrap()];
-        let (hidden, call) = (contributions(&hidden, Origin::Person), [dialog("a", "early")]);
-        let shown = shown_in(View::Watcher, &contributions(&call, Origin::Device), &hidden);
-        assert!(shown.contains("terminated"), "{shown}");
     }
 
     #[test]

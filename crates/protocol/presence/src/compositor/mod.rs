@@ -7,7 +7,8 @@
 //!
 //! A status that a person chose (`Origin::Person`) takes precedence over those of devices and other programs, except for do
 //! not disturb and calls. Of several choices the last one is used. The choice `Available` leaves the status to the other
-//! sources. The choice `Unreachable` hides all other sources.
+//! sources. The choice `Unreachable` hides all other sources while it is the status. Lamps and the forwarding of calls follow the
+//! same decision (`Sources`).
 //!
 //! Without a status a presentity is available while a service is open; if no source reports a service, while it has a
 //! binding; else offline. So `Unreachable` from a device does not hide other open phones and other numbers. Another number
@@ -108,6 +109,8 @@ pub struct Composed {
     pub version_at: Option<usize>,
     /// The status with the highest precedence.
     pub status: Status,
+    /// The status whose forwards apply: the same, but without the calls and meetings that devices and programs report.
+    pub status_for_calls: Status,
     /// Open if any service is.
     pub basic: Basic,
     /// The notes without duplicates: of the person, of the services, of the presentity; at most `SHOWN`.
@@ -139,6 +142,7 @@ impl Composed {
             content_type: None,
             version_at: None,
             status: Status::Unreachable,
+            status_for_calls: Status::Unreachable,
             basic: Basic::Closed,
             notes: Vec::new(),
             activities: Vec::new(),
@@ -169,7 +173,8 @@ pub fn compose_view(view: View, entity: &str, contributions: &[Contribution], re
     let sources = Sources::of(&documents);
     if let Some((Status::Unreachable, source)) = sources.decisive() {
         let choice = Contribution { origin: Origin::Device, ..sources.get(source).contribution };
-        return compose_view(view, entity, &[choice], false);
+        let composed = compose_view(view, entity, &[choice], false);
+        return Composed { status_for_calls: Status::Unreachable, ..composed };
     }
     let mut page = Page::default();
     page.locations = match view {
@@ -196,8 +201,7 @@ pub fn compose_view(view: View, entity: &str, contributions: &[Contribution], re
 
     services.add_words(&mut summary);
     sources.notes().for_each(|note| summary.add_note(&note));
-    let said = sources.decisive().map(|(status, _)| status);
-    summary.finish(said, page.hides_location, page.finish(entity))
+    summary.finish(&sources, page.hides_location, page.finish(entity))
 }
 
 #[cfg(test)]

@@ -43,15 +43,23 @@ impl<'s> Services<'s> {
         let mut placed = sources.place(tuples, page, 't', |tuple| tuple.id());
         placed.sort_by_key(|tuple| (Some(tuple.source) != decisive, tuple.source));
 
-        let said = placed.iter().filter_map(|tuple| document_summary::basic(tuple.part)).reduce(Basic::or);
         // Another number that a program set does not report the state of the phones.
         let is_elsewhere = |tuple: &Placed<Tuple>| {
             sources.get(tuple.source).contribution.origin != Origin::Device
                 && tuple.part.contact().is_some_and(|contact| contact.uri != entity)
         };
-        let speaks_of_phones =
-            |tuple: &Placed<Tuple>| document_summary::basic(tuple.part).is_some() && !is_elsewhere(tuple);
-        let bindings_count = said.is_none() || (reachable && !placed.iter().any(speaks_of_phones));
+        let of_phones =
+            |tuple: &Placed<Tuple>| document_summary::basic(tuple.part).filter(|_| !is_elsewhere(tuple));
+        // The choice `Available` shows its note while a phone is open, and does not stand in for a phone.
+        let is_lifted =
+            |tuple: &Placed<Tuple>| sources.get(tuple.source).lifts_choice && !is_elsewhere(tuple);
+        let phones = placed.iter().filter(|tuple| !is_lifted(tuple)).filter_map(of_phones).reduce(Basic::or);
+        if !phones.map_or(reachable, |basic| basic == Basic::Open) {
+            placed.retain(|tuple| !is_lifted(tuple));
+        }
+
+        let stated = placed.iter().filter_map(|tuple| document_summary::basic(tuple.part)).reduce(Basic::or);
+        let bindings_count = stated.is_none() || (reachable && placed.iter().find_map(of_phones).is_none());
         let published = placed.into_iter().map(|Placed { part, id, source }| Shown {
             id,
             basic: document_summary::basic(part).map(|basic| under(status, basic, || part.is_for_text())),
@@ -66,7 +74,7 @@ impl<'s> Services<'s> {
             // Before another number of equal priority.
             services.in_order.rotate_right(1);
         }
-        if status == Some(Status::Chat) && (said == Some(Basic::Open) || (bindings_count && reachable)) {
+        if status == Some(Status::Chat) && (stated == Some(Basic::Open) || (bindings_count && reachable)) {
             services.make_chat(page);
         }
         services.in_order.sort_by_key(|shown| (rank(status, shown.basic), Reverse(shown.precedence)));

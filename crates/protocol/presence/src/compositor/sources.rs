@@ -21,7 +21,7 @@ pub struct Read<'a> {
 }
 
 /// Parses the contributions and orders them, the newest first. The last choice of a person replaces the earlier ones, and what a
-/// calendar said before.
+/// calendar reported before.
 pub fn read<'a>(contributions: &[Contribution<'a>], limits: &DocumentLimits) -> Vec<Read<'a>> {
     let mut order: Vec<&Contribution<'a>> = contributions.iter().collect();
     // The document is the last criterion, in case two sources have the same scope.
@@ -41,6 +41,8 @@ pub fn read<'a>(contributions: &[Contribution<'a>], limits: &DocumentLimits) -> 
 
 pub struct Sources<'s> {
     newest_first: Vec<Source<'s>>,
+    /// The last choice of the person, unless it is `Available`.
+    choice: Option<(Status, usize)>,
     decisive: Option<(Status, usize)>,
 }
 
@@ -49,6 +51,8 @@ pub struct Source<'s> {
     pub contribution: Contribution<'s>,
     pub document: &'s Document<'s>,
     pub statement: Statement<'s>,
+    /// The person chose `Available`, which says nothing about their phones.
+    pub lifts_choice: bool,
     /// Its index among the sources, ordered by scope.
     place: usize,
 }
@@ -64,11 +68,12 @@ impl<'s> Sources<'s> {
     pub fn of(documents: &'s [Read<'s>]) -> Sources<'s> {
         let mut newest_first: Vec<_> = documents
             .iter()
-            .map(|Read { contribution, document, .. }| Source {
+            .map(|Read { contribution, document, choice }| Source {
                 scope: contribution.scope,
                 contribution: *contribution,
                 document,
                 statement: Statement::of(document),
+                lifts_choice: *choice == Some(Status::Available),
                 place: 0,
             })
             .collect();
@@ -77,25 +82,39 @@ impl<'s> Sources<'s> {
         for (place, source) in by_scope.into_iter().enumerate() {
             newest_first[source].place = place;
         }
-        let said = newest_first.iter().enumerate();
-        let strongest = said.filter_map(|(at, source)| Some((source.statement.status?, at))).min();
         let choice = documents.iter().enumerate().find_map(|(at, source)| Some((source.choice?, at)));
         let choice = choice.filter(|(status, _)| *status != Status::Available);
-        // Do not disturb and calls take precedence over a choice.
-        let decisive = strongest.filter(|(status, _)| *status <= Status::OnThePhone).or(choice).or(strongest);
-        Sources { decisive, newest_first }
+        let sources = Sources { newest_first, choice, decisive: None };
+        Sources { decisive: sources.decide(|_| true), ..sources }
     }
 
-    /// Returns the status with the highest precedence and the newest source that has it. It is `Unreachable` only if that was
+    /// Returns the status that presence shows and the newest source that has it. It is `Unreachable` only if that was
     /// chosen, and never `Available`.
     pub fn decisive(&self) -> Option<(Status, usize)> {
         self.decisive
     }
 
-    /// Returns the dialog state of the statuses; a call that rings comes first.
-    pub fn call(&self) -> Option<DialogState> {
-        let statuses = self.newest_first.iter().filter_map(|source| source.statement.status);
-        statuses.filter_map(Status::dialog).filter(|state| *state != DialogState::Terminated).min()
+    /// Returns the state of the lamp. A lamp cannot show do not disturb, so that status does not hide a call.
+    pub fn lamp(&self) -> Option<DialogState> {
+        self.decide(|(status, _)| *status != Status::DoNotDisturb)?.0.dialog()
+    }
+
+    /// Returns the status whose forwards apply. A call or a meeting does not suspend the forwards of "away".
+    pub fn for_calls(&self) -> Option<Status> {
+        self.decide(|stated| !stated.0.is_activity() || Some(*stated) == self.choice)
+            .map(|(status, _)| status)
+    }
+
+    /// Decides between the statuses that count, each with its source: do not disturb and calls come first, then the choice of the
+    /// person, then the status with the highest precedence.
+    fn decide(&self, counts: impl Fn(&(Status, usize)) -> bool) -> Option<(Status, usize)> {
+        let stated = self.newest_first.iter().enumerate();
+        let strongest =
+            stated.filter_map(|(at, source)| Some((source.statement.status?, at))).filter(&counts).min();
+        strongest
+            .filter(|(status, _)| *status <= Status::OnThePhone)
+            .or(self.choice.filter(&counts))
+            .or(strongest)
     }
 
     pub fn get(&self, source: usize) -> &Source<'s> {

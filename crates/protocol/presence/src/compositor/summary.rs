@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::sources::Sources;
 use super::{Composed, SHOWN};
 use crate::document_summary;
 use crate::format::markup::{Namespace, Node};
@@ -46,13 +47,20 @@ impl Summary {
     }
 
     /// Without a status the presentity is available while a service is open, else offline.
-    pub fn finish(self, said: Option<Status>, hides_location: bool, document: Bytes) -> Composed {
+    pub fn finish(self, sources: &Sources, hides_location: bool, document: Bytes) -> Composed {
         let basic = self.basic();
-        let status = said.unwrap_or(match basic {
-            Basic::Open => Status::Available,
-            Basic::Closed => Status::Unreachable,
-        });
+        let by_basic = if self.open { Status::Available } else { Status::Unreachable };
+        let status = sources.decisive().map_or(by_basic, |(status, _)| status);
+        let status_for_calls = sources.for_calls().unwrap_or(by_basic);
         let Summary { notes, activities, .. } = self;
-        Composed { status, basic, notes, activities, hides_location, ..Composed::of(document) }
+        Composed {
+            status,
+            status_for_calls,
+            basic,
+            notes,
+            activities,
+            hides_location,
+            ..Composed::of(document)
+        }
     }
 }

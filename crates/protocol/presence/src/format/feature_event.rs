@@ -36,7 +36,7 @@ pub enum ForwardKind {
 const NAMESPACE: &str = "http://www.ecma-international.org/standards/ecma-323/csta/ed3";
 
 impl ForwardKind {
-    const ALL: [ForwardKind; 3] = [ForwardKind::Always, ForwardKind::Busy, ForwardKind::NoAnswer];
+    pub const ALL: [ForwardKind; 3] = [ForwardKind::Always, ForwardKind::Busy, ForwardKind::NoAnswer];
 
     pub fn as_str(self) -> &'static str {
         match self {
@@ -76,6 +76,8 @@ impl Forward {
         if *kind == ForwardKind::NoAnswer {
             elements.push(("ringCount", rings));
         }
+        // Without the element a phone keeps the number that the user typed.
+        elements.retain(|(_, value)| !value.is_empty());
         event("ForwardingEvent", device, &elements)
     }
 }

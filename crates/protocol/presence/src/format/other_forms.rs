@@ -12,6 +12,7 @@ pub fn xpidf(entity: &str, composed: &Composed) -> Bytes {
     let in_call = composed.status.dialog().is_some_and(|state| state != DialogState::Terminated);
     let (status, substatus) = match composed.basic {
         _ if in_call => ("inuse", "onthephone"),
+        Basic::Open if composed.status == Status::Occupied => ("inuse", "busy"),
         Basic::Open if composed.status == Status::Away => ("open", "away"),
         Basic::Open => ("open", "online"),
         Basic::Closed => ("closed", "offline"),

@@ -1,10 +1,10 @@
 //! The `as-feature-event` package (Device Feature Key Synchronization): the do-not-disturb and forward keys of desk phones
-//! follow the state at the server, and change it; see `requests/feature_keys` in the presence agent.
+//! follow the state at the server, and change it; see `features/calls` in the presence agent.
 
 use super::{Checked, Facts, PLAIN, Package};
 use crate::compositor::{self, Composed, View};
-use crate::format::feature_event::{Forward, ForwardKind, do_not_disturb};
-use crate::status::{AltContact, Status};
+use crate::format::feature_event::do_not_disturb;
+use crate::status::Status;
 
 pub const PACKAGE: Package = Package {
     name: "as-feature-event",
@@ -26,7 +26,7 @@ fn compose(_: View, facts: &Facts<'_>) -> Composed {
     let is_on = compositor::decisive_status(&facts.of("presence")) == Some(Status::DoNotDisturb);
     let device = facts.entity.trim_start_matches("sip:");
     let mut events = vec![do_not_disturb(device, is_on)];
-    events.extend(forwards(facts).iter().map(|forward| forward.document(device)));
+    events.extend(facts.forwards.iter().map(|forward| forward.document(device)));
     if let [only] = &events[..] {
         return Composed::of(only.clone().into());
     }
@@ -38,26 +38,11 @@ fn compose(_: View, facts: &Facts<'_>) -> Composed {
     Composed { content_type: Some(MIXED.into()), ..Composed::of(body.into()) }
 }
 
-fn forwards(facts: &Facts<'_>) -> Vec<Forward> {
-    let mut forwards: Vec<_> =
-        facts.of(PACKAGE.name).iter().filter_map(|one| Forward::parse(one.document)).collect();
-    forwards.sort_by_key(|forward| forward.kind);
-    forwards
-}
-
-/// Returns the number at which the presentity can be reached, if all its calls are forwarded.
-pub fn forwarded_to(facts: &Facts<'_>) -> Vec<AltContact> {
-    let forward = forwards(facts).into_iter().find(|one| one.kind == ForwardKind::Always && one.is_active);
-    let Some(to) = forward.map(|forward| forward.to).filter(|to| !to.is_empty()) else { return Vec::new() };
-    let domain = facts.entity.rsplit_once('@').map_or("", |(_, domain)| domain);
-    let uri = if to.contains([':', '@']) { to } else { format!("sip:{to}@{domain}") };
-    AltContact::list([(uri.as_str(), 500)].into_iter()).unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::compositor::Contribution;
+    use crate::format::feature_event::{Forward, ForwardKind};
 
     const ALICE: &str = "sip:alice@lab.test";
 
@@ -82,14 +67,11 @@ mod tests {
     fn a_forward_is_a_part_of_its_own() {
         let forward =
             Forward { kind: ForwardKind::Always, is_active: true, to: "2424".into(), rings: String::new() };
-        let document = forward.document("alice");
-        let facts = vec![(PACKAGE.name, contribution(document.as_bytes()))];
+        let facts = Facts { entity: ALICE, forwards: vec![forward], ..Facts::default() };
 
-        let body = body(facts.clone());
+        let body = String::from_utf8(compose(View::Watcher, &facts).document.to_vec()).unwrap();
 
         assert_eq!(body.matches("--vedette-features\r\n").count(), 2, "{body}");
         assert!(body.contains("<forwardTo>2424</forwardTo>"), "{body}");
-        let facts = Facts { entity: ALICE, contributions: facts, is_reachable: true, ..Facts::default() };
-        assert_eq!(forwarded_to(&facts)[0].uri(), "sip:2424@lab.test");
     }
 }

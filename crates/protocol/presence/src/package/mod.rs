@@ -16,6 +16,7 @@ use bytes::Bytes;
 
 use crate::compositor::{self, Composed, Contribution, View};
 use crate::document_summary::DocumentSummary;
+use crate::format::feature_event::Forward;
 use crate::format::pidf::BadDocument;
 use crate::policy::Permissions;
 use crate::time::Timestamp;
@@ -109,6 +110,8 @@ pub struct Facts<'a> {
     pub contributions: Vec<(&'a str, Contribution<'a>)>,
     /// Whether the presentity has a binding.
     pub is_reachable: bool,
+    /// The state of the forward keys, which the call rules determine.
+    pub forwards: Vec<Forward>,
     /// The watchers of the package that this one reports on.
     pub watchers: Vec<Watcher<'a>>,
 }

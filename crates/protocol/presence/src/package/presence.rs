@@ -1,6 +1,5 @@
 //! The `presence` event package (RFC 3856).
 
-use super::as_feature_event::forwarded_to;
 use super::{Checked, Facts, Form, PLAIN, Package, Relation};
 use crate::compositor::{self, Composed, Contribution, Origin, View, dialogs};
 use crate::document_summary::DocumentSummary;
@@ -62,13 +61,6 @@ fn compose(view: View, facts: &Facts<'_>) -> Composed {
     if let Some(document) = &document {
         let newest = calls.iter().map(|call| call.newest).max().unwrap_or_default();
         contributions.push(Contribution { scope: "calls", newest, document, origin: Origin::Program });
-    }
-    let forwarded = forwarded_to(facts);
-    let forwarded = (!forwarded.is_empty()).then(|| Status::document(None, facts.entity, None, &forwarded));
-    if let Some(document) = &forwarded {
-        // It says nothing about the phones of the presentity, which are listed too.
-        let origin = Origin::Program;
-        contributions.push(Contribution { scope: "forward", document, origin, ..Contribution::default() });
     }
     compositor::compose_view(view, facts.entity, &contributions, facts.is_reachable)
 }

@@ -22,6 +22,8 @@ pub enum Status {
     Ringing,
     OnThePhone,
     InConference,
+    /// Busy without a call (`<rpid:busy>`, RFC 4480 section 3.2). The name `busy` belongs to `OnThePhone`.
+    Occupied,
     /// A status that only its comment describes.
     Custom,
     /// Accepts messages, but no calls.
@@ -95,6 +97,11 @@ impl Status {
     /// Returns whether a document must contain the status. Available and offline follow from the basic status.
     pub(crate) fn is_explicit(self) -> bool {
         self < Status::Available
+    }
+
+    /// Returns whether the status only says what the person is doing, and nothing about whether they want calls.
+    pub(crate) fn is_activity(self) -> bool {
+        (Status::Ringing..=Status::Occupied).contains(&self)
     }
 
     fn row(self) -> &'static table::Row {

@@ -123,13 +123,13 @@ mod tests {
     fn states_of_graph_are_converted_back_if_it_has_them() {
         for status in Status::names().filter_map(Status::parse) {
             let (availability, activity) = status.graph();
-            let told = match status {
+            let expected = match status {
                 Status::Ringing => Status::OnThePhone,
-                Status::Chat => Status::OnThePhone,
+                Status::Chat | Status::Occupied => Status::OnThePhone,
                 Status::Custom => Status::Available,
                 status => status,
             };
-            assert_eq!(Status::parse(activity), Some(told), "{activity}");
+            assert_eq!(Status::parse(activity), Some(expected), "{activity}");
             assert!(Status::parse(availability).is_some(), "{availability}");
         }
     }
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn busy_is_do_not_disturb_where_nothing_is_open() {
         assert_eq!(Status::from_activity("busy", "", Basic::Closed), Some(Status::DoNotDisturb));
-        assert_eq!(Status::from_activity("busy", "", Basic::Open), Some(Status::OnThePhone));
+        assert_eq!(Status::from_activity("busy", "", Basic::Open), Some(Status::Occupied));
         assert_eq!(Status::from_activity("meeting", "", Basic::Closed), Some(Status::InConference));
         assert_eq!(Status::from_activity("other", " Chat", Basic::Open), Some(Status::Chat));
         assert_eq!(Status::from_activity("other", "chatting", Basic::Open), Some(Status::Custom));

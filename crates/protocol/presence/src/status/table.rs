@@ -40,7 +40,7 @@ pub(super) enum Activity {
     Note,
 }
 
-pub(super) const TABLE: [Row; 9] = [
+pub(super) const TABLE: [Row; 10] = [
     Row {
         status: Status::DoNotDisturb,
         name: "donotdisturb",
@@ -80,7 +80,7 @@ pub(super) const TABLE: [Row; 9] = [
         asterisk: &[],
         snom: &["In_A_Call"],
         graph_names: &["InACall", "Busy", "BusyIdle"],
-        activities: &["on-the-phone", "busy"],
+        activities: &["on-the-phone"],
         basic: Basic::Open,
         activity: Activity::Named("on-the-phone"),
         note: Some("On the phone"),
@@ -104,6 +104,22 @@ pub(super) const TABLE: [Row; 9] = [
         led: Led::Red,
         digit: None,
         graph: ("Busy", "InAConferenceCall"),
+    },
+    Row {
+        status: Status::Occupied,
+        name: "occupied",
+        aliases: &[],
+        asterisk: &[],
+        snom: &[],
+        graph_names: &[],
+        activities: &["busy"],
+        basic: Basic::Open,
+        activity: Activity::Named("busy"),
+        note: None,
+        dialog: None,
+        led: Led::Red,
+        digit: None,
+        graph: ("Busy", "Busy"),
     },
     Row {
         status: Status::Custom,

@@ -61,11 +61,11 @@ fn documents_of_baresip_pjsua_and_linphone_are_accepted_and_reordered() {
 <tuple id="pjpb6oyr2ZbpVnZJWfbPKz7e5ArvlPoFW-"><status><basic>open</basic></status><note>in a meeting</note><timestamp>2026-11-21T02:04:35.917Z</timestamp></tuple>
 <tuple id="u-ct7y"><status><basic>open</basic></status><contact priority="0.8">sip:alice@lab.test</contact><timestamp>2026-11-21T02:26:30Z</timestamp></tuple>
 <tuple id="t4109"><status><basic>open</basic></status><contact>sip:carol@lab.test</contact></tuple>
-<dm:person id="pjWCk7d4nngD9ObfpB3ecMG.P3m2SGMfAA"><rpid:activities><rpid:busy/></rpid:activities><vedette:status>on-the-phone</vedette:status><dm:note>in a meeting</dm:note></dm:person>
+<dm:person id="pjWCk7d4nngD9ObfpB3ecMG.P3m2SGMfAA"><rpid:activities><rpid:busy/></rpid:activities><vedette:status>occupied</vedette:status><dm:note>in a meeting</dm:note></dm:person>
 </presence>
 "#;
     assert_eq!(std::str::from_utf8(&composed.document).unwrap(), expected);
-    assert_eq!((composed.status, composed.basic), (Status::OnThePhone, Basic::Open));
+    assert_eq!((composed.status, composed.basic), (Status::Occupied, Basic::Open));
     assert_eq!(composed.notes, ["in a meeting"]);
     assert_eq!(composed.activities, ["busy"]);
 }

@@ -6,5 +6,6 @@ mod location;
 mod phones;
 mod policy;
 mod properties;
+mod status;
 mod support;
 mod truth;

@@ -96,8 +96,8 @@ fn a_status_in_another_vocabulary_is_also_written_in_rpid() {
 fn a_busy_person_without_phones_is_not_shown_as_do_not_disturb() {
     let composed = composed(&[&tuple("t", "closed", ""), &person("<rpid:busy/>", "")], true);
 
-    assert_eq!((composed.status, composed.basic), (Status::OnThePhone, Basic::Closed));
-    assert_eq!(summarize(&composed.document).status, Some(Status::OnThePhone));
+    assert_eq!((composed.status, composed.basic), (Status::Occupied, Basic::Closed));
+    assert_eq!(summarize(&composed.document).status, Some(Status::Occupied));
 }
 
 #[test]

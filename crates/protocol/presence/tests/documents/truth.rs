@@ -89,13 +89,13 @@ fn document() -> impl Strategy<Value = Vec<u8>> {
 /// The documents of a presentity's sources, each with the position of its change, and whether there is a binding.
 #[derive(Clone, Debug)]
 struct Sources {
-    said: Vec<(u64, Vec<u8>)>,
+    stated: Vec<(u64, Vec<u8>)>,
     reachable: bool,
 }
 
 fn sources() -> impl Strategy<Value = Sources> {
     (vec((0..3_u64, document()), 0..5), any::<bool>())
-        .prop_map(|(said, reachable)| Sources { said, reachable })
+        .prop_map(|(stated, reachable)| Sources { stated, reachable })
 }
 
 impl Sources {
@@ -105,8 +105,8 @@ impl Sources {
 
     fn compose_as(&self, arrive: impl Fn(&mut Vec<Contribution>)) -> Composed {
         let scopes = ["c", "a", "e", "b", "d"];
-        let said = self.said.iter().zip(scopes);
-        let mut contributions: Vec<_> = said
+        let stated = self.stated.iter().zip(scopes);
+        let mut contributions: Vec<_> = stated
             .map(|((newest, document), scope)| Contribution {
                 scope,
                 newest: *newest,
@@ -120,9 +120,9 @@ impl Sources {
 
     /// Returns the expected status.
     fn expected(&self) -> Status {
-        let said: Vec<_> = self.said.iter().map(|(_, document)| summarize(document)).collect();
-        let strongest = said.iter().filter_map(|said| said.status).min();
-        let basics: Vec<_> = said.iter().filter_map(|said| said.basic).collect();
+        let stated: Vec<_> = self.stated.iter().map(|(_, document)| summarize(document)).collect();
+        let strongest = stated.iter().filter_map(|stated| stated.status).min();
+        let basics: Vec<_> = stated.iter().filter_map(|stated| stated.basic).collect();
         match strongest.filter(|status| *status < Status::Available) {
             Some(status) => status,
             None if basics.contains(&Basic::Open) => Status::Available,
@@ -168,7 +168,7 @@ proptest! {
     fn composing_the_composed_document_changes_no_byte(sources in sources(), reachable in any::<bool>()) {
         let composed = sources.compose();
 
-        let again = Sources { said: vec![(7, composed.document.to_vec())], reachable }.compose();
+        let again = Sources { stated: vec![(7, composed.document.to_vec())], reachable }.compose();
 
         prop_assert_eq!(std::str::from_utf8(&again.document), std::str::from_utf8(&composed.document));
         prop_assert_eq!((again.status, again.basic), (composed.status, composed.basic));
@@ -176,7 +176,7 @@ proptest! {
 
     #[test]
     fn do_not_disturb_closes_all_services(mut sources in sources(), newest in 0..3_u64) {
-        sources.said.push((newest, Status::document(Some(Status::DoNotDisturb), ENTITY, None, &[])));
+        sources.stated.push((newest, Status::document(Some(Status::DoNotDisturb), ENTITY, None, &[])));
 
         let composed = sources.compose();
 
@@ -209,9 +209,9 @@ fn of_every_two_statuses_the_higher_one_is_shown_however_new_the_other_is() {
         for lower in &statuses[position..] {
             for (of_higher, of_lower) in [(1, 2), (2, 1), (1, 1)] {
                 let document = |status: &Status| Status::document(Some(*status), ENTITY, None, &[]);
-                let said = vec![(of_higher, document(higher)), (of_lower, document(lower))];
+                let stated = vec![(of_higher, document(higher)), (of_lower, document(lower))];
 
-                let composed = Sources { said, reachable: true }.compose();
+                let composed = Sources { stated, reachable: true }.compose();
 
                 assert_eq!(composed.status, *higher, "{higher:?} and {lower:?}");
             }
@@ -225,7 +225,7 @@ fn a_status_is_the_same_by_its_name_in_its_document_and_composed() {
         let status = Status::parse(name).unwrap();
         for comment in [None, Some("till 3"), Some("Ringing"), Some("Do not disturb"), Some("Offline")] {
             let document = Status::document(Some(status), ENTITY, comment, &[]);
-            let composed = Sources { said: vec![(1, document.clone())], reachable: false }.compose();
+            let composed = Sources { stated: vec![(1, document.clone())], reachable: false }.compose();
 
             assert_eq!(summarize(&document).status, Some(status), "{name} {comment:?}");
             assert_eq!(composed.status, status, "{name} {comment:?}");

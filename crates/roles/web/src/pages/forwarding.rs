@@ -101,8 +101,8 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     if let Err(error) = check(&fields) {
         return refused(&pages, &visitor, &who, fields, error).await;
     }
-    let change = |held: &v1::Document| {
-        let rules = changed(parsed(held), &fields);
+    let change = |stored: &v1::Document| {
+        let rules = changed(parsed(stored), &fields);
         let document = checked(&rules, &who)?.to_json();
         Ok::<_, ApiError>((Bytes::from(if document == "{}" { String::new() } else { document }), ()))
     };
@@ -136,11 +136,10 @@ fn changed(rules: Value, fields: &Fields) -> Value {
         let (wanted, shown) = (fields.get(&field).trim(), fields.get(&format!("was-{field}")).trim());
         let Some((status, cause)) = field.split_once('-').filter(|_| wanted != shown) else { continue };
         let forwards = object(object(&mut rules, "forward"), status);
-        if wanted.is_empty() {
-            forwards.as_object_mut().map(|forwards| forwards.remove(cause));
-            continue;
-        }
         match &mut forwards[cause] {
+            // The form shows the first forward only, which a key may have put before forwards with hours.
+            Value::Array(list) if wanted.is_empty() && list.len() > 1 => drop(list.remove(0)),
+            _ if wanted.is_empty() => drop(forwards.as_object_mut().map(|forwards| forwards.remove(cause))),
             // Its hours and delay stay.
             Value::Array(list) if list.first().is_some_and(Value::is_object) => list[0]["to"] = json!(wanted),
             forward => *forward = json!([{ "to": wanted }]),
@@ -155,15 +154,15 @@ fn changed(rules: Value, fields: &Fields) -> Value {
 
 /// Returns the object with this name, which is added if it is missing.
 fn object<'v>(value: &'v mut Value, name: &str) -> &'v mut Value {
-    let held = &mut value[name];
-    if !held.is_object() {
-        *held = Value::Object(Map::new());
+    let stored = &mut value[name];
+    if !stored.is_object() {
+        *stored = Value::Object(Map::new());
     }
-    held
+    stored
 }
 
-fn parsed(held: &v1::Document) -> Value {
-    serde_json::from_slice(&held.document).unwrap_or_else(|_| json!({}))
+fn parsed(stored: &v1::Document) -> Value {
+    serde_json::from_slice(&stored.document).unwrap_or_else(|_| json!({}))
 }
 
 #[cfg(test)]
@@ -193,6 +192,8 @@ mod tests {
         let other = Fields::parse(b"away-always=250&was-away-always=200");
         let away = &super::changed(rules.clone(), &other)["forward"]["away"]["always"];
         assert_eq!((&away[0]["to"], away[0]["hours"].is_null()), (&json!("250"), false));
+        let cleared = super::changed(rules.clone(), &Fields::parse(b"away-always=&was-away-always=200"));
+        assert_eq!(cleared["forward"]["away"]["always"], json!([{ "to": "300" }]));
         let away = listed(&rules).into_iter().find(|forwards| forwards.label == "Away").unwrap();
         assert!(away.is_open && away.targets[0].has_more && !away.targets[1].has_more);
     }

@@ -61,6 +61,7 @@ pub fn label(status: Status) -> &'static str {
         Status::Ringing => "Ringing",
         Status::OnThePhone => "On the phone",
         Status::InConference => "In a conference",
+        Status::Occupied => "Busy",
         Status::Custom => "Custom",
         Status::Chat => "Chat only",
         Status::Away => "Away",

@@ -7,12 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use call_rules::{Call, CallRules, Decision, KeyForwards, Target};
+use call_rules::{Call, CallRules, Decision, Target};
 use facts::Fact;
 use placement::PresentityKey;
-use presence::compositor::Origin;
-use presence::document_summary::summarize;
-use presence::format::feature_event::{Forward, ForwardKind};
 use presence::package;
 use presence::position::Position;
 use presence::status::Status;
@@ -20,6 +17,7 @@ use presence::time::Timestamp;
 use proto::v1::Standing;
 use sip::{Instant, Message, ResponseWriter};
 
+use super::rules;
 use crate::agent::pending::AuthorisationPurpose;
 use crate::agent::{LinkId, Output};
 use crate::api::{ApiReply, ApiTicket};
@@ -27,7 +25,7 @@ use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
 use crate::features::addresses;
 use crate::gate::Reader;
-use crate::shard::{Presentity, Shard};
+use crate::shard::Shard;
 
 /// The questions about calls that wait for billing, by their deadlines.
 #[derive(Debug, Default)]
@@ -61,9 +59,6 @@ const DISPATCHER_WAITS: Duration = Duration::from_millis(50);
 const API_WAITS: Duration = Duration::from_secs(1);
 /// The reason of a refusal for a caller who may not see the status: that for a user without a phone.
 const UNAVAILABLE: &str = "Temporarily Unavailable";
-/// The time from one ring to the next, and that of a call without a number of rings, in seconds.
-const RING: u32 = 5;
-const UNANSWERED: u32 = 20;
 
 impl Decisions {
     pub fn ask(&mut self, cx: &mut Context<'_>, question: Question) {
@@ -121,12 +116,18 @@ impl Question {
     fn answer(self, cx: &mut Context<'_>, billing: &Authorisation) {
         let Question { called, caller, is_message, asker, .. } = self;
         let user = user_of(&caller, &called);
+        let is_foreign = user.as_ref().is_none_or(|user| !cx.config.serves(user.domain()));
         let user = billing.identity.as_ref().or(user.as_ref()).map_or("", PresentityKey::as_str);
         // Billing has no say about a caller without an account.
-        let outsider = Authorisation::allowed();
+        let (is_outsider, outsider) = (is_foreign || billing.is_unknown, Authorisation::allowed());
         let billing = if billing.is_unknown { &outsider } else { billing };
         let standing = cx.gate.admit(user, called.as_str(), package::presence(), billing);
-        let decision = decide(cx, &called, &caller, (standing == Some(Standing::Active)).then_some(user));
+        // A user whom a rule restricts could hide their number, and would see more than as a watcher.
+        let is_hidden =
+            is_outsider && has_rules(cx.shard, &called) && !cx.gate.has_rule_for(user, called.as_str());
+        let watcher =
+            (standing == Some(Standing::Active) && !is_hidden).then_some((user, &billing.addresses[..]));
+        let decision = decide(cx, &called, &caller, watcher);
         let is_blocked = is_message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
         cx.outbox.push(match asker {
             Asker::Api(ticket) => Output::Reply { ticket, reply: ApiReply::Decided(decision) },
@@ -147,7 +148,7 @@ pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: 
 
 /// Returns the reason with which the user refuses a message, if the user does and the sender may see that.
 pub(crate) fn visible_refusal(cx: &mut Context<'_>, called: &PresentityKey, sender: &str) -> Option<String> {
-    match decide(cx, called, sender, Some(sender)) {
+    match decide(cx, called, sender, Some((sender, &[]))) {
         Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
         _ => None,
     }
@@ -155,28 +156,44 @@ pub(crate) fn visible_refusal(cx: &mut Context<'_>, called: &PresentityKey, send
 
 /// Returns the call rules of a user as clients read them, and the position of the stored document.
 pub(crate) fn stored_rules(shard: &Shard, user: &PresentityKey) -> Option<(Bytes, Position)> {
-    let stored = shard.presentity(user)?.documents.get(Fact::CallRules)?;
-    Some((stored.document.clone(), stored.changed_at))
+    rules::document(user, shard.presentity(user))
 }
 
-/// `watcher`: the main address of the caller, if the caller may watch the called user. The reason of a refusal has no more than
-/// the view of that watcher.
-fn decide(cx: &mut Context<'_>, called: &PresentityKey, caller: &str, watcher: Option<&str>) -> Decision {
-    let rules = stored_rules(cx.shard, called)
-        .map_or(Ok(CallRules::default()), |(rules, _)| CallRules::parse(&rules));
-    let rules = rules.unwrap_or_else(|_| {
+/// `watcher`: the main and the further addresses of the caller, if the caller may watch the called user. The reason of a refusal has
+/// no more than the view of that watcher.
+fn decide(
+    cx: &mut Context<'_>,
+    called: &PresentityKey,
+    caller: &str,
+    watcher: Option<(&str, &[PresentityKey])>,
+) -> Decision {
+    let rules = rules::parsed(called, cx.shard.presentity(called)).unwrap_or_else(|_| {
         cx.outbox.push(Output::Unreadable(called.clone(), Fact::CallRules));
         CallRules::default()
     });
-    let status = status_for_calls(cx, called);
-    let view = watcher.filter(|watcher| cx.gate.shows_activities(watcher, called.as_str()));
-    let view = view.map(|watcher| cx.gate.show(Reader::User(watcher), called.as_str(), package::presence()));
+    let (user, presence) = (called.as_str(), package::presence());
+    let status = cx.gate.show(Reader::Operator, user, presence).status_for_calls;
+    let view = watcher.map(|(watcher, addresses)| cx.gate.show_with(watcher, addresses, user, presence));
+    let is_visible = match status {
+        Status::DoNotDisturb => view.as_ref().is_some_and(|view| view.status == status),
+        // Hours that refuse calls in every status have begun, and the status follows in a moment.
+        _ => watcher.is_some_and(|(watcher, _)| cx.gate.shows_activities(watcher, user)),
+    };
     let note = view.as_ref().and_then(|view| view.notes.first()).map(String::as_str);
     let now = Timestamp(cx.now.unix.saturating_mul(1_000));
-    match rules.decide(&Call { caller, status, now }, note, key_forwards(cx.shard, called)) {
-        Decision::Refuse { .. } if view.is_none() => Decision::Refuse { reason: UNAVAILABLE.to_owned() },
+    match rules.decide(&Call { caller, status, now }, note) {
+        Decision::Refuse { .. } if !is_visible => Decision::Refuse { reason: UNAVAILABLE.to_owned() },
         decision => decision,
     }
+}
+
+/// Returns whether the user or the domain has rules about watchers.
+fn has_rules(shard: &Shard, user: &PresentityKey) -> bool {
+    let owners = [user, &PresentityKey::of_domain(user.domain())];
+    owners
+        .into_iter()
+        .filter_map(|key| shard.presentity(key))
+        .any(|state| state.documents.get(Fact::Rules).is_some())
 }
 
 /// Returns the address of a caller. A number is a user of the called domain.
@@ -184,29 +201,6 @@ fn user_of(caller: &str, called: &PresentityKey) -> Option<PresentityKey> {
     let in_domain = || PresentityKey::read(&format!("{caller}@{}", called.domain())).ok();
     let read = || if caller.contains('@') { PresentityKey::read(caller).ok() } else { in_domain() };
     PresentityKey::of_uri_in(caller, called.domain()).or_else(read).filter(|key| !key.is_domain())
-}
-
-/// Returns the forwards that were set with the keys of a phone (`feature_keys.rs`).
-fn key_forwards(shard: &Shard, called: &PresentityKey) -> KeyForwards {
-    let mut keys = KeyForwards::default();
-    let sources = shard.presentity(called).into_iter().flat_map(|held| held.sources.values());
-    let documents =
-        sources.filter(|source| source.event == package::FEATURE_KEYS).map(|source| &source.document);
-    for Forward { kind, to, rings, .. } in
-        documents.filter_map(|held| Forward::parse(held)).filter(|one| one.is_active)
-    {
-        let target = to.parse::<Target>().ok().filter(|to| to.uri(called.domain()) != called.uri());
-        match kind {
-            ForwardKind::Always => keys.always = target,
-            ForwardKind::Busy => keys.busy = target,
-            ForwardKind::NoAnswer => {
-                let seconds =
-                    rings.trim().parse::<u32>().map_or(UNANSWERED, |rings| rings.clamp(1, 20) * RING);
-                keys.no_answer = target.map(|target| (target, seconds));
-            }
-        }
-    }
-    keys
 }
 
 /// Writes the answer to the OPTIONS of a dispatcher, as the call would be answered (RFC 3261 section 11.2).
@@ -235,32 +229,8 @@ fn response(request: &Message, called: &PresentityKey, decision: Decision, to_ta
     }
 }
 
-/// Returns the status that decides. A call is no status with forwards of its own.
-fn status_for_calls(cx: &mut Context<'_>, called: &PresentityKey) -> Status {
-    let Some(held) = cx.shard.presentity(called) else { return Status::Available };
-    let package = package::presence();
-    let shown = cx.gate.show(Reader::Operator, called.as_str(), package);
-    match shown.status {
-        Status::DoNotDisturb | Status::Custom | Status::Chat | Status::Away => shown.status,
-        _ => chosen(held).unwrap_or(Status::Available),
-    }
-}
-
-/// Returns the status that the person chose last.
-fn chosen(held: &Presentity) -> Option<Status> {
-    let choices = held
-        .sources
-        .iter()
-        .filter(|(name, source)| source.event.is_empty() && Origin::of_source(name) == Origin::Person);
-    let (_, last) = choices.max_by_key(|(_, source)| source.documented_at)?;
-    summarize(&last.document).status
-}
-
 #[cfg(test)]
 mod tests {
-    use presence::format::feature_event::FeatureChange;
-    use presence::position::Position;
-
     use super::*;
     use crate::agent::testing::{Manager, config, now};
     use crate::api::{ApiReply, ApiTicket, SetDocument, SetSource, SourceState};
@@ -306,37 +276,37 @@ mod tests {
     }
 
     #[test]
-    fn forwards_set_with_the_keys_of_a_phone_apply_where_the_rules_have_none() {
-        let alice = PresentityKey::restored("alice@lab.test");
-        let mut manager =
-            manager(Status::Available, r#"{"ring_through": "100", "forward": {"default": {"busy": "201"}}}"#);
-        let mut press = |kind, is_active, to: &str, rings: &str| {
-            let key = Forward { kind, is_active, to: to.into(), rings: rings.into() };
-            manager.with_context(|cx| {
-                let request = cx.keys.tags.own_key(&format!("{key:?}"));
-                super::super::feature_keys::propose_feature_change(
-                    cx,
-                    &alice,
-                    &FeatureChange::Forward(key),
-                    request,
-                );
-            });
-            ["sip:300@lab.test", "sip:100@lab.test"].map(|caller| manager.decide(&alice, caller))
-        };
-        let target = |text: &str| text.parse::<Target>().unwrap();
-        let ring = |if_unanswered| Decision::Ring { if_busy: Some(target("201")), if_unanswered };
-        let rings_through = Decision::Ring { if_busy: None, if_unanswered: None };
+    fn a_forward_that_level_2_stored_for_a_key_is_part_of_the_rules() {
+        use presence::format::feature_event::{FeatureChange, Forward, ForwardKind};
 
-        press(ForwardKind::Busy, true, "202", "");
-        let decisions = press(ForwardKind::NoAnswer, true, "203", "3");
-        assert_eq!(decisions, [ring(Some((target("203"), 15))), rings_through.clone()]);
-        assert_eq!(
-            press(ForwardKind::Always, true, "204", ""),
-            [Decision::Forward(target("204")), rings_through]
-        );
-        assert_eq!(press(ForwardKind::Always, false, "204", "")[0], ring(Some((target("203"), 15))));
-        // A person's own number would call in a circle.
-        assert_eq!(press(ForwardKind::Always, true, "alice", "")[0], ring(Some((target("203"), 15))));
+        let alice = PresentityKey::restored("alice@lab.test");
+        let key =
+            |kind, to: &str| Forward { kind, is_active: !to.is_empty(), to: to.into(), rings: String::new() };
+        let mut manager = manager(Status::Available, r#"{"forward": {"away": {"no_answer": "201"}}}"#);
+        for (kind, to) in [(ForwardKind::Always, "202"), (ForwardKind::Busy, "203")] {
+            manager.apply(proto::v1::command::Kind::SetSource(proto::v1::SetSource {
+                presentity: alice.to_string(),
+                source: kind.as_str().into(),
+                event: package::FEATURE_KEYS.into(),
+                document: key(kind, to).document("alice").into(),
+                ..Default::default()
+            }));
+        }
+        let read = |manager: &Manager| {
+            let (document, _) = manager.agent.document(&alice, Fact::CallRules).unwrap();
+            ["201", "202", "203"].map(|target| String::from_utf8_lossy(&document).matches(target).count())
+        };
+        assert_eq!(manager.decide(&alice, "100"), Decision::Forward("202".parse().unwrap()));
+        assert_eq!(read(&manager), [1, 2, 2]);
+
+        let off = FeatureChange::Forward(key(ForwardKind::Always, ""));
+        let command = manager.with_context(|cx| {
+            super::super::feature_keys::command(cx, &alice, &off, cx.keys.tags.own_key("off"))
+        });
+        manager.apply(command.unwrap());
+
+        assert_eq!(read(&manager), [1, 0, 2]);
+        assert_eq!(manager.with_context(|cx| rules::key_sources(cx.shard.presentity(&alice)).count()), 0);
     }
 
     #[test]

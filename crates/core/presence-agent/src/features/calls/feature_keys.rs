@@ -2,8 +2,10 @@
 //! NOTIFY that follows shows the result.
 
 use bytes::Bytes;
+use call_rules::{BadRules, CallRules};
+use facts::Fact;
 use placement::PresentityKey;
-use presence::format::feature_event::FeatureChange;
+use presence::format::feature_event::{FeatureChange, Forward};
 use presence::package::{self, Package};
 use presence::repeat::RepeatKey;
 use presence::status::Status;
@@ -12,10 +14,13 @@ use proto::v1::command::Kind;
 use sip::{Message, Name};
 
 use super::dial::dialled;
+use super::rules;
 use crate::agent::pending::Waiting;
 use crate::context::Context;
 use crate::features::calls::feature_code::SOURCE;
+use crate::gate::Reader;
 use crate::requests::responses::Refusal;
+use crate::shard::{Capability, Presentity};
 
 /// Parses the change in a SUBSCRIBE, if there is one. Its type may be that of the package or of CSTA.
 pub(crate) fn change(package: &Package, request: &Message) -> Result<Option<FeatureChange>, Refusal> {
@@ -30,37 +35,93 @@ pub(crate) fn change(package: &Package, request: &Message) -> Result<Option<Feat
     FeatureChange::parse(&body).map(Some).map_err(|bad| Refusal::BadBody(bad.to_string()))
 }
 
-/// Proposes the change of a key that the request with this id contains. If it is lost, the NOTIFY shows the phone that
-/// nothing changed.
-pub(crate) fn propose_feature_change(
+/// Returns the command for the change that the request with this key contains. If the log refuses the command because the call rules
+/// have changed meanwhile, call this again.
+pub(crate) fn command(
     cx: &mut Context<'_>,
-    presentity: &PresentityKey,
+    user: &PresentityKey,
     change: &FeatureChange,
     request: RepeatKey,
-) {
-    let (source, event, document) = match change {
+) -> Result<Kind, Refusal> {
+    let repeat_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&format!("key {request:?}")).0);
+    match change {
         // As if the user had dialled the feature code.
         FeatureChange::DoNotDisturb(is_on) => {
             let status = if *is_on { Status::DoNotDisturb } else { Status::Available };
-            (SOURCE, "", dialled(cx.shard, presentity, status, None))
+            Ok(set_source(user, SOURCE, "", dialled(cx.shard, user, status, None), repeat_key))
         }
-        FeatureChange::Forward(forward) => {
-            (forward.kind.as_str(), package::FEATURE_KEYS, Bytes::from(forward.document(presentity.as_str())))
+        FeatureChange::Forward(key) => {
+            set_forward(cx, user, key, repeat_key).map_err(|bad| Refusal::BadBody(bad.to_string()))
         }
-    };
-    let repeat = cx.keys.tags.own_key(&format!("key {request:?}"));
-    let command = v1::SetSource {
-        presentity: presentity.to_string(),
-        source: source.to_owned(),
+    }
+}
+
+/// Proposes the change of a key. If it is refused or lost, the NOTIFY shows the phone that nothing changed.
+pub(crate) fn propose_feature_change(
+    cx: &mut Context<'_>,
+    user: &PresentityKey,
+    change: &FeatureChange,
+    request: RepeatKey,
+) {
+    if let Ok(command) = command(cx, user, change, request) {
+        cx.outbox.propose_write(Waiting::Nothing, command, cx.now.write_deadline(), cx.shard.level());
+    }
+}
+
+fn set_forward(
+    cx: &mut Context<'_>,
+    user: &PresentityKey,
+    key: &Forward,
+    repeat_key: Bytes,
+) -> Result<Kind, BadRules> {
+    let (state, owner) = (cx.shard.presentity(user), user.uri());
+    let status = cx.gate.show(Reader::Operator, user.as_str(), package::presence()).status_for_calls;
+    let stored = rules::without_keys(state)?;
+    // A source applies in every status, so the press replaces it in every status.
+    let mut merged = stored.clone();
+    let sources = rules::key_sources(state).filter_map(|(_, source)| Forward::parse(&source.document));
+    let mut key = key.clone();
+    for source in sources {
+        match source.kind == key.kind {
+            true if key.to.is_empty() => key.to = source.to,
+            true => {}
+            false => merged.adopt(&source, &owner),
+        }
+    }
+    let pressed = merged.pressed(&key, status, &owner)?;
+    if cx.shard.level().has(Capability::CallRulesOnKeys) {
+        return Ok(set_rules(user, state, &pressed, repeat_key));
+    }
+
+    // Managers of level 2 show the sources on the keys, and follow them only where the rules have no forward.
+    let cleared = stored.clone().pressed(&Forward { is_active: false, ..key.clone() }, status, &owner)?;
+    if cleared != stored {
+        let rules = stored.pressed(&key, status, &owner)?;
+        cx.outbox.propose(Waiting::Nothing, set_rules(user, state, &rules, Bytes::new()));
+    }
+    let document = key.document(user.as_str()).into();
+    Ok(set_source(user, key.kind.as_str(), package::FEATURE_KEYS, document, repeat_key))
+}
+
+fn set_rules(user: &PresentityKey, state: Option<&Presentity>, new: &CallRules, repeat_key: Bytes) -> Kind {
+    Kind::SetDocument(v1::SetDocument {
+        presentity: user.to_string(),
+        name: Fact::CallRules.name().to_owned(),
+        document: rules::written(new),
+        replaces: rules::position(state).0,
+        repeat_key,
+        ..v1::SetDocument::default()
+    })
+}
+
+fn set_source(user: &PresentityKey, source: &str, event: &str, document: Bytes, repeat_key: Bytes) -> Kind {
+    let (presentity, source, event) = (user.to_string(), source.to_owned(), event.to_owned());
+    Kind::SetSource(v1::SetSource {
+        presentity,
+        source,
+        event,
         document,
-        repeat_key: Bytes::copy_from_slice(&repeat.0),
-        event: event.to_owned(),
+        repeat_key,
         ..v1::SetSource::default()
-    };
-    cx.outbox.propose_write(
-        Waiting::Nothing,
-        Kind::SetSource(command),
-        cx.now.write_deadline(),
-        cx.shard.level(),
-    );
+    })
 }

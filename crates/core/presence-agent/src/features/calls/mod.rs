@@ -5,6 +5,8 @@ pub(crate) mod dial;
 mod dialogs;
 pub mod feature_code;
 pub(crate) mod feature_keys;
+pub(crate) mod quiet_hours;
+pub(crate) mod rules;
 mod sdp;
 
 pub(crate) use dialogs::Calls;

@@ -1,0 +1,114 @@
+//! Presence, lamps and calls follow one decision about the status.
+
+use presence::compositor::{Composed, Contribution, Origin, View};
+use presence::format::pidf::Basic;
+use presence::package::{self, Facts};
+use presence::status::{DialogState, Status};
+
+use crate::support::ENTITY;
+
+const CALL: &str = "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='0' state='full' \
+    entity='sip:alice@lab.test'><dialog id='1'><state>confirmed</state></dialog></dialog-info>";
+
+/// The package, the origin and the document of a source.
+type Source = (&'static str, Origin, Vec<u8>);
+
+#[test]
+fn the_lamp_is_lit_exactly_if_presence_shows_a_call() {
+    let statuses =
+        || Status::names().filter_map(Status::parse).filter(|status| *status != Status::DoNotDisturb);
+    for (chosen, published) in statuses().flat_map(|chosen| statuses().map(move |other| (chosen, other))) {
+        for has_call in [false, true] {
+            let mut sources = vec![stated(Origin::Person, chosen), stated(Origin::Device, published)];
+            sources.extend(has_call.then(call));
+
+            let shown = composed("presence", &sources, true).status;
+
+            let shows_call = shown.dialog().is_some_and(|state| state != DialogState::Terminated);
+            assert_eq!(is_lit(&sources), shows_call, "{chosen:?}, {published:?}, {has_call}: {shown:?}");
+        }
+    }
+}
+
+#[test]
+fn do_not_disturb_does_not_hide_a_call_from_the_lamp() {
+    let dnd = || stated(Origin::Person, Status::DoNotDisturb);
+
+    assert!(!is_lit(&[dnd()]));
+    assert!(is_lit(&[dnd(), call()]) && is_lit(&[dnd(), stated(Origin::Program, Status::OnThePhone)]));
+}
+
+#[test]
+fn a_softphone_that_is_set_to_busy_has_no_call() {
+    let busy = "<presence xmlns='urn:ietf:params:xml:ns:pidf' xmlns:dm='urn:ietf:params:xml:ns:pidf:data-model' \
+        xmlns:rpid='urn:ietf:params:xml:ns:pidf:rpid' entity='sip:alice@lab.test'>\
+        <tuple id='t'><status><basic>open</basic></status></tuple>\
+        <dm:person id='p'><rpid:activities><rpid:busy/></rpid:activities></dm:person></presence>";
+    let sources = [("presence", Origin::Device, busy.into())];
+
+    let shown = composed("presence", &sources, true);
+
+    assert_eq!((shown.status, shown.status_for_calls), (Status::Occupied, Status::Available));
+    assert_eq!(shown.activities, ["busy"]);
+    assert!(!is_lit(&sources));
+}
+
+#[test]
+fn the_choice_available_does_not_stand_in_for_a_phone() {
+    let available = Status::document(Some(Status::Available), ENTITY, Some("at my desk"), &[]);
+    let chosen = ("presence", Origin::Person, available.clone());
+    let shown = |sources: &[Source], is_reachable| {
+        let shown = composed("presence", sources, is_reachable);
+        (shown.basic, shown.notes[0].clone())
+    };
+    let (open, closed) =
+        ((Basic::Open, "Available: at my desk".to_owned()), (Basic::Closed, "Offline".to_owned()));
+
+    assert_eq!(shown(&[stated(Origin::Person, Status::Away), chosen.clone()], false), closed);
+    assert_eq!(shown(&[stated(Origin::Device, Status::Unreachable), chosen.clone()], true), closed);
+    assert_eq!(shown(&[stated(Origin::Device, Status::Available), chosen.clone()], false), open);
+    assert_eq!(shown(&[chosen], true), open);
+    assert_eq!(shown(&[("presence", Origin::Program, available)], false), open, "a PBX knows the phones");
+}
+
+#[test]
+fn calls_follow_the_shown_status_apart_from_calls_and_meetings() {
+    let (person, device) = (|status| stated(Origin::Person, status), |status| stated(Origin::Device, status));
+    for (sources, is_reachable, expected) in [
+        (vec![], true, Status::Available),
+        (vec![], false, Status::Unreachable),
+        (vec![call()], false, Status::Available),
+        (vec![device(Status::Away), call()], true, Status::Away),
+        (vec![device(Status::Away), stated(Origin::Calendar, Status::InConference)], true, Status::Away),
+        (vec![person(Status::Unreachable), call()], true, Status::Unreachable),
+        (vec![person(Status::Away), device(Status::DoNotDisturb)], true, Status::DoNotDisturb),
+        (vec![person(Status::InConference)], true, Status::InConference),
+    ] {
+        let shown = composed("presence", &sources, is_reachable);
+
+        assert_eq!(shown.status_for_calls, expected, "{:?}", shown.status);
+    }
+}
+
+fn stated(origin: Origin, status: Status) -> Source {
+    ("presence", origin, Status::document(Some(status), ENTITY, None, &[]))
+}
+
+fn call() -> Source {
+    ("dialog", Origin::Observed, CALL.into())
+}
+
+/// Composes sources of which each is newer than the previous one.
+fn composed(package: &str, sources: &[Source], is_reachable: bool) -> Composed {
+    let contributions =
+        (0..).zip(["a", "b", "c"]).zip(sources).map(|((newest, scope), (event, origin, document))| {
+            (*event, Contribution { scope, newest, document, origin: *origin })
+        });
+    let facts =
+        Facts { entity: ENTITY, contributions: contributions.collect(), is_reachable, ..Facts::default() };
+    package::find(package).unwrap().compose(View::Watcher, &facts)
+}
+
+fn is_lit(sources: &[Source]) -> bool {
+    !String::from_utf8_lossy(&composed("dialog", sources, true).document).contains("terminated")
+}
