@@ -8,6 +8,7 @@ mod calls;
 mod clients;
 mod known_faults;
 mod limits;
+mod lists;
 mod messages;
 mod phone;
 mod policy;
@@ -22,6 +23,7 @@ mod rfc6665;
 mod rfc7118;
 mod rfc8760;
 mod server;
+mod subscriptions;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -128,3 +128,39 @@ pub fn response(nonce: &str, algorithm: Algorithm, user: &str, method: &str, uri
     let ha1 = digest::ha1(algorithm, user, "lab.test", &format!("{user}pw"));
     digest::response(&credentials, method, &ha1, b"").expect("qop, nc and cnonce are set")
 }
+
+/// A SUBSCRIBE of `watcher` to `presentity`, both users of lab.test. `cseq` also makes the branch unique.
+pub fn watch(watcher: &str, presentity: &str, cseq: u32, to_tag: &str, more: &str) -> String {
+    let request = subscribe(cseq, to_tag, more).replace("sip:alice@", "sip:\0@");
+    let request = request.replace("sip:bob@", &format!("sip:{watcher}@")).replace('\0', presentity);
+    let call = format!("{watcher}-{presentity}");
+    request
+        .replace("Call-ID: watch", &format!("Call-ID: {call}"))
+        .replace("z9hG4bKs", &format!("z9hG4bK{call}"))
+}
+
+/// A PUBLISH of a user of lab.test with this note.
+pub fn note(user: &str, cseq: u32, note: &str) -> String {
+    let document = OPEN.replace("</status>", &format!("</status><note>{note}</note>"));
+    publish(cseq, PRESENCE, &document).replace("alice", user).replace("z9hG4bKp", &format!("z9hG4bKp{user}-"))
+}
+
+/// A PUBLISH of a PBX with one call of a user.
+pub fn call(user: &str, cseq: u32, id: &str, state: &str) -> String {
+    let document = format!(
+        "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='0' state='full' entity='sip:alice@lab.test'>\
+         <dialog id='{id}' call-id='{id}' local-tag='l' remote-tag='r'><state>{state}</state></dialog></dialog-info>"
+    );
+    let request =
+        publish(cseq, "Event: dialog\nExpires: 600\n", &document).replace("pidf+xml", "dialog-info+xml");
+    let request = request.replace("alice", user).replace("z9hG4bKp", &format!("z9hG4bKc{user}-"));
+    request.replace("Call-ID: publish", &format!("Call-ID: {user}-{id}"))
+}
+
+/// Returns the version of the first element with this name in a body.
+pub fn version(notify: &Message, element: &str) -> u32 {
+    let body = body(notify);
+    let (_, tag) =
+        body.split_once(&format!("<{element} ")).unwrap_or_else(|| panic!("no {element} in {body}"));
+    tag.split_once("version=\"").unwrap().1.split('"').next().unwrap().parse().unwrap()
+}

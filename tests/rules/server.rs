@@ -8,7 +8,7 @@ use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiTicket, SetDocument, Write};
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Ticket};
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
@@ -16,7 +16,7 @@ use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use sip::digest::{self, Algorithm};
 use sip::{Edit, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
-use crate::phone::PHONE;
+use crate::phone::{PHONE, to_tag};
 use facts::Fact;
 use presence_agent::config::Settings;
 
@@ -40,6 +40,10 @@ pub struct Server {
     pub log_paused: bool,
     /// Billing answers `Pending` for every watcher.
     pub approval_pending: bool,
+    /// Changes billing's answers.
+    pub billing: fn(&Subject, &mut Authorisation),
+    /// The questions that wait for [`Server::answer_billing`]; `None`: billing answers at once.
+    pub unanswered: Option<Vec<(Ticket, AuthorisationRequest)>>,
     /// The failed log-ins that were reported to the operator.
     pub refused_logins: usize,
     /// The messages to phones, with their flows.
@@ -82,6 +86,8 @@ impl Server {
             proposed: Vec::new(),
             log_paused: false,
             approval_pending: false,
+            billing: |_, _| {},
+            unanswered: None,
             refused_logins: 0,
             sent: Vec::new(),
         };
@@ -127,6 +133,24 @@ impl Server {
     pub fn receive_response(&mut self, flow: &Flow, request: &Message, status: u16) -> Vec<Message> {
         self.process(flow, ResponseWriter::new(request, status).finish());
         self.take_sent()
+    }
+
+    /// Answers the NOTIFYs among these messages with 200, and those that follow. Returns them all.
+    pub fn accept(&mut self, sent: Vec<Message>) -> Vec<Message> {
+        let mut notifies: Vec<_> = sent.into_iter().filter(Message::is_request).collect();
+        let mut next = 0;
+        while let Some(notify) = notifies.get(next).cloned() {
+            notifies.extend(self.receive_response(&udp(PHONE), &notify, 200));
+            next += 1;
+        }
+        notifies
+    }
+
+    /// Passes a request of the phone to the server. Returns the tag of the response and all NOTIFYs that follow.
+    pub fn exchange(&mut self, request: &str) -> (String, Vec<Message>) {
+        let sent = self.receive(&udp(PHONE), request);
+        assert!(matches!(sent[0].status(), Some(200..300)), "{sent:?}");
+        (to_tag(&sent[0]), self.accept(sent))
     }
 
     /// Refuses a request of the server with Retry-After in seconds.
@@ -216,6 +240,27 @@ impl Server {
         parse(self.forwarder.request(&request, flow, &self.local_addresses).unwrap().bytes)
     }
 
+    /// Answers the questions that wait now. Returns the messages to phones.
+    pub fn answer_billing(&mut self) -> Vec<Message> {
+        for (ticket, question) in self.unanswered.replace(Vec::new()).unwrap_or_default() {
+            self.answer(ticket, &question);
+        }
+        self.take_sent()
+    }
+
+    /// Starts the manager again, with the state that it has recorded.
+    pub fn restart(&mut self, config: Config) -> Vec<Message> {
+        let snapshot = self.agent.snapshot();
+        self.agent = Agent::new(config, self.now);
+        self.agent.restore(snapshot.chunks().collect(), self.index, self.now);
+        self.take_sent()
+    }
+
+    /// Calls the agent. Returns the result and the messages to phones.
+    pub fn with_agent<T>(&mut self, call: impl FnOnce(&mut Agent, Now) -> T) -> (T, Vec<Message>) {
+        (call(&mut self.agent, self.now), self.take_sent())
+    }
+
     pub fn subscriptions(&self) -> u64 {
         self.agent.counts().subscriptions as u64
     }
@@ -286,10 +331,12 @@ impl Server {
                     }
                 }
             }
-            Output::Authorise { ticket, question, .. } => {
-                let authorisation = self.authorisation(&question);
-                self.agent.handle_authorisation(ticket, authorisation, self.now);
-            }
+            Output::Authorise { ticket, question, .. } => match &mut self.unanswered {
+                Some(unanswered) if question.subject.presentity != question.subject.account => {
+                    unanswered.push((ticket, question))
+                }
+                _ => self.answer(ticket, &question),
+            },
             Output::Propose { ticket, command } => self.proposed.push((ticket, command)),
             Output::LoginRefused(_) => self.refused_logins += 1,
             Output::Move { .. } | Output::Forward { .. } | Output::Diverged { .. } | Output::Stop(_) => {
@@ -297,6 +344,12 @@ impl Server {
             }
             _ => {}
         }
+    }
+
+    fn answer(&mut self, ticket: Ticket, question: &AuthorisationRequest) {
+        let mut authorisation = self.authorisation(question);
+        (self.billing)(&question.subject, &mut authorisation);
+        self.agent.handle_authorisation(ticket, authorisation, self.now);
     }
 
     fn authorisation(&self, question: &AuthorisationRequest) -> Authorisation {

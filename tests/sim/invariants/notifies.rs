@@ -35,8 +35,9 @@ impl Notifies {
         };
         let (id, number) = (from.tag().unwrap_or_default(), cseq.number);
         let branch = via.branch.unwrap_or_default();
-        // The subscription of a fetch is not in the log.
-        if !history.is_recorded(id) {
+        // A fetch has no owner and no epoch. The log has a record of it only if its watcher waits for approval.
+        let state = notify.subscription_state().ok().flatten().map(|state| state.state);
+        if !history.is_recorded(id) || (number, state) == (1, Some(State::Terminated)) {
             return Ok(());
         }
         let what = || format!("node {} at {}: {id} CSeq {number}", sender.node, sender.applied);
@@ -49,7 +50,6 @@ impl Notifies {
         }
         self.check_owner(sender, id, number, history)?;
         self.check_document(sender, id, notify, history)?;
-        let state = notify.subscription_state().ok().flatten().map(|state| state.state);
         if state == Some(State::Terminated) {
             self.ended.entry(id.to_owned()).or_insert(number);
         } else if self.ended.get(id).is_some_and(|end| *end < number) {

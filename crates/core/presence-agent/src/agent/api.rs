@@ -285,7 +285,7 @@ impl Agent {
 
     /// Returns the live watchers of a presentity.
     pub fn watchers(&mut self, key: &PresentityKey, now: Now) -> Vec<WatcherState> {
-        self.notifier.watchers(&context!(self, now), key)
+        self.notifier.watchers(&mut context!(self, now), key)
     }
 
     /// Returns a document about a presentity or a domain, with the position of its last change.

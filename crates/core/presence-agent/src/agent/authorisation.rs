@@ -254,7 +254,7 @@ impl Agent {
             AuthorisationPurpose::ListEntry(entry) => {
                 let cx = &mut context!(self, now);
                 self.addresses.note_watcher(cx, question, authorisation);
-                self.notifier.handle_entry_authorisation(cx, &entry, authorisation);
+                self.notifier.lists_mut().handle_authorisation(cx, entry, authorisation);
             }
             AuthorisationPurpose::Report { client, intent } => {
                 let main = addresses::resolve(&mut context!(self, now), intent.presentity(), authorisation);
@@ -433,6 +433,7 @@ impl Agent {
                 let Some(standing @ (Standing::Active | Standing::Pending)) = standing else {
                     return denied(403, String::new());
                 };
+                subscribe.read_list(request, account, cx)?;
                 let max = if self.config.open { 0 } else { self.config.limits.subscriptions_per_account };
                 subscribe.apply(Grant::new(standing, authorisation, max));
             }

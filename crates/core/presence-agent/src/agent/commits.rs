@@ -17,7 +17,7 @@ use crate::features::calls::dial;
 use crate::requests::publish::PublishRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
-use crate::shard::{CommandRefusal, Dialog, Effect, Outcome};
+use crate::shard::{CommandRefusal, Effect, Outcome};
 use sip::Method;
 
 impl Agent {
@@ -126,10 +126,7 @@ impl Agent {
                 self.refuse(client, &refusal, now);
             }
             (Intent::Subscribe(subscribe), Outcome::Subscribed { id, lifetime }) => {
-                if let Some(known) = subscribe.known_state {
-                    // If the state has changed since, a NOTIFY follows.
-                    self.notifier.own(&mut context!(self, now), id, known);
-                }
+                self.notifier.handle_subscribed(&mut context!(self, now), id, &subscribe);
                 if subscribe.kind == SubscribeKind::Initial && subscribe.is_pending() {
                     self.outbox.count(MetricEvent::Pending);
                 }
@@ -143,9 +140,7 @@ impl Agent {
                     self.shard.level(),
                 );
                 self.answer_subscribe(client, &subscribe, 0, now);
-                if let Some(dialog) = Dialog::of(&command) {
-                    self.notifier.notify_once(&mut context!(self, now), &dialog);
-                }
+                self.notifier.fetch(&mut context!(self, now), command, subscribe.condition);
             }
             (Intent::Observe(_), _) => self.respond_plain(client, 200, now),
             (Intent::Dial(_), _) if client.request.method() == Method::Message => {

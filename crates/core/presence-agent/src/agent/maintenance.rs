@@ -264,6 +264,7 @@ impl Agent {
                 let copied = (outcome == Some(Outcome::Done)).then_some(fingerprint);
                 self.outbox.push(Output::Imported { from, copied });
             }
+            Waiting::SetWatches(id) => self.notifier.lists_mut().handle_recorded(id),
             Waiting::Reach => self.ownership.reported(),
             Waiting::MoveSubscriptions => self.ownership.moved(),
             Waiting::Job(command) => self.jobs.handle_result(&mut context!(self, now), command, outcome),

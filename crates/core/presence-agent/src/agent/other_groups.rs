@@ -13,16 +13,16 @@ use crate::notifier::lists::GroupMessage;
 
 impl Agent {
     pub fn has_message_for(&self, group: GroupId) -> bool {
-        self.notifier.has_message_for(group)
+        self.notifier.lists().has_message_for(group)
     }
 
     /// Returns all that this agent has for the agent of another group. Call it when that agent can take the message.
     pub fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
-        self.notifier.take_message_for(group)
+        self.notifier.lists_mut().take_message_for(group)
     }
 
     pub fn handle_group_message(&mut self, message: GroupMessage, now: Now) {
-        self.notifier.handle_group_message(&mut context!(self, now), message);
+        self.notifier.lists_mut().handle_group_message(&mut context!(self, now), message);
         self.finish_input(now);
     }
 

@@ -70,6 +70,8 @@ pub(crate) enum Waiting {
     EndSubscription(SubscriptionId),
     RaiseEpoch(SubscriptionId),
     SetSubscriptionState(SubscriptionId),
+    /// The watches of a list, or the watch of a fetch that waits for approval.
+    SetWatches(SubscriptionId),
 }
 
 /// What an authorisation is requested for.

@@ -239,12 +239,13 @@ impl Agent {
                 }
                 // The sender is authenticated later.
                 let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
-                let is_stored = self.shard.has_list(subscribe.presentity.as_str(), sender);
-                if is_stored && !subscribe.is_list() {
+                // A subscription never changes between a list and one presentity (RFC 4662 section 4.5).
+                let may_become_list = known.is_none() && !subscribe.is_list();
+                if may_become_list && self.notifier.lists().is_list(subscribe.presentity.as_str(), sender) {
                     subscribe.watch_stored_list(request)?;
                 }
                 if !self.shard.level().has(Capability::DialogValues) && subscribe.is_list() {
-                    return Err(Refusal::UnknownExtension(subscribe::BODY_LISTS.to_owned()));
+                    return Err(Refusal::UnknownExtension(crate::requests::list_body::BODY_LISTS.to_owned()));
                 }
                 subscribe.flow = subscribe::flow(request, &self.keys.flow)?;
                 Intent::Subscribe(Box::new(subscribe))

@@ -21,15 +21,14 @@ use crate::shard::SubscriptionId;
 /// and report its result with [`Self::delivered`], [`Self::failed`] or [`Self::unreachable`].
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
-    held: BTreeMap<SubscriptionId, Delivery>,
+    owned: BTreeMap<SubscriptionId, Delivery>,
     /// Subscriptions ready to send.
     queue: VecDeque<SubscriptionId>,
     retries: BTreeSet<(Instant, SubscriptionId)>,
     dirty: BTreeSet<SubscriptionId>,
-    /// The hashes of the documents that watchers accepted last in this epoch; see [`InFlight::document`].
-    accepted: BTreeMap<SubscriptionId, u64>,
+
     /// Next hops shared by the deliveries: most watchers use a few dispatchers.
-    next_hops: BTreeSet<Arc<NextHop>>,
+    next_hops: Vec<NextHop>,
     /// The epochs that were skipped since the last accepted NOTIFY, because the watcher answered 500.
     skipped: BTreeMap<SubscriptionId, u32>,
     /// Whether `dirty` or a delivered position changed since the last Delivered command.
@@ -40,22 +39,38 @@ pub(crate) struct Deliveries {
 #[derive(Clone, Debug)]
 struct Delivery {
     delivered: Position,
+    /// The hash of the document that the watcher accepted last in this epoch; 0: it is not known what the watcher has.
+    document: u64,
+    /// The version of the next document.
+    version: u32,
     epoch: u32,
     /// NOTIFYs sent in this epoch.
     sent: u16,
-    /// Derived from the route set of this epoch at the first NOTIFY.
-    hop: Option<Arc<NextHop>>,
+    /// The place in [`Deliveries::next_hops`], derived from the route set of this epoch at the first NOTIFY.
+    hop: Option<u8>,
     in_flight: Option<Box<InFlight>>,
     failures: Option<Box<Failures>>,
     queued: bool,
+    /// The watcher may lack something that no position shows.
+    is_stale: bool,
+}
+
+/// What a watcher has accepted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Accepted {
+    pub delivered: Position,
+    /// See [`Delivery::document`].
+    pub document: u64,
+    /// The last NOTIFY was accepted.
+    pub is_current: bool,
 }
 
 /// A NOTIFY without a response yet.
 #[derive(Clone, Debug)]
 struct InFlight {
     position: Position,
-    /// The hash of its document, if that may stay the same when the presentity changes.
-    document: Option<u64>,
+    /// The hash of its document, or 0.
+    document: u64,
     /// The branch of its client transaction.
     branch: Arc<str>,
 }
@@ -78,6 +93,8 @@ struct Failures {
 pub(crate) enum NextNotify {
     Send {
         cseq: u32,
+        /// For its document.
+        version: u32,
         /// `None` until it is set with [`Deliveries::set_next_hop`].
         hop: Option<NextHop>,
     },
@@ -95,36 +112,71 @@ impl Deliveries {
     pub const FIRST_RETRY: Duration = Duration::from_secs(32);
     const LAST_RETRY: Duration = Duration::from_secs(600);
     const SKIPPED_EPOCHS: u32 = 8;
-    /// Next hops shared. Above: the set is cleared and filled again.
-    const NEXT_HOPS: usize = 64;
+    /// Above: the next hops are forgotten and derived again.
+    const MAX_NEXT_HOPS: usize = 256;
 
     /// Adds an owned subscription whose watcher has everything up to `delivered`. Returns the branch of a NOTIFY in
     /// flight with a CSeq of an older epoch, whose response is meaningless now.
     pub fn own(&mut self, id: SubscriptionId, epoch: u32, delivered: Position) -> Option<Arc<str>> {
-        let fresh =
-            Delivery { delivered, epoch, sent: 0, hop: None, in_flight: None, failures: None, queued: false };
-        let held = self.held.entry(id).or_insert(fresh);
-        if held.epoch == epoch {
+        let fresh = Delivery {
+            delivered,
+            epoch,
+            document: 0,
+            version: 0,
+            sent: 0,
+            hop: None,
+            in_flight: None,
+            failures: None,
+            queued: false,
+            is_stale: false,
+        };
+        let delivery = self.owned.entry(id).or_insert(fresh);
+        if delivery.epoch == epoch {
             return None;
         }
-        self.accepted.remove(&id);
-        held.epoch = epoch;
-        held.sent = 0;
-        held.hop = None;
-        if let Some(failures) = &mut held.failures {
+        delivery.document = 0;
+        delivery.is_stale |= delivery.in_flight.is_some();
+        delivery.epoch = epoch;
+        delivery.sent = 0;
+        delivery.hop = None;
+        if let Some(failures) = &mut delivery.failures {
             failures.was_unreachable = false;
         }
-        held.in_flight.take().map(|sent| sent.branch)
+        delivery.in_flight.take().map(|sent| sent.branch)
+    }
+
+    /// Returns whether the versions of the documents go on by one in this epoch, because this node has sent all earlier ones.
+    /// `may_have_moved`: the subscription may have had another owner since the last epoch that this node knows.
+    pub fn continues_versions(&self, id: SubscriptionId, epoch: u32, may_have_moved: bool) -> bool {
+        let continues = |delivery: &Delivery| {
+            delivery.epoch == epoch || !may_have_moved && !self.skipped.contains_key(&id)
+        };
+        self.owned.get(&id).is_some_and(continues)
+    }
+
+    pub fn set_version(&mut self, id: SubscriptionId, version: u32) {
+        self.owned.get_mut(&id).into_iter().for_each(|delivery| delivery.version = version);
+    }
+
+    /// Records that the watcher has the document with this hash.
+    pub fn set_document(&mut self, id: SubscriptionId, document: u64) {
+        self.owned.get_mut(&id).into_iter().for_each(|delivery| delivery.document = document);
+    }
+
+    /// Returns versions above all that were used before this epoch, by any release: that of a document, which level 2 took from the
+    /// CSeq, and that of a list, which level 2 counted from the first CSeq. Both are 0 in the first epoch.
+    pub fn first_versions(epoch: u32) -> (u32, u32) {
+        let of_document = if epoch <= 1 { 0 } else { epoch << Self::CSEQ_BITS | 1 };
+        (of_document, epoch.saturating_sub(1) << Self::CSEQ_BITS)
     }
 
     /// Removes a subscription. Returns the branch of its NOTIFY in flight.
     pub fn disown(&mut self, id: SubscriptionId) -> Option<Arc<str>> {
-        let delivery = self.held.remove(&id)?;
+        let delivery = self.owned.remove(&id)?;
         if let Some(at) = delivery.failures.and_then(|failures| failures.retry_at) {
             self.retries.remove(&(at, id));
         }
         self.dirty.remove(&id);
-        self.accepted.remove(&id);
         self.skipped.remove(&id);
         delivery.in_flight.map(|sent| sent.branch)
     }
@@ -138,17 +190,17 @@ impl Deliveries {
     }
 
     pub fn has(&self, id: SubscriptionId) -> bool {
-        self.held.contains_key(&id)
+        self.owned.contains_key(&id)
     }
 
     /// Returns the subscriptions above a bound, in order.
     pub fn ids_from(&self, from: Bound<SubscriptionId>) -> impl Iterator<Item = SubscriptionId> {
-        self.held.range((from, Bound::Unbounded)).map(|(id, _)| *id)
+        self.owned.range((from, Bound::Unbounded)).map(|(id, _)| *id)
     }
 
     /// Clears the failures, because the watcher sent a request. Returns whether this node owns the subscription.
     pub fn clear_failures(&mut self, id: SubscriptionId) -> bool {
-        let Some(delivery) = self.held.get_mut(&id) else { return false };
+        let Some(delivery) = self.owned.get_mut(&id) else { return false };
         delivery.clear_failures();
         true
     }
@@ -160,9 +212,9 @@ impl Deliveries {
 
     /// Does the same, and computes `due` only if this node owns the subscription.
     pub fn wake_if(&mut self, id: SubscriptionId, due_position: impl FnOnce() -> Option<Position>) {
-        let Some(delivery) = self.held.get_mut(&id) else { return };
+        let Some(delivery) = self.owned.get_mut(&id) else { return };
         let Some(due) = due_position() else { return };
-        if due <= delivery.delivered {
+        if due <= delivery.delivered && !delivery.is_stale {
             return;
         }
         self.moved = true;
@@ -186,21 +238,17 @@ impl Deliveries {
 
     /// Sends the state again, although it has not changed since the last NOTIFY.
     pub fn repeat(&mut self, id: SubscriptionId, due: Position) {
-        if let Some(delivery) = self.held.get_mut(&id) {
+        if let Some(delivery) = self.owned.get_mut(&id) {
             delivery.delivered = Position::default();
         }
         self.wake(id, due);
     }
 
-    /// Queues a subscription whose watcher may see more or less than before, although the state has not changed.
+    /// Queues a subscription whose watcher may lack something, although no position has changed.
     pub fn compare_again(&mut self, id: SubscriptionId) {
-        let Some(delivery) = self.held.get_mut(&id) else { return };
-        self.moved |= self.dirty.insert(id);
-        if let Some(sent) = &mut delivery.in_flight {
-            (delivery.delivered, sent.position) = Default::default();
-        } else if !delivery.queued {
-            delivery.queued = true;
-            self.queue.push_back(id);
+        if let Some(delivery) = self.owned.get_mut(&id) {
+            delivery.is_stale = true;
+            self.wake(id, Position::default());
         }
     }
 
@@ -211,7 +259,7 @@ impl Deliveries {
 
     pub fn next_in_queue(&mut self) -> Option<SubscriptionId> {
         while let Some(id) = self.queue.pop_front() {
-            if let Some(delivery) = self.held.get_mut(&id).filter(|delivery| delivery.queued) {
+            if let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.queued) {
                 delivery.queued = false;
                 return Some(id);
             }
@@ -219,25 +267,20 @@ impl Deliveries {
         None
     }
 
-    /// Marks the state at `due` as delivered if the watcher has it already: the last NOTIFY had the same document, and
-    /// the watcher has sent no request since, at `asked_at`.
-    pub fn skip_unchanged(
-        &mut self,
-        id: SubscriptionId,
-        due: Position,
-        asked_at: Position,
-        document: u64,
-    ) -> bool {
-        let delivery = self.held.get_mut(&id).filter(|delivery| delivery.in_flight.is_none());
-        let has_document = self.accepted.get(&id) == Some(&document);
-        let Some(delivery) = delivery.filter(|held| has_document && asked_at <= held.delivered) else {
-            return false;
-        };
-        delivery.delivered = delivery.delivered.max(due);
+    /// Returns what the watcher has; `None` while a NOTIFY is in flight.
+    pub fn watcher(&self, id: SubscriptionId) -> Option<Accepted> {
+        let delivery = self.owned.get(&id).filter(|delivery| delivery.in_flight.is_none())?;
+        let is_current = delivery.delivered > Position::default() && delivery.failures.is_none();
+        Some(Accepted { delivered: delivery.delivered, document: delivery.document, is_current })
+    }
+
+    /// Marks the state at `due` as delivered, because the watcher needs no NOTIFY for it.
+    pub fn skip(&mut self, id: SubscriptionId, due: Position) {
+        let Some(delivery) = self.owned.get_mut(&id) else { return };
+        (delivery.delivered, delivery.is_stale) = (delivery.delivered.max(due), false);
         delivery.clear_failures();
         self.dirty.remove(&id);
         self.moved = true;
-        true
     }
 
     /// Starts a NOTIFY with the state at `position` in the client transaction `branch`; see [`InFlight::document`].
@@ -245,10 +288,11 @@ impl Deliveries {
         &mut self,
         id: SubscriptionId,
         position: Position,
-        document: Option<u64>,
+        document: u64,
+        has_body: bool,
         branch: &Arc<str>,
     ) -> Option<NextNotify> {
-        let delivery = self.held.get_mut(&id).filter(|delivery| delivery.in_flight.is_none())?;
+        let delivery = self.owned.get_mut(&id).filter(|delivery| delivery.in_flight.is_none())?;
         if delivery.epoch >= Self::EPOCHS {
             return Some(NextNotify::DialogUsedUp);
         }
@@ -256,45 +300,44 @@ impl Deliveries {
             return Some(NextNotify::EpochUsedUp);
         }
         delivery.sent += 1;
-        if position <= delivery.delivered {
-            // Its watcher may see something else now.
-            delivery.delivered = Position::default();
-        }
+        let version = delivery.version;
+        (delivery.version, delivery.is_stale) = (version + u32::from(has_body), false);
         // Until the response arrives, the watcher may have either document.
-        self.accepted.remove(&id);
+        delivery.document = 0;
         delivery.in_flight = Some(Box::new(InFlight { position, document, branch: branch.clone() }));
-        let hop = delivery.hop.as_deref().copied();
-        Some(NextNotify::Send { cseq: delivery.epoch << Self::CSEQ_BITS | u32::from(delivery.sent), hop })
+        let hop = delivery.hop.map(|place| self.next_hops[usize::from(place)]);
+        Some(NextNotify::Send {
+            cseq: delivery.epoch << Self::CSEQ_BITS | u32::from(delivery.sent),
+            version,
+            hop,
+        })
     }
 
     /// Sets the next hop of the subscription for this epoch.
     pub fn set_next_hop(&mut self, id: SubscriptionId, hop: NextHop) {
-        let Some(delivery) = self.held.get_mut(&id) else { return };
-        let known = self.next_hops.get(&hop).cloned().unwrap_or_else(|| {
+        let place = self.next_hops.iter().position(|known| *known == hop).unwrap_or_else(|| {
             // Without a route of ours, watchers can name any address.
-            if self.next_hops.len() >= Self::NEXT_HOPS {
+            if self.next_hops.len() >= Self::MAX_NEXT_HOPS {
                 self.next_hops.clear();
+                self.owned.values_mut().for_each(|delivery| delivery.hop = None);
             }
-            let hop = Arc::new(hop);
-            self.next_hops.insert(hop.clone());
-            hop
+            self.next_hops.push(hop);
+            self.next_hops.len() - 1
         });
-        delivery.hop = Some(known);
+        self.owned.get_mut(&id).into_iter().for_each(|delivery| delivery.hop = u8::try_from(place).ok());
     }
 
     /// Handles an accepted NOTIFY, or one that need not be repeated.
     pub fn delivered(&mut self, id: SubscriptionId, due: Position) {
-        let Some(delivery) = self.held.get_mut(&id) else { return };
+        let Some(delivery) = self.owned.get_mut(&id) else { return };
         self.skipped.remove(&id);
         if let Some(sent) = delivery.in_flight.take() {
             delivery.delivered = delivery.delivered.max(sent.position);
-            if let Some(document) = sent.document {
-                self.accepted.insert(id, document);
-            }
+            delivery.document = sent.document;
         }
         delivery.clear_failures();
         self.moved = true;
-        if due <= delivery.delivered {
+        if due <= delivery.delivered && !delivery.is_stale {
             self.dirty.remove(&id);
         } else {
             self.wake(id, due);
@@ -303,7 +346,7 @@ impl Deliveries {
 
     /// Describes the last NOTIFY for operators; `None` if this node does not own the subscription.
     pub fn last_notify(&self, id: SubscriptionId) -> Option<String> {
-        let delivery = self.held.get(&id)?;
+        let delivery = self.owned.get(&id)?;
         Some(match delivery.failures.as_deref() {
             _ if delivery.in_flight.is_some() => "waits for an answer".to_owned(),
             Some(Failures { count: 1, status, .. }) => format!("failed with {status}"),
@@ -317,37 +360,28 @@ impl Deliveries {
 
     /// Records the status with which the last NOTIFY failed.
     pub fn note_failure(&mut self, id: SubscriptionId, status: u16) {
-        if let Some(failures) = self.held.get_mut(&id).and_then(|delivery| delivery.failures.as_mut()) {
+        if let Some(failures) = self.owned.get_mut(&id).and_then(|delivery| delivery.failures.as_mut()) {
             failures.status = status;
         }
-    }
-
-    /// Returns whether the watcher has a state of this position or a later one.
-    pub fn has_since(&self, id: SubscriptionId, position: Position) -> bool {
-        self.held.get(&id).is_some_and(|held| position <= held.delivered)
-    }
-
-    /// Returns whether the last NOTIFY was accepted.
-    pub fn is_current(&self, id: SubscriptionId) -> bool {
-        self.held.get(&id).is_some_and(|held| held.delivered > Position::default() && held.failures.is_none())
     }
 
     /// Returns whether the NOTIFY in flight is the first of its epoch, which may have overtaken the 200 that
     /// creates the dialog.
     pub fn is_first(&self, id: SubscriptionId) -> bool {
-        self.held.get(&id).is_some_and(|delivery| delivery.sent == 1)
+        self.owned.get(&id).is_some_and(|delivery| delivery.sent == 1)
     }
 
     /// Handles a NOTIFY that was refused or timed out. If the state changed meanwhile, the new state is sent at
     /// once, else the NOTIFY is retried after a delay that doubles. `pause` is the Retry-After of the watcher,
     /// which changes do not shorten.
     pub fn failed(&mut self, id: SubscriptionId, due: Position, pause: Option<Duration>, now: Instant) {
-        let Some(delivery) = self.held.get_mut(&id) else { return };
+        let Some(delivery) = self.owned.get_mut(&id) else { return };
         let tried = delivery.in_flight.take().map(|sent| sent.position);
+        let has_changed = std::mem::replace(&mut delivery.is_stale, true);
         let failures = delivery.failures.get_or_insert_default();
         failures.count += 1;
         failures.holds_changes = pause.is_some();
-        if failures.count == 1 && pause.is_none() && tried.is_some_and(|tried| due > tried) {
+        if failures.count == 1 && pause.is_none() && tried.is_some_and(|tried| due > tried || has_changed) {
             self.wake(id, due);
             return;
         }
@@ -365,14 +399,17 @@ impl Deliveries {
     /// Returns the branches of those in flight.
     pub fn retry_all(&mut self, next_hop: SocketAddr, now: Instant) -> Vec<Arc<str>> {
         let (mut abandoned, mut waits) = (Vec::new(), 0);
-        for (id, delivery) in &mut self.held {
+        for (id, delivery) in &mut self.owned {
             let retry_at = delivery.failures.as_ref().and_then(|failures| failures.retry_at);
             let is_waiting = retry_at.is_some() || delivery.in_flight.is_some();
             // Without a stored next hop it may be this one.
-            if !is_waiting || delivery.hop.as_ref().is_some_and(|hop| hop.address != next_hop) {
+            if !is_waiting
+                || delivery.hop.is_some_and(|place| self.next_hops[usize::from(place)].address != next_hop)
+            {
                 continue;
             }
             abandoned.extend(delivery.in_flight.take().map(|sent| sent.branch));
+            delivery.is_stale = true;
             retry_at.map(|at| self.retries.remove(&(at, *id)));
             let at = now + Duration::from_millis(waits);
             waits += 1;
@@ -385,7 +422,7 @@ impl Deliveries {
     /// Handles a report that the dialog is unreachable. Returns whether this is the second one in a row; otherwise
     /// the NOTIFY is retried after `pause`.
     pub fn unreachable(&mut self, id: SubscriptionId, due: Position, pause: Duration, now: Instant) -> bool {
-        let Some(delivery) = self.held.get_mut(&id) else { return false };
+        let Some(delivery) = self.owned.get_mut(&id) else { return false };
         if std::mem::replace(&mut delivery.failures.get_or_insert_default().was_unreachable, true) {
             return true;
         }
@@ -399,7 +436,7 @@ impl Deliveries {
         let due = std::mem::replace(&mut self.retries, later);
         let due: Vec<_> = due.into_iter().map(|(_, id)| id).collect();
         for id in &due {
-            if let Some(delivery) = self.held.get_mut(id)
+            if let Some(delivery) = self.owned.get_mut(id)
                 && let Some(failures) = &mut delivery.failures
             {
                 failures.retry_at = None;
@@ -431,7 +468,7 @@ impl Deliveries {
     }
 
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.owned.len()
     }
 }
 

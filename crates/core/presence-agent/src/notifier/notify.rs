@@ -8,45 +8,71 @@ use presence::time::Timestamp;
 use sip::digits::push_decimal;
 use sip::{FlowToken, Secret};
 
-use crate::notifier::lists;
 use crate::requests::common::{route_uri, route_user};
-use crate::shard::Dialog;
+use crate::shard::Subscription;
 
 /// The content of a NOTIFY without its document.
-pub(crate) struct Notify<'a> {
-    pub dialog: &'a Dialog,
+pub(super) struct Notify<'a> {
+    pub subscription: &'a Subscription,
     pub cseq: u32,
+    /// For a document whose format has versions.
+    pub version: u32,
     /// Why the subscription ended; `None` while it is active or pending.
     pub ended: Option<&'a str>,
-    /// The watcher waits for approval.
-    pub pending: bool,
-    pub expires_at: Timestamp,
     pub now: Timestamp,
     pub branch: &'a Arc<str>,
-    /// Identifies the document (RFC 5839); 0: it has no entity-tag.
-    pub tag: u64,
+}
+
+pub(super) struct Body {
+    pub document: Arc<Composed>,
+    pub is_deflated: bool,
+}
+
+/// The value of Suppress-If-Match (RFC 5839 section 5.2).
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Condition {
+    Always,
+    Tag(u64),
+}
+
+impl Condition {
+    /// Returns `None` for an entity-tag that no manager has made.
+    pub fn parse(value: &str) -> Option<Condition> {
+        match value.trim() {
+            "*" => Some(Condition::Always),
+            tag => u64::from_str_radix(tag, 16)
+                .ok()
+                .filter(|hash| format!("{hash:x}") == tag)
+                .map(Condition::Tag),
+        }
+    }
 }
 
 impl Notify<'_> {
     /// The most bytes of the lines written here, without the values copied into them.
     const OWN_LINES: usize = 256;
 
-    /// Writes the NOTIFY. `sent_by` is this manager's SIP address; `flow_key` signs flow tokens. Without a document
-    /// the body is empty, because the watcher may not see the state (RFC 6665 section 4.2.2).
-    pub fn write(&self, sent_by: &str, flow_key: &Secret, shown: Option<&Composed>) -> Bytes {
-        let Notify { dialog, branch, .. } = self;
-        let shown = shown.filter(|_| !dialog.accept().is_empty());
-        let document = shown.map_or(&[][..], |shown| &shown.document);
-        // The CSeq rises with each NOTIFY, also when another manager takes over, and so does the version.
+    /// Writes the NOTIFY. `sent_by` is this manager's SIP address; `flow_key` signs flow tokens; `rates` are parameters of
+    /// Subscription-State; `tag` is the entity-tag of the state (RFC 5839), or 0.
+    pub fn write(
+        &self,
+        sent_by: &str,
+        flow_key: &Secret,
+        rates: &str,
+        tag: u64,
+        body: Option<&Body>,
+    ) -> Bytes {
+        let (dialog, branch) = (&self.subscription.dialog, self.branch);
+        let body = body.filter(|_| !dialog.accept().is_empty());
+        let document = body.map_or(&[][..], |body| &body.document.document);
         let mut version = Vec::new();
-        let version_at = shown.and_then(|shown| shown.version_at);
+        let version_at = body.and_then(|body| body.document.version_at);
         if version_at.is_some() {
-            push_decimal(&mut version, self.cseq.into());
+            push_decimal(&mut version, self.version.into());
         }
         let (before, behind) = document.split_at(version_at.unwrap_or(0));
-        let body = [before, &version, behind];
         let body_length = document.len() + version.len();
-        let length = dialog.size() + sent_by.len() + branch.len() + body_length + Self::OWN_LINES;
+        let length = dialog.header_size() + sent_by.len() + branch.len() + body_length + Self::OWN_LINES;
         let mut bytes = Vec::with_capacity(length);
         push(&mut bytes, &["NOTIFY ", dialog.remote_target(), " SIP/2.0\r\nVia: SIP/2.0/TCP ", sent_by]);
         push(&mut bytes, &[";branch=", branch, "\r\nMax-Forwards: 70\r\n"]);
@@ -54,53 +80,55 @@ impl Notify<'_> {
         number(&mut bytes, "CSeq: ", self.cseq.into(), " NOTIFY\r\n");
         let id = dialog.event_id();
         push(&mut bytes, &[dialog.shared_lines(), if id.is_empty() { "" } else { ";id=" }, id, "\r\n"]);
-        self.state(&mut bytes);
-        if self.tag != 0 && shown.is_some() {
-            push(&mut bytes, &["SIP-ETag: ", &entity_tag(self.tag), "\r\n"]);
+        self.state(&mut bytes, rates);
+        if tag != 0 {
+            push(&mut bytes, &["SIP-ETag: ", &format!("{tag:x}"), "\r\n"]);
         }
-        if shown.is_some() {
-            let content_type =
-                shown.and_then(|shown| shown.content_type.as_deref()).unwrap_or(dialog.accept());
-            if content_type.starts_with(lists::MULTIPART) {
-                // RFC 4662 section 4.5.
-                push(&mut bytes, &["Require: eventlist\r\n"]);
-            }
-            push(&mut bytes, &["Content-Type: ", content_type, "\r\n"]);
+        if dialog.is_list() {
+            // RFC 4662 section 4.1.
+            push(&mut bytes, &["Require: eventlist\r\n"]);
+        }
+        if let Some(Body { document, is_deflated }) = body {
+            let coding = if *is_deflated { "Content-Encoding: deflate\r\n" } else { "" };
+            push(
+                &mut bytes,
+                &[
+                    coding,
+                    "Content-Type: ",
+                    document.content_type.as_deref().unwrap_or(dialog.accept()),
+                    "\r\n",
+                ],
+            );
         }
         number(&mut bytes, "Content-Length: ", body_length as u64, "\r\n\r\n");
-        body.iter().for_each(|part| bytes.extend_from_slice(part));
+        [before, &version, behind].iter().for_each(|part| bytes.extend_from_slice(part));
         Bytes::from(bytes)
     }
 
     /// Writes Route, From, To and Call-ID. Dispatchers refuse a flow signed with a replaced secret, so such a flow
     /// is signed again.
     fn parties(&self, bytes: &mut Vec<u8>, flow_key: &Secret) {
-        let lines = self.dialog.route_lines();
-        let first = self.dialog.route_set().next();
+        let lines = self.subscription.dialog.route_lines();
+        let first = self.subscription.dialog.route_set().next();
         let recorded = first.and_then(|route| route_user(route_uri(route.as_bytes())?));
         let renewed = recorded.and_then(|token| Some((token, FlowToken::resealed(token, flow_key)?)));
         match renewed.as_ref().and_then(|(token, renewed)| Some((lines.split_once(token)?, renewed))) {
             Some(((before, behind), renewed)) => push(bytes, &[before, renewed, behind]),
             None => push(bytes, &[lines]),
         }
-        push(bytes, &[self.dialog.parties_lines()]);
+        push(bytes, &[self.subscription.dialog.parties_lines()]);
     }
 
-    fn state(&self, bytes: &mut Vec<u8>) {
+    fn state(&self, bytes: &mut Vec<u8>, rates: &str) {
         let Some(reason) = self.ended else {
-            let state = if self.pending { "pending" } else { "active" };
+            let state = if self.subscription.is_pending() { "pending" } else { "active" };
             push(bytes, &["Subscription-State: ", state]);
-            let left = self.expires_at.seconds_after(self.now);
+            let left = self.subscription.expires_at.seconds_after(self.now);
             number(bytes, ";expires=", left.into(), "");
-            return push(bytes, &[self.dialog.rates(), "\r\n"]);
+            return push(bytes, &[rates, "\r\n"]);
         };
         push(bytes, &["Subscription-State: terminated;reason=", reason, "\r\n"]);
     }
-}
-
-/// Writes the entity-tag of a document. Every manager makes the same.
-pub(crate) fn entity_tag(hash: u64) -> String {
-    format!("{hash:x}")
 }
 
 fn push(bytes: &mut Vec<u8>, texts: &[&str]) {
@@ -118,7 +146,7 @@ mod tests {
     use proto::v1;
 
     use super::*;
-    use crate::shard::{DialogFields, SharedValues};
+    use crate::shard::{Dialog, DialogFields, SharedValues};
 
     fn dialog() -> Dialog {
         over("token")
@@ -152,17 +180,20 @@ mod tests {
     }
 
     fn written(dialog: &Dialog, ended: Option<&str>, pending: bool, shown: Option<Composed>) -> String {
+        let mut dialog = dialog.clone();
+        dialog.numbers.standing = if pending { v1::Standing::Pending } else { v1::Standing::Active };
+        let (owner, asked_at, expires_at) = (placement::NodeId(1), Default::default(), Timestamp(60_500));
+        let subscription = &Subscription { dialog, owner, epoch: 1, asked_at, expires_at, ended: None };
         let notify = Notify {
-            dialog,
+            subscription,
             cseq: 4097,
+            version: 12,
             ended,
-            pending,
-            expires_at: Timestamp(60_500),
             now: Timestamp(0),
             branch: &"z9hG4bK-1".into(),
-            tag: 0,
         };
-        let bytes = notify.write("127.0.0.1:7101", &Secret::new("new"), shown.as_ref());
+        let body = shown.map(|shown| Body { document: Arc::new(shown), is_deflated: false });
+        let bytes = notify.write("127.0.0.1:7101", &Secret::new("new"), "", 0, body.as_ref());
         String::from_utf8(bytes.to_vec()).unwrap()
     }
 
@@ -182,12 +213,12 @@ mod tests {
     }
 
     #[test]
-    fn the_version_of_a_document_is_the_cseq() {
+    fn the_version_is_inserted_into_the_document() {
         let shown = Composed { version_at: Some(3), ..Composed::of("<v=>".into()) };
 
         let text = written(&dialog(), None, false, Some(shown));
 
-        assert!(text.ends_with("Content-Length: 8\r\n\r\n<v=4097>"), "{text}");
+        assert!(text.ends_with("Content-Length: 6\r\n\r\n<v=12>"), "{text}");
     }
 
     #[test]

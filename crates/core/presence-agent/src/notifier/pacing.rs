@@ -1,23 +1,23 @@
 //! The rates at which watchers want to be notified (RFC 6446): at most so often, or at least so often.
 //!
 //! A watcher writes them as parameters of Event. They stay there in the record of the dialog, and each NOTIFY repeats them in
-//! Subscription-State as they are applied.
+//! Subscription-State as they are applied. Rates in the response to a NOTIFY hold until the next request, at this owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use sip::Instant;
 use sip::header::Event;
+use sip::{Instant, Message};
 
 use super::Notifier;
 use crate::context::Context;
-use crate::shard::SubscriptionId;
+use crate::shard::{Subscription, SubscriptionId};
 
 /// The subscriptions with a rate.
 #[derive(Debug, Default)]
 pub(crate) struct Pacing {
-    held: BTreeMap<SubscriptionId, Paced>,
+    subscriptions: BTreeMap<SubscriptionId, Paced>,
     due: BTreeSet<(Instant, SubscriptionId)>,
 }
 
@@ -27,6 +27,8 @@ struct Paced {
     sent: Instant,
     /// When the next one may or must be sent.
     due: Option<Instant>,
+    /// The rates in a response of the watcher, and the CSeq of the request whose rates they replace.
+    updated: Option<(u32, Rates)>,
 }
 
 /// The intervals between two NOTIFYs.
@@ -40,6 +42,8 @@ const MAX_RATE: &str = "max-rate";
 const MIN_RATE: &str = "min-rate";
 /// A watcher that wants to wait longer for changes waits so long.
 const SLOWEST: Duration = Duration::from_secs(3_600);
+/// Rates are below 100 (RFC 6446 section 9.2).
+const MIN_MILLIS: f64 = 11.0;
 /// The shortest interval for unchanged state.
 const FASTEST: Duration = Duration::from_secs(30);
 
@@ -48,7 +52,9 @@ impl Rates {
     pub fn requested(event: &Event<'_>) -> Rates {
         let interval = |name| {
             let rate = event.params.unquoted(name)?.parse::<f64>().ok().filter(|rate| *rate > 0.0)?;
-            Some(Duration::from_millis((1_000.0 / rate).clamp(1.0, SLOWEST.as_millis() as f64) as u64))
+            Some(Duration::from_millis(
+                (1_000.0 / rate).round().clamp(MIN_MILLIS, SLOWEST.as_millis() as f64) as u64,
+            ))
         };
         Rates {
             shortest: interval(MAX_RATE),
@@ -56,13 +62,21 @@ impl Rates {
         }
     }
 
+    /// Raises the maximum rate so that a change can be sent within this many seconds (RFC 6446 section 5.3).
+    pub fn within(self, seconds: u32) -> Rates {
+        let shortest = self.shortest.map(|interval| interval.min(Duration::from_secs(seconds.max(1).into())));
+        // A minimum above the maximum is lowered (section 8).
+        Rates { shortest, longest: self.longest.map(|longest| longest.max(shortest.unwrap_or_default())) }
+    }
+
     /// Writes the parameters, with which [`Self::recorded`] reads them.
     pub fn parameters(self) -> String {
         let mut text = String::new();
         for (name, interval) in [(MAX_RATE, self.shortest), (MIN_RATE, self.longest)] {
             if let Some(interval) = interval {
-                // Four places show an interval of an hour.
-                let _ = write!(text, ";{name}={:.4}", 1_000.0 / interval.as_millis() as f64);
+                let millis = interval.as_millis();
+                let places = if 10_000_000 % millis == 0 { 4 } else { 10 };
+                let _ = write!(text, ";{name}={:.places$}", 1_000.0 / millis as f64);
             }
         }
         text
@@ -75,9 +89,36 @@ impl Rates {
 }
 
 impl Pacing {
+    /// Returns the rates of a live subscription that has any.
+    pub fn rates(&self, id: SubscriptionId, subscription: &Subscription) -> Option<Rates> {
+        let recorded = Some(subscription.dialog.rates())
+            .filter(|rates| !rates.is_empty() && subscription.ended.is_none())?;
+        let updated = self.subscriptions.get(&id).and_then(|paced| paced.updated);
+        let updated = updated.filter(|(cseq, _)| *cseq == subscription.dialog.numbers.cseq);
+        Some(updated.map_or_else(|| Rates::recorded(recorded), |(_, rates)| rates))
+    }
+
+    /// Returns the parameters for Subscription-State.
+    pub fn parameters(&self, id: SubscriptionId, subscription: &Subscription) -> String {
+        self.rates(id, subscription).map_or_else(String::new, Rates::parameters)
+    }
+
+    /// Takes the rates in the Event of a 2xx to a NOTIFY (RFC 6446 section 5.2).
+    pub fn update(&mut self, cx: &Context<'_>, id: SubscriptionId, response: &Message) {
+        let Some(paced) = self.subscriptions.get_mut(&id) else { return };
+        let Some((event, subscription)) = response.event().ok().flatten().zip(cx.shard.subscription(id))
+        else {
+            return;
+        };
+        let rates = Rates::requested(&event).within(subscription.expires_at.seconds_after(cx.now.log));
+        paced.updated = Some((subscription.dialog.numbers.cseq, rates));
+        let due = rates.longest.map(|longest| paced.sent + longest);
+        self.set_due(id, due);
+    }
+
     /// Returns whether the next NOTIFY must wait, because the watcher does not want it yet.
     pub fn holds(&mut self, id: SubscriptionId, rates: Rates, now: Instant) -> bool {
-        let Some((paced, shortest)) = self.held.get(&id).zip(rates.shortest) else { return false };
+        let Some((paced, shortest)) = self.subscriptions.get(&id).zip(rates.shortest) else { return false };
         let next = paced.sent + shortest;
         let waits = now < next;
         if waits {
@@ -87,17 +128,17 @@ impl Pacing {
     }
 
     pub fn sent(&mut self, id: SubscriptionId, rates: Rates, now: Instant) {
-        self.held.entry(id).or_insert(Paced { sent: now, due: None }).sent = now;
+        self.subscriptions.entry(id).or_insert(Paced { sent: now, due: None, updated: None }).sent = now;
         self.set_due(id, rates.longest.map(|longest| now + longest));
     }
 
     pub fn disown(&mut self, id: SubscriptionId) {
         self.set_due(id, None);
-        self.held.remove(&id);
+        self.subscriptions.remove(&id);
     }
 
     fn set_due(&mut self, id: SubscriptionId, due: Option<Instant>) {
-        let Some(paced) = self.held.get_mut(&id) else { return };
+        let Some(paced) = self.subscriptions.get_mut(&id) else { return };
         paced.due.map(|before| self.due.remove(&(before, id)));
         self.due.extend(due.map(|due| (due, id)));
         paced.due = due;
@@ -116,15 +157,14 @@ impl Pacing {
 
 impl Notifier {
     /// Sends the NOTIFYs that waited, and repeats those that watchers want in any case.
-    pub fn run_pacing(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn run_pacing(&mut self, cx: &mut Context<'_>) {
         while let Some(id) = self.pacing.take_due(cx.now.monotonic) {
-            let Some(held) = cx.shard.subscription(id) else { continue };
-            let longest = Rates::recorded(held.dialog.rates()).longest;
+            let Some(subscription) = cx.shard.subscription(id) else { continue };
+            let longest = self.pacing.rates(id, subscription).and_then(|rates| rates.longest);
             let must_be_sent =
-                self.pacing.held.get(&id).zip(longest).map(|(paced, longest)| paced.sent + longest);
+                self.pacing.subscriptions.get(&id).zip(longest).map(|(paced, longest)| paced.sent + longest);
             if must_be_sent.is_some_and(|at| at <= cx.now.monotonic) {
-                self.repeat(cx, id);
-                self.wake(cx, id);
+                self.deliveries.repeat(id, cx.shard.due_position(subscription));
             } else {
                 // What waited may be a change of the rules only, or turn out to be invisible to the watcher.
                 self.pacing.set_due(id, must_be_sent);

@@ -12,30 +12,22 @@ use crate::shard::SubscriptionId;
 /// The last document of each watcher with partial documents.
 #[derive(Debug, Default)]
 pub(crate) struct PartialDocuments {
-    sent: BTreeMap<SubscriptionId, Sent>,
+    sent: BTreeMap<SubscriptionId, Bytes>,
     /// The last difference with the documents before and after. Most watchers of a presentity need the same.
     newest: Option<(Bytes, Bytes, Arc<Composed>)>,
 }
 
-#[derive(Debug)]
-struct Sent {
-    /// The versions are the CSeqs, which have a gap between epochs.
-    epoch: u32,
-    document: Bytes,
-}
-
 /// The most documents. Above: all are dropped, and the watchers get a whole one next.
-const MOST: usize = 10_000;
+const MAX_DOCUMENTS: usize = 10_000;
 
 impl PartialDocuments {
     /// Returns the difference from the last document, or the whole one in the same format.
-    pub fn compose(&mut self, id: SubscriptionId, epoch: u32, shown: &Arc<Composed>) -> Arc<Composed> {
-        if self.sent.len() >= MOST {
+    pub fn compose(&mut self, id: SubscriptionId, shown: &Arc<Composed>) -> Arc<Composed> {
+        if self.sent.len() >= MAX_DOCUMENTS {
             self.sent.clear();
         }
         let new = &shown.document;
-        let last = self.sent.insert(id, Sent { epoch, document: new.clone() });
-        let old = last.filter(|last| last.epoch == epoch).map_or(Bytes::new(), |last| last.document);
+        let old = self.sent.insert(id, new.clone()).unwrap_or_default();
         let is_same = |one: &Bytes, other: &Bytes| (one.as_ptr(), one.len()) == (other.as_ptr(), other.len());
         if let Some((before, after, known)) = &self.newest
             && is_same(before, &old)

@@ -41,22 +41,24 @@ impl Notifier {
     /// Schedules a recheck of a subscription that is new to this node or was refreshed, if its account changed
     /// lately: the node that took the request may not have received that change.
     pub fn schedule_recheck(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
-        if let Some(held) = cx.shard.subscription(id) {
-            self.rechecks.schedule(id, held.dialog.watcher(), cx.now.monotonic);
+        if let Some(subscription) = cx.shard.subscription(id) {
+            self.rechecks.schedule(id, subscription.dialog.watcher(), cx.now.monotonic);
         }
     }
 
     fn recheck(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
-        let held = cx.shard.subscription(id);
-        let Some(held) = held.filter(|held| held.owner == cx.config.node && held.ended.is_none()) else {
+        let subscription = cx.shard.subscription(id);
+        let Some(subscription) = subscription
+            .filter(|subscription| subscription.owner == cx.config.node && subscription.ended.is_none())
+        else {
             return;
         };
-        let (dialog, epoch) = (&held.dialog, held.epoch);
-        if !cx.gate.may_reach(dialog.watcher(), held.presentity().domain()) {
+        let (dialog, epoch) = (&subscription.dialog, subscription.epoch);
+        if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {
             return self.propose_subscription_state(cx, id, epoch, Standing::Rejected);
         }
-        let (watcher, realm) = (dialog.watcher(), held.presentity());
-        let presentity = if dialog.entries().is_empty() { dialog.presentity() } else { watcher };
+        let (watcher, realm) = (dialog.watcher(), subscription.presentity());
+        let presentity = if dialog.is_list() { watcher } else { dialog.presentity() };
         let question =
             AuthorisationRequest::of_subscription(watcher, dialog.event(), presentity, realm.domain());
         let flow = dialog.route_set().next().and_then(|route| route_uri(route.as_bytes()));
@@ -77,29 +79,32 @@ impl Notifier {
             self.rechecks.pause(cx.now.monotonic);
             return self.rechecks.add(id);
         };
-        let held = cx.shard.subscription(id).filter(|held| held.ended.is_none());
-        let Some(held) = held else { return };
-        if held.epoch != epoch {
+        let subscription = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
+        let Some(subscription) = subscription else { return };
+        if subscription.epoch != epoch {
             // The subscription moved meanwhile; authorise it again in its new epoch.
             return self.rechecks.add(id);
         }
-        let (watcher, presentity) = (held.dialog.watcher(), held.dialog.presentity());
+        let (watcher, presentity) = (subscription.dialog.watcher(), subscription.dialog.presentity());
         let standing = match billing {
-            _ if self.lists.has(id) => billing,
-            _ => cx.gate.standing(watcher, presentity, held.dialog.package(), billing),
+            _ if subscription.dialog.is_list() => billing,
+            _ => cx.gate.standing(watcher, presentity, subscription.dialog.package(), billing),
         };
-        if held.standing() != standing {
+        if subscription.standing() != standing {
             return self.propose_subscription_state(cx, id, epoch, standing);
         }
-        self.recheck_list(cx, id);
+        self.lists.authorise_all(cx, id);
     }
 
     /// Handles a committed change of the subscription's state. Billing may have reported another change since, so a
     /// recheck is scheduled.
     pub fn handle_state_set(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         self.own(cx, id, Position::default());
-        let held = cx.shard.subscription(id);
-        if held.is_some_and(|held| held.owner == cx.config.node && held.ended.is_some()) {
+        self.lists.authorise_all(cx, id);
+        let subscription = cx.shard.subscription(id);
+        if subscription
+            .is_some_and(|subscription| subscription.owner == cx.config.node && subscription.ended.is_some())
+        {
             cx.outbox.push(Output::Metric(MetricEvent::Rejected));
             // The final NOTIFY ignores a Retry-After of the watcher, because the record expires in 64 s.
             self.deliveries.clear_failures(id);

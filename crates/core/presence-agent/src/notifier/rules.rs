@@ -17,6 +17,7 @@ impl Notifier {
     pub fn handle_rules(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
         if key.is_domain() {
             self.rules_walk = Some(Bound::Unbounded);
+            self.lists.handle_all_changed(cx.config);
             return cx.outbox.tick_now();
         }
         for &id in cx.shard.presentity(key).into_iter().flat_map(|presentity| &presentity.watchers) {
@@ -24,7 +25,7 @@ impl Notifier {
                 self.apply_rules(cx, id, true);
             }
         }
-        self.recheck_entry(cx, key);
+        self.lists.handle_change(key);
         self.request_rechecks(cx);
     }
 
@@ -33,7 +34,7 @@ impl Notifier {
         for id in cx.shard.subscriptions_of(watcher.as_str()) {
             if self.deliveries.has(id) {
                 self.apply_rules(cx, id, true);
-                self.recheck_list(cx, id);
+                self.lists.mark_all(id);
             }
         }
     }
@@ -48,15 +49,14 @@ impl Notifier {
         self.rules_walk = next.last().map(|last| Bound::Excluded(*last));
         for id in next {
             self.apply_rules(cx, id, true);
-            self.recheck_list(cx, id);
+            self.lists.mark_all(id);
         }
     }
 
     /// Applies the rules to a subscription of this node. `have_changed`: the watcher may see more or less than before.
     pub(super) fn apply_rules(&mut self, cx: &mut Context<'_>, id: SubscriptionId, have_changed: bool) {
         let subscription = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
-        let Some(subscription) = subscription.filter(|subscription| subscription.dialog.entries().is_empty())
-        else {
+        let Some(subscription) = subscription.filter(|subscription| !subscription.dialog.is_list()) else {
             return;
         };
         let (dialog, is_pending) = (&subscription.dialog, subscription.is_pending());

@@ -1,59 +1,183 @@
-//! The watchers of a presentity, for the API.
+//! The watchers of a presentity, for the API and for watcherinfo (RFC 3857). An entry of a list is a watcher with a state of its
+//! own, whichever group and manager have the list.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use placement::PresentityKey;
-use presence::package::Package;
+use presence::compositor::{Composed, View};
+use presence::package::{Facts, Package, Watcher};
+use proto::v1::Standing;
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
+use crate::config::Config;
 use crate::context::Context;
-use crate::shard::{Subscription, SubscriptionId};
+use crate::shard::{Dialog, Ended, Subscription, SubscriptionId};
+
+/// The watches of all lists whose presentities belong to this group.
+#[derive(Debug, Default)]
+pub(super) struct ListWatchers {
+    /// The live subscriptions to lists, each with billing's decisions by main address.
+    lists: BTreeMap<SubscriptionId, (Arc<Subscription>, BTreeMap<PresentityKey, Standing>)>,
+    index: BTreeSet<(PresentityKey, SubscriptionId)>,
+}
+
+/// A watch of a presentity.
+struct Found<'a> {
+    id: SubscriptionId,
+    subscription: &'a Subscription,
+    is_pending: bool,
+}
+
+impl ListWatchers {
+    pub fn has(&self, id: SubscriptionId) -> bool {
+        self.lists.contains_key(&id)
+    }
+
+    pub fn lists(&self) -> impl Iterator<Item = SubscriptionId> {
+        self.lists.keys().copied()
+    }
+
+    /// Takes the record of a subscription, `None` if it has ended. `entries` replace the recorded watches, and count as allowed by
+    /// billing. Returns the presentities whose watchers have changed.
+    pub fn set(
+        &mut self,
+        config: &Config,
+        id: SubscriptionId,
+        subscription: Option<Arc<Subscription>>,
+        entries: Option<Vec<PresentityKey>>,
+    ) -> Vec<PresentityKey> {
+        let (known, before) = self.lists.remove(&id).unzip();
+        let before = before.unwrap_or_default();
+        let mut watches = BTreeMap::new();
+        if let Some(subscription) = &subscription {
+            let is_same = |known: Arc<Subscription>| {
+                known.is_pending() == subscription.is_pending()
+                    && known.dialog.has_watches_of(&subscription.dialog)
+            };
+            if entries.is_none() && known.is_some_and(is_same) {
+                self.lists.insert(id, (subscription.clone(), before));
+                return Vec::new();
+            }
+            let recorded = subscription.dialog.watches().iter().map(|watch| {
+                (
+                    PresentityKey::restored(if watch.main.is_empty() { &watch.entry } else { &watch.main }),
+                    watch.billing(),
+                )
+            });
+            let assumed = entries.into_iter().flatten().map(|key| (key, Standing::Active));
+            let here = recorded
+                .chain(assumed)
+                .filter(|(key, billing)| *billing != Standing::Rejected && config.holds(key));
+            watches.extend(here.map(|(key, billing)| {
+                (key, if subscription.is_pending() { Standing::Pending } else { billing })
+            }));
+        }
+        let all = before.keys().chain(watches.keys().filter(|key| !before.contains_key(*key)));
+        let changed: Vec<_> = all.filter(|key| before.get(*key) != watches.get(*key)).cloned().collect();
+        for key in &changed {
+            match watches.contains_key(key) {
+                true => self.index.insert((key.clone(), id)),
+                false => self.index.remove(&(key.clone(), id)),
+            };
+        }
+        self.lists.extend(subscription.map(|subscription| (id, (subscription, watches))));
+        changed
+    }
+
+    /// Returns the lists with this presentity, and billing's decision about it in each.
+    fn of(&self, key: &PresentityKey) -> impl Iterator<Item = (SubscriptionId, &Subscription, Standing)> {
+        let found =
+            self.index.range((key.clone(), SubscriptionId(0))..=(key.clone(), SubscriptionId(u64::MAX)));
+        found.filter_map(|(key, id)| {
+            let (subscription, watches) = self.lists.get(id)?;
+            Some((*id, &**subscription, *watches.get(key)?))
+        })
+    }
+}
 
 impl Notifier {
-    /// Returns the subscriptions of a watcher to a presentity, alone or in a list.
+    /// Returns the live watches of a presentity.
+    pub fn watchers(&self, cx: &mut Context<'_>, key: &PresentityKey) -> Vec<WatcherState> {
+        let live = self.watches(cx, key).into_iter().filter(|found| found.subscription.ended.is_none());
+        let state = |Found { subscription, is_pending, .. }| WatcherState {
+            watcher: subscription.dialog.watcher().to_owned(),
+            event: subscription.dialog.event().to_owned(),
+            pending: is_pending,
+            seconds_left: subscription.expires_at.seconds_after(cx.now.log),
+            owner: subscription.owner,
+            call_id: subscription.dialog.call_id().to_owned(),
+            tenant: subscription.dialog.tenant().to_owned(),
+        };
+        live.map(state).collect()
+    }
+
+    /// Returns the live subscriptions with which a watcher watches a package of a presentity.
     pub fn explain(
         &self,
-        cx: &Context<'_>,
+        cx: &mut Context<'_>,
         watcher: &PresentityKey,
         presentity: &PresentityKey,
         package: &Package,
     ) -> Vec<ExplainedSubscription> {
-        let subscriptions = cx.shard.subscriptions_of(watcher.as_str());
-        let subscriptions = subscriptions.filter_map(|id| Some((id, cx.shard.subscription(id)?)));
-        let is_about = |held: &Subscription| {
-            held.dialog.event() == package.name
-                && (held.presentity() == *presentity
-                    || cx.shard.entries_of(&held.dialog).contains(presentity))
+        let is_meant = |Found { subscription: Subscription { dialog, ended, .. }, .. }: &Found<'_>| {
+            ended.is_none() && (dialog.watcher(), dialog.event()) == (watcher.as_str(), package.name)
         };
-        let subscriptions = subscriptions.filter(|(_, held)| is_about(held));
-        subscriptions.map(|(id, held)| self.explained(cx, id, held)).collect()
-    }
-
-    /// Returns the live subscriptions. Ended ones are stored for another 64 s and are left out.
-    pub fn watchers(&self, cx: &Context<'_>, key: &PresentityKey) -> Vec<WatcherState> {
-        let watchers = cx.shard.presentity(key).into_iter().flat_map(|presentity| &presentity.watchers);
-        let subscriptions = watchers.filter_map(|id| cx.shard.subscription(*id));
-        subscriptions
-            .filter(|subscription| subscription.ended.is_none())
-            .map(|subscription| WatcherState {
-                watcher: subscription.dialog.watcher().to_owned(),
-                event: subscription.dialog.event().to_owned(),
-                pending: subscription.is_pending(),
-                seconds_left: subscription.expires_at.seconds_after(cx.now.log),
-                owner: subscription.owner,
-                call_id: subscription.dialog.call_id().to_owned(),
-                tenant: subscription.dialog.tenant().to_owned(),
-            })
-            .collect()
-    }
-
-    fn explained(&self, cx: &Context<'_>, id: SubscriptionId, held: &Subscription) -> ExplainedSubscription {
-        ExplainedSubscription {
-            state: if held.is_pending() { "pending" } else { "active" },
-            owner: held.owner,
-            seconds_left: held.expires_at.seconds_after(cx.now.log),
-            call_id: held.dialog.call_id().to_owned(),
+        let meant = self.watches(cx, presentity).into_iter().filter(is_meant);
+        let explained = |Found { id, subscription, is_pending }| ExplainedSubscription {
+            state: if is_pending { "pending" } else { "active" },
+            owner: subscription.owner,
+            seconds_left: subscription.expires_at.seconds_after(cx.now.log),
+            call_id: subscription.dialog.call_id().to_owned(),
             last_notify: self.deliveries.last_notify(id).unwrap_or_default(),
-            is_list: !held.dialog.entries().is_empty(),
-        }
+            is_list: subscription.dialog.is_list(),
+        };
+        meant.map(explained).collect()
+    }
+
+    /// Composes the watcherinfo document for a subscription to it.
+    pub(super) fn watcher_info(&self, cx: &mut Context<'_>, dialog: &Dialog) -> Composed {
+        let (key, package) = (PresentityKey::restored(dialog.presentity()), dialog.package());
+        let mut found = self.watches(cx, &key);
+        found.retain(|found| package.reports_on == Some(found.subscription.dialog.event()));
+        let live = found.iter().filter(|found| found.subscription.ended.is_none());
+        let mut named: BTreeSet<_> = live.map(|found| found.subscription.dialog.watcher()).collect();
+        // A watcher stops waiting when it subscribes again, or a rule decides (RFC 3857 section 4.7.1).
+        found.retain(|Found { subscription, .. }| {
+            let (watcher, package) = (subscription.dialog.watcher(), subscription.dialog.package());
+            !subscription.is_waiting()
+                || named.insert(watcher)
+                    && cx.gate.standing(watcher, key.as_str(), package, Standing::Pending)
+                        == Standing::Pending
+        });
+        let watchers = found.into_iter().map(|Found { id, subscription, is_pending }| Watcher {
+            id: id.to_string(),
+            uri: PresentityKey::restored(subscription.dialog.watcher()).uri(),
+            is_pending,
+            ended: subscription.ended.map(Ended::as_str),
+        });
+        package.compose(
+            View::Watcher,
+            &Facts { entity: &key.uri(), watchers: watchers.collect(), ..Facts::default() },
+        )
+    }
+
+    /// Returns the watches of a presentity, including the plain subscriptions that have ended lately.
+    fn watches<'a, 'c: 'a>(&'a self, cx: &mut Context<'c>, key: &PresentityKey) -> Vec<Found<'a>> {
+        let shard = cx.shard;
+        let ids = shard.presentity(key).into_iter().flat_map(|presentity| &presentity.watchers);
+        let plain = ids.filter_map(|id| {
+            Some((*id, shard.subscription(*id).filter(|subscription| !subscription.dialog.is_list())?))
+        });
+        let plain =
+            plain.map(|(id, subscription)| Found { id, subscription, is_pending: subscription.is_pending() });
+        let listed = self.lists.watchers().of(key).filter_map(|(id, subscription, billing)| {
+            let dialog = &subscription.dialog;
+            let standing = cx.gate.standing(dialog.watcher(), key.as_str(), dialog.package(), billing);
+            let is_pending = standing == Standing::Pending || subscription.is_pending();
+            (standing != Standing::Rejected).then_some(Found { id, subscription, is_pending })
+        });
+        plain.chain(listed).collect()
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod common;
 pub(crate) mod dialog_tags;
+pub(crate) mod list_body;
 pub(crate) mod message;
 pub(crate) mod publish;
 pub(crate) mod register;

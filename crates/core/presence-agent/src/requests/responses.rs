@@ -59,7 +59,7 @@ pub(crate) enum Refusal {
     /// A list in a SUBSCRIBE has too many entries.
     ListTooLong {
         count: usize,
-        most: usize,
+        max: usize,
     },
     UnknownDialog,
     UnknownTransaction,
@@ -179,8 +179,8 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
         Refusal::BadBody(why) | Refusal::IntricateBody(why) => {
             response = response.header("Warning", warning(why))
         }
-        Refusal::ListTooLong { count, most } => {
-            let why = format!("the list has {count} entries; this server accepts {most}");
+        Refusal::ListTooLong { count, max } => {
+            let why = format!("the list has {count} entries; this server accepts {max}");
             response = response.header("Warning", warning(&why));
         }
         Refusal::BadAddress(bad) => response = response.header("Warning", warning(&bad.to_string())),

@@ -1,11 +1,9 @@
 //! Parses SUBSCRIBE and makes the command that records it (RFC 6665 section 4.2.1, RFC 3856 section 6).
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::format::feature_event::FeatureChange;
-use presence::format::resource_lists;
+
 use presence::package::{self, Package};
 use presence::position::Position;
 use presence::repeat::RequestId;
@@ -15,12 +13,15 @@ use sip::{Checked, FlowToken, Message, Name, Scheme, Secret, uri};
 
 use crate::auth::Authorisation;
 use crate::config::Config;
+use crate::context::Context;
 use crate::features::calls::feature_keys;
+use crate::notifier::notify::Condition;
 use crate::notifier::pacing::Rates;
 use crate::requests::common::{
-    at_most, extensions, lifetime, own_contact, presentity, route_uri, route_user,
+    at_most, extensions, lifetime, own_contact, phone_via, presentity, route_uri, route_user,
 };
 use crate::requests::dialog_tags::DialogTags;
+use crate::requests::list_body::{self, BODY_LISTS};
 use crate::requests::responses::Refusal;
 use crate::shard::Capability;
 use crate::shard::{Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues};
@@ -46,10 +47,13 @@ pub(crate) struct SubscribeRequest {
     pub contact: String,
     /// The flow of the request; see [`flow`].
     pub flow: Option<FlowToken>,
-    /// The presentities of a list, separated by spaces.
-    pub entries: String,
-    /// The entity-tag of the state that the watcher has (RFC 5839).
-    pub known_tag: Option<String>,
+    /// The body is a list, which [`Self::read_list`] reads.
+    pub has_list_body: bool,
+    /// As [`Dialog::entries`]; empty if the dialog keeps its list.
+    entries: String,
+    extensions: v1::DialogExtensions,
+    /// When the watcher needs no state (RFC 5839).
+    pub condition: Option<Condition>,
     /// The position of the present state, if the watcher has it.
     pub known_state: Option<Position>,
     /// The dialog is one to a list, which a refresh need not repeat (RFC 5367 section 3.2).
@@ -89,7 +93,7 @@ pub(crate) enum SubscribeKind {
 }
 
 /// In bytes. A dialog with this route set and the longest other headers fits into a record.
-const LONGEST_ROUTE_SET: usize = 16 * 1024;
+const MAX_ROUTE_SET: usize = 16 * 1024;
 
 /// Option tags that the request may require.
 const SUPPORTED: &[&str] = &["gruu", "eventlist", BODY_LISTS];
@@ -121,10 +125,14 @@ impl SubscribeRequest {
             (None, _) => presentity(request.request_uri(), config)?,
         };
         let expires = lifetime(request.expires().map_err(Refusal::Fault)?, config.settings.subscribe)?;
-        let accept = accepted(request, package)?;
+        let accept = match known.filter(|_| request.header(Name::Accept).is_none()) {
+            Some(known) => package
+                .form([known.accept()].into_iter(), request.text(Name::UserAgent).unwrap_or_default())
+                .unwrap_or(package.default_type()),
+            None => accepted(request, package)?,
+        };
         let target = remote_target(&checked.contacts)?;
-        if request.values(Name::RecordRoute).map(|route| route.len() + 16).sum::<usize>() > LONGEST_ROUTE_SET
-        {
+        if request.values(Name::RecordRoute).map(|route| route.len() + 16).sum::<usize>() > MAX_ROUTE_SET {
             return Err(Refusal::bad("Route Set Too Long"));
         }
         let kind = match quoted {
@@ -144,11 +152,29 @@ impl SubscribeRequest {
             remote_tag: from_tag.to_owned(),
             remote_target: uri::in_request(target).into_owned(),
         };
-        let entries = entries(request, package, config)?;
+        let has_list_body = list_body::is_present(request, package)?;
+        if has_list_body && known.is_some_and(|dialog| !dialog.is_list()) {
+            return Err(Refusal::bad("Dialog Is Not For A List"));
+        }
+        let condition = request.text(Name::SuppressIfMatch).and_then(Condition::parse);
+        let selects = |name| {
+            event
+                .params
+                .unquoted(name)
+                .filter(|_| package.name == package::DIALOG)
+                .map(|value| value.to_string())
+        };
+        let (call_id, selected_tag) = selects("call-id").zip(selects("to-tag")).unwrap_or_default();
+        let extensions = v1::DialogExtensions {
+            is_dormant: condition == Some(Condition::Always),
+            remote_tag: selects("from-tag").filter(|_| !call_id.is_empty()).unwrap_or_default(),
+            call_id,
+            local_tag: selected_tag,
+            ..v1::DialogExtensions::default()
+        };
         let (grant, feature_change) = (Grant::default(), feature_keys::change(package, request)?);
-        let continues_list = known.is_some_and(|dialog| !dialog.entries().is_empty());
-        let is_of_linphone = known.is_some_and(Dialog::is_list_of_linphone)
-            || (continues_list || !entries.is_empty()) && is_linphone(request);
+        let continues_list = known.is_some_and(Dialog::is_list);
+        let is_of_linphone = known.map_or_else(|| is_linphone(request, checked), Dialog::is_list_of_linphone);
         Ok(SubscribeRequest {
             presentity,
             package,
@@ -161,8 +187,10 @@ impl SubscribeRequest {
             watcher: String::new(),
             contact,
             flow: None,
-            entries,
-            known_tag: request.text(Name::SuppressIfMatch).map(|tag| tag.trim().to_owned()),
+            has_list_body,
+            entries: String::new(),
+            extensions,
+            condition,
             known_state: None,
             continues_list,
             is_of_linphone,
@@ -174,11 +202,11 @@ impl SubscribeRequest {
     /// Returns the package as the watcher's NOTIFYs name it, with the rates that it wants.
     fn event_in_notify(&self, request: &Message, level: Level) -> String {
         let name = match self.package.name {
-            package::PRESENCE if self.is_of_linphone => PRESENCE_OF_LINPHONE,
+            package::PRESENCE if self.is_of_linphone && self.is_list() => PRESENCE_OF_LINPHONE,
             name => name,
         };
         let event = request.event().ok().flatten().filter(|_| level.has(Capability::DialogValues));
-        let rates = event.map_or(Rates::default(), |event| Rates::requested(&event));
+        let rates = event.map_or(Rates::default(), |event| Rates::requested(&event).within(self.expires));
         name.to_owned() + &rates.parameters()
     }
 
@@ -189,13 +217,22 @@ impl SubscribeRequest {
             return Err(Refusal::NeedsExtension("eventlist"));
         }
         STORED.clone_into(&mut self.entries);
-        self.is_of_linphone = is_linphone(request);
+
+        Ok(())
+    }
+
+    /// Reads the list in the body, if there is one. That takes long, so it follows the authentication of `watcher`.
+    pub fn read_list(&mut self, request: &Message, watcher: &str, cx: &Context<'_>) -> Result<(), Refusal> {
+        if self.has_list_body {
+            (self.entries, self.extensions.list) = list_body::read(request, watcher, cx)?;
+        }
+        self.extensions.accepts_deflate = self.is_list() && list_body::accepts_deflate(request);
         Ok(())
     }
 
     /// Returns whether the watcher subscribes to a list.
     pub fn is_list(&self) -> bool {
-        self.continues_list || !self.entries.is_empty()
+        self.continues_list || self.has_list_body || !self.entries.is_empty()
     }
 
     /// Applies the limits of billing.
@@ -254,6 +291,9 @@ impl SubscribeRequest {
             standing: self.grant.standing.into(),
             max_subscriptions: self.grant.max_subscriptions,
             is_informed: self.known_state.is_some(),
+            extensions: (level.has(Capability::Watches)
+                && self.extensions != v1::DialogExtensions::default())
+            .then(|| self.extensions.clone()),
             ..v1::Subscribe::default()
         };
         fields.write(&mut command, level);
@@ -262,10 +302,10 @@ impl SubscribeRequest {
 }
 
 impl Grant {
-    /// `most`: the number of subscriptions if billing sets none.
-    pub fn new(standing: Standing, authorisation: &Authorisation, most: u32) -> Grant {
+    /// `max`: the number of subscriptions if billing sets none.
+    pub fn new(standing: Standing, authorisation: &Authorisation, max: u32) -> Grant {
         let Authorisation { max_expires, max_subscriptions, ref tenant, .. } = *authorisation;
-        let max_subscriptions = if max_subscriptions == 0 { most } else { max_subscriptions };
+        let max_subscriptions = if max_subscriptions == 0 { max } else { max_subscriptions };
         Grant { standing, max_expires, max_subscriptions, tenant: tenant.clone() }
     }
 }
@@ -281,58 +321,6 @@ pub(crate) fn flow(request: &Message, key: &Secret) -> Result<Option<FlowToken>,
     }
 }
 
-/// The longest URI in a list that is returned as it was sent, in bytes.
-const LONGEST_ENTRY: usize = 64;
-
-/// Returns the presentities of a list in the body (RFC 5367), without duplicates. A contact without presence, such as a mail address,
-/// is left out, so that the watcher sees the others.
-fn entries(request: &Message, package: &Package, config: &Config) -> Result<String, Refusal> {
-    let body = request.body();
-    let is_list = request.text(Name::ContentType).is_some_and(|kind| {
-        kind.get(..LIST_TYPE.len()).is_some_and(|kind| kind.eq_ignore_ascii_case(LIST_TYPE))
-    });
-    if body.is_empty() || !is_list {
-        let needs_list =
-            request.values(Name::Require).any(|option| option.eq_ignore_ascii_case(BODY_LISTS.as_bytes()));
-        return match needs_list && !body.is_empty() {
-            true => Err(Refusal::UnsupportedBody(LIST_TYPE)),
-            false => Ok(String::new()),
-        };
-    }
-    if !package.has_lists() {
-        return Err(Refusal::UnknownExtension(BODY_LISTS.to_owned()));
-    }
-    let is_deflated =
-        request.values(Name::ContentEncoding).any(|coding| coding.eq_ignore_ascii_case(b"deflate"));
-    let inflated = is_deflated.then(|| resource_lists::inflate(&body, resource_lists::MAX_BYTES)).transpose();
-    let listed = inflated.and_then(|inflated| resource_lists::parse(inflated.as_deref().unwrap_or(&body)));
-    let listed = listed.map_err(|bad| Refusal::BadBody(bad.to_string()))?;
-    let uris: Vec<_> = listed.into_iter().map(|entry| entry.uri).collect();
-    let domain = config.domains.first().map_or("", String::as_str);
-    let (mut entries, mut known) = (Vec::new(), BTreeSet::new());
-    for (uri, key) in uris.iter().filter_map(|uri| Some((uri, PresentityKey::of_uri_in(uri, domain)?))) {
-        // Some watchers know the user only by the URI that they sent.
-        let is_short =
-            uri.len() <= LONGEST_ENTRY && !uri.contains(|c: char| c.is_control() || " <>".contains(c));
-        let is_other = *uri != key.uri() && PresentityKey::of(uri).as_ref() == Some(&key);
-        let entry = if is_short && is_other { uri.clone() } else { key.to_string() };
-        if known.insert(key) {
-            entries.push(entry);
-        }
-    }
-    match entries.len() {
-        0 => Err(Refusal::BadBody("the list has no address of a user".to_owned())),
-        count if count > config.limits.list_entries => {
-            Err(Refusal::ListTooLong { count, most: config.limits.list_entries })
-        }
-        _ => Ok(entries.join(" ")),
-    }
-}
-
-const LIST_TYPE: &str = "application/resource-lists+xml";
-/// The extension of requests with such a list.
-pub(crate) const BODY_LISTS: &str = "recipient-list-subscribe";
-
 /// Requires one Contact with a SIP or SIPS URI (RFC 3261 section 8.1.1.8).
 fn remote_target<'a>(contacts: &Contacts<'a>) -> Result<&'a str, Refusal> {
     let contact = match contacts {
@@ -346,8 +334,13 @@ fn remote_target<'a>(contacts: &Contacts<'a>) -> Result<&'a str, Refusal> {
     }
 }
 
-fn is_linphone(request: &Message) -> bool {
-    request.text(Name::UserAgent).is_some_and(|agent| agent.to_ascii_lowercase().contains("linphone"))
+/// Apps on the SDK of liblinphone have names of their own, but the branches of its SIP stack: the cookie, a dot and nine characters.
+/// A back-to-back user agent may keep User-Agent only.
+fn is_linphone(request: &Message, checked: &Checked<'_>) -> bool {
+    let token = phone_via(checked).branch.and_then(|branch| branch.strip_prefix("z9hG4bK."));
+    let is_named =
+        |agent: &str| agent.as_bytes().windows(8).any(|word| word.eq_ignore_ascii_case(b"linphone"));
+    token.is_some_and(|token| token.len() == 9) || request.text(Name::UserAgent).is_some_and(is_named)
 }
 
 fn accepted(request: &Message, package: &'static Package) -> Result<&'static str, Refusal> {
@@ -362,9 +355,9 @@ mod tests {
 
     #[test]
     fn without_a_number_of_billing_the_configured_number_of_subscriptions_applies() {
-        let limits = [(0, 10_000), (7, 10_000), (20_000, 10_000), (0, 0)].map(|(billing, most)| {
+        let limits = [(0, 10_000), (7, 10_000), (20_000, 10_000), (0, 0)].map(|(billing, max)| {
             let authorisation = Authorisation { max_subscriptions: billing, ..Authorisation::allowed() };
-            Grant::new(Standing::Active, &authorisation, most).max_subscriptions
+            Grant::new(Standing::Active, &authorisation, max).max_subscriptions
         });
 
         assert_eq!(limits, [10_000, 7, 20_000, 0]);

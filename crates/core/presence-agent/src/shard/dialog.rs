@@ -10,6 +10,7 @@ use presence::time::Lifetime;
 use proto::v1::{self, Standing};
 
 use super::Level;
+use super::dialog_extensions;
 use super::dialog_fields::DialogFields;
 use super::shared_text::{Routes, SharedHeaders, SharedText, SharedValues};
 
@@ -22,7 +23,7 @@ pub struct Dialog {
     watcher: Span,
     entries: Span,
     routes: Arc<Routes>,
-    shared: Arc<SharedHeaders>,
+    pub(super) shared: Arc<SharedHeaders>,
     pub numbers: Numbers,
 }
 
@@ -77,6 +78,7 @@ impl Dialog {
         };
         let (routes, shared) = (Routes::new(&fields.route_set), SharedHeaders::new(fields.shared));
         Dialog::made_of(&fields, Arc::new(routes), Arc::new(shared), numbers)
+            .map(|dialog| dialog.with_extensions(dialog_extensions::of(request)))
     }
 
     fn made_of(
@@ -107,7 +109,9 @@ impl Dialog {
 
     /// Shares text with the other dialogs of the shard.
     pub(super) fn sharing(self, text: &mut SharedText) -> Dialog {
-        Dialog { routes: text.routes.share(self.routes), shared: text.headers.share(self.shared), ..self }
+        let shared =
+            if self.shared.extensions.is_some() { self.shared } else { text.headers.share(self.shared) };
+        Dialog { routes: text.routes.share(self.routes), shared, ..self }
     }
 
     /// Returns the dialog after a request in it. Values that the request does not repeat are kept. `None` if the
@@ -120,15 +124,17 @@ impl Dialog {
         if is_authorised {
             numbers.standing = requested.numbers.standing;
         }
+        let extensions = self.refreshed_extensions(&requested);
         // Most refreshes repeat the previous request.
         let repeats = self.shared == requested.shared
             && self.routes == requested.routes
             && self.ends == requested.ends
             && self.text == requested.text;
         if !repeats && let Some((fields, routes, shared)) = self.changed(&requested, is_authorised) {
-            return Dialog::made_of(&fields, routes, shared, numbers);
+            return Dialog::made_of(&fields, routes, shared, numbers)
+                .map(|dialog| dialog.with_extensions(extensions));
         }
-        Some(Dialog { numbers, ..requested })
+        Some(Dialog { numbers, ..requested }.with_extensions(extensions))
     }
 
     /// Returns the merged fields and shared text, or `None` if they are those of the request.
@@ -140,6 +146,10 @@ impl Dialog {
         let (held, new) = (self.fields(), requested.fields());
         let SharedValues { content_type, event, .. } = new.shared;
         let mut shared = SharedValues { content_type, event, ..held.shared };
+        if self.shared.extensions.is_some() && self.is_list_of_linphone() != requested.is_list_of_linphone() {
+            // A replica that lacked the dialog did not know its form.
+            shared.event = held.shared.event;
+        }
         let mut route_set = held.route_set.clone();
         // Without a route of ours, the request does not show how to reach the watcher.
         if !new.route_set.is_empty() {
@@ -203,6 +213,7 @@ impl Dialog {
             cseq: self.numbers.cseq,
             expires: self.numbers.lifetime.0,
             standing: self.numbers.standing.into(),
+            extensions: self.shared.extensions.as_deref().cloned(),
             ..v1::Subscribe::default()
         };
         self.fields().write(&mut record, level);
@@ -226,7 +237,7 @@ impl Dialog {
         }
     }
 
-    /// Returns the presentities of a list, separated by spaces; empty for a subscription to a single one.
+    /// Returns the presentities of a list separated by spaces, or where the list is; empty without a list.
     pub fn entries(&self) -> &str {
         self.at(self.entries.start, "", self.entries.end)
     }
@@ -298,9 +309,9 @@ impl Dialog {
         self.at(0, "", self.ends.event_id)
     }
 
-    /// Returns the length of all text.
-    pub fn size(&self) -> usize {
-        [&*self.text, self.route_lines(), (*self.shared).as_ref()].iter().map(|text| text.len()).sum()
+    /// Returns the length of the text that a NOTIFY repeats, at most.
+    pub fn header_size(&self) -> usize {
+        usize::from(self.entries.start) + self.route_lines().len() + (*self.shared).as_ref().len()
     }
 
     /// Returns the lines From, To and Call-ID of a NOTIFY.

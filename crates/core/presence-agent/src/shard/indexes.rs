@@ -18,7 +18,10 @@ pub(super) struct Indexes {
     pub deadlines: Deadlines,
     /// The number of subscriptions that each node owns.
     pub owners: Tally<NodeId>,
+    /// The live subscriptions.
     watchers: Watchers,
+    /// The ended subscriptions that are kept because their watchers wait for approval.
+    waiting: Watchers,
     /// The number of live subscriptions per source address, according to the flow in their first route.
     sources: Tally<SourceNetwork>,
     records: RecordCounts,
@@ -64,7 +67,8 @@ impl Indexes {
         let ended = |held: Option<&Subscription>| usize::from(held.is_some_and(|held| held.ended.is_some()));
         self.deadlines.subscriptions.replace(id, before.map(deadline), after.map(deadline));
         self.owners.replace(before.map(|held| held.owner), after.map(|held| held.owner));
-        self.watchers.replace(id, before, after);
+        self.watchers.replace(id, [before, after], |subscription| subscription.ended.is_none());
+        self.waiting.replace(id, [before, after], Subscription::is_kept_waiting);
         self.ended = self.ended + ended(after) - ended(before);
         self.note_watcher(id, before, after);
         // Most refreshes use the same route.
@@ -87,7 +91,7 @@ impl Indexes {
             return;
         }
         let Some(held) = is.or(was) else { return };
-        if !held.dialog.entries().is_empty() {
+        if held.dialog.is_list() {
             match is {
                 Some(_) => self.lists.insert(id),
                 None => self.lists.remove(&id),
@@ -102,6 +106,10 @@ impl Indexes {
         } else if !self.told_of_watchers.0.is_empty() {
             self.changed_watchers.push(held.clone());
         }
+    }
+
+    pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
+        self.waiting.of(watcher)
     }
 
     pub fn has_changed_watchers(&self) -> bool {
@@ -221,7 +229,7 @@ impl<K> Default for Tally<K> {
     }
 }
 
-/// The live subscriptions of each watcher, for the limit that billing sets and for reauthorisation.
+/// Subscriptions by their watchers, for the limits of an account and for reauthorisation.
 ///
 /// By the hash of the account, which is much smaller than its name. Accounts with the same hash share their limit;
 /// the account itself is in the record.
@@ -229,12 +237,16 @@ impl<K> Default for Tally<K> {
 struct Watchers(BTreeSet<(u64, SubscriptionId)>);
 
 impl Watchers {
-    fn replace(&mut self, id: SubscriptionId, before: Option<&Subscription>, after: Option<&Subscription>) {
-        let entry = |held: Option<&Subscription>| {
-            let live = held.filter(|held| held.ended.is_none());
-            live.map(|held| (account_hash(held.dialog.watcher()), id))
-        };
-        let (before, after) = (entry(before), entry(after));
+    /// `records`: the subscription before and after a change.
+    fn replace(
+        &mut self,
+        id: SubscriptionId,
+        records: [Option<&Subscription>; 2],
+        counts: fn(&Subscription) -> bool,
+    ) {
+        let [before, after] = records.map(|record| {
+            record.filter(|record| counts(record)).map(|record| (account_hash(record.dialog.watcher()), id))
+        });
         if before != after {
             before.map(|before| self.0.remove(&before));
             self.0.extend(after);

@@ -37,6 +37,9 @@ pub enum Capability {
     DocumentParts,
     /// A stored list may have display names.
     NamedLists,
+    /// A dialog has extensions, the log has the watches of lists, and a watcher that waits for approval outlasts its subscription.
+    Watches,
+
     /// A change of the call rules is shown on the keys of phones.
     CallRulesOnKeys,
 }
@@ -73,7 +76,9 @@ impl Capability {
         match self {
             RequestBranches | LeaderTerms | Rebalancing | NameMigration | StoredDocuments | Packages
             | DialogValues | PhoneRoutes => Level::SECOND,
-            Deadlines | DocumentRepeats | DocumentParts | NamedLists | CallRulesOnKeys => Level::THIRD,
+            Deadlines | DocumentRepeats | DocumentParts | NamedLists | Watches | CallRulesOnKeys => {
+                Level::THIRD
+            }
         }
     }
 }

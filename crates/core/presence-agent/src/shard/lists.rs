@@ -1,96 +1,81 @@
-//! Lists of presentities (RFC 4662): those that a watcher sent in its SUBSCRIBE, and those stored under an address.
+//! Subscriptions to lists (RFC 4662) in the log.
 
 use std::collections::BTreeSet;
 
 use facts::Fact;
 use placement::PresentityKey;
-use presence::format::resource_lists::MOST_ENTRIES;
+use proto::v1;
 
-use super::{Dialog, Shard, SubscriptionId};
+use super::{Applied, CommandRefusal, Dialog, Effect, Shard, SubscriptionId};
 
-/// Returns the key of an entry of a watcher's own list: the key itself, or a URI.
-fn entry_key(entry: &str) -> PresentityKey {
+/// The entries of a subscription to a stored list. Such a list may change, so the subscription has no copy.
+pub(crate) const STORED: &str = "*";
+/// The entries of a subscription whose extensions have the list.
+pub(crate) const IN_EXTENSIONS: &str = "+";
+/// The entries of a list at level 2.
+pub(crate) const MAX_ENTRIES_AS_TEXT: usize = 1_000;
+
+/// Returns the key of an entry in a text of level 2: the key itself, or a URI.
+pub(crate) fn entry_key(entry: &str) -> PresentityKey {
     let of_uri = entry.contains(':').then(|| PresentityKey::of(entry)).flatten();
     of_uri.unwrap_or_else(|| PresentityKey::restored(entry))
 }
 
-/// The entries of a subscription to a stored list. Such a list may change, so the subscription has no copy.
-pub(crate) const STORED: &str = "*";
-
 impl Shard {
-    /// Returns the presentities of a list, each once.
-    pub fn entries_of(&self, dialog: &Dialog) -> Vec<PresentityKey> {
-        self.entries_within(dialog, |_| true)
-    }
-
-    /// As [`Self::entries_of`]; an inner list that `may_open` refuses is an entry like any other address.
-    pub fn entries_within(
-        &self,
-        dialog: &Dialog,
-        may_open: impl Fn(&PresentityKey) -> bool,
-    ) -> Vec<PresentityKey> {
-        match dialog.entries() {
-            "" => Vec::new(),
-            STORED => self.stored_entries(dialog.presentity(), dialog.watcher(), may_open),
-            entries => entries.split(' ').map(entry_key).collect(),
-        }
-    }
-
-    pub fn is_listed(&self, dialog: &Dialog, key: &PresentityKey) -> bool {
-        match dialog.entries() {
-            STORED => self.entries_of(dialog).contains(key),
-            entries => entries
-                .split(' ')
-                .any(|entry| entry == key.as_str() || entry.contains(':') && entry_key(entry) == *key),
-        }
-    }
-
-    /// Returns whether this is the address of a list: one for everybody, or one that the watcher made for itself.
-    pub fn has_list(&self, address: &str, watcher: &str) -> bool {
-        self.list(address).or_else(|| self.own_list(address, watcher)).is_some()
-    }
-
-    /// Returns the subscriptions to lists.
+    /// Returns the live subscriptions to lists.
     pub fn list_subscriptions(&self) -> impl Iterator<Item = SubscriptionId> {
         self.indexes.lists.iter().copied()
     }
 
-    fn list(&self, address: &str) -> Option<&str> {
-        self.text(address, Fact::List)
+    /// Returns whether this is a live subscription to a list.
+    pub fn is_list_subscription(&self, id: SubscriptionId) -> bool {
+        self.indexes.lists.contains(&id)
     }
 
-    fn own_list(&self, address: &str, watcher: &str) -> Option<&str> {
-        let mut lists = self.text(watcher, Fact::OwnLists)?.lines();
-        lists.find_map(|list| {
-            // A new list is empty.
-            let (own, entries) = list.split_once(' ').unwrap_or((list, ""));
-            (own == address).then_some(entries)
+    /// Returns the subscriptions with which a presentity learns of its watchers.
+    pub fn watcher_info_subscriptions(&self, key: &PresentityKey) -> impl Iterator<Item = SubscriptionId> {
+        let presentity = self.indexes.is_told_of_watchers(key).then(|| self.presentity(key)).flatten();
+        let ids = presentity.into_iter().flat_map(|presentity| presentity.watchers.iter().copied());
+        ids.filter(|id| {
+            self.subscription(*id)
+                .is_some_and(|subscription| subscription.dialog.package().reports_on.is_some())
         })
     }
 
-    fn text(&self, presentity: &str, fact: Fact) -> Option<&str> {
-        let held = self.presentity_of(presentity)?.documents.get(fact)?;
-        std::str::from_utf8(&held.document).ok()
+    pub(super) fn set_watches(&mut self, set: v1::SetWatches) -> Applied {
+        let id = SubscriptionId(set.id);
+        if self.subscription(id).is_none_or(|subscription| subscription.epoch != set.epoch) {
+            return Applied::done();
+        }
+        match self.change_subscription(id, |subscription| subscription.dialog.set_watches(set.watches)) {
+            Some(true) => Applied::done().with(Some(Effect::WatchesSet(id))),
+            _ => Applied::refused(CommandRefusal::Malformed("more watches than a list has entries")),
+        }
     }
 
-    /// Follows lists within lists. An address that was met before is left out, so loops end.
-    fn stored_entries(
-        &self,
-        address: &str,
-        watcher: &str,
-        may_open: impl Fn(&PresentityKey) -> bool,
-    ) -> Vec<PresentityKey> {
-        let (mut entries, mut met) = (Vec::new(), BTreeSet::from([address]));
-        let list = self.list(address).or_else(|| self.own_list(address, watcher));
+    /// Returns the presentities whose watchers change with a list at level 2. It knows the stored lists of this group only.
+    pub(super) fn entries_at_level_2(&self, dialog: &Dialog) -> Vec<PresentityKey> {
+        if dialog.entries() != STORED {
+            return dialog.entries().split(' ').map(entry_key).collect();
+        }
+        let text = |address, fact| {
+            std::str::from_utf8(&self.presentity_of(address)?.documents.get(fact)?.document).ok()
+        };
+        let own = || {
+            let mut lines = text(dialog.watcher(), Fact::OwnLists)?
+                .lines()
+                .map(|line| line.split_once(' ').unwrap_or((line, "")));
+            lines.find_map(|(address, entries)| (address == dialog.presentity()).then_some(entries))
+        };
+        let (mut entries, mut met) = (Vec::new(), BTreeSet::from([dialog.presentity()]));
+        let list = text(dialog.presentity(), Fact::List).or_else(own);
         let mut ahead: Vec<_> = list.into_iter().flat_map(|list| list.split_whitespace().rev()).collect();
-        while let Some(next) = ahead.pop().filter(|_| entries.len() < MOST_ENTRIES) {
-            if !met.insert(next) {
-                continue;
-            }
-            let key = PresentityKey::restored(next);
-            match self.list(next).filter(|_| may_open(&key)) {
-                Some(inner) => ahead.extend(inner.split(' ').rev()),
-                None => entries.push(key),
+        while let Some(next) = ahead.pop().filter(|_| entries.len() < MAX_ENTRIES_AS_TEXT) {
+            if met.insert(next) {
+                match text(next, Fact::List) {
+                    Some(inner) => ahead.extend(inner.split(' ').rev()),
+                    None => entries.push(PresentityKey::restored(next)),
+                }
             }
         }
         entries

@@ -10,6 +10,7 @@
 
 mod checksums;
 mod dialog;
+mod dialog_extensions;
 mod dialog_fields;
 mod documents;
 mod founding;
@@ -57,10 +58,10 @@ pub use dialog_fields::DialogFields;
 pub use founding::Founding;
 pub use history::{History, HistoryEntry, SourceEvent, SourceEventKind};
 pub use level::{Capability, Level};
-pub(crate) use lists::STORED;
+pub(crate) use lists::{IN_EXTENSIONS, MAX_ENTRIES_AS_TEXT, STORED, entry_key};
 pub use name_migration::OldName;
 pub use owners::NodeState;
-pub(crate) use presentity::has_own_position;
+
 use presentity::{Changed, Expired};
 pub use presentity::{Presentity, Source};
 use shared_text::SharedText;
@@ -153,6 +154,8 @@ pub enum Effect {
     SubscriptionEnded(SubscriptionId),
     /// Billing changed its decision.
     SubscriptionStateSet(SubscriptionId),
+    /// The recorded watches of a list have changed.
+    WatchesSet(SubscriptionId),
     NodeBooted(NodeId),
     /// A starting manager has more subscriptions, from this slot on.
     EpochsRaised {
@@ -228,6 +231,7 @@ impl Shard {
             Kind::Subscribe(subscribe) => self.subscribe(subscribe, moment),
             Kind::EndSubscription(end) => self.end_subscription(SubscriptionId(end.id), end.epoch, moment),
             Kind::Judge(judge) => self.set_subscription_state(&judge, moment),
+            Kind::SetWatches(set) => self.set_watches(set),
             Kind::RaiseEpoch(raise) => self.raise_epoch(SubscriptionId(raise.id), raise.epoch),
             Kind::Expire(expire) if self.is_outdated(expire.term) => Applied::done(),
             Kind::Expire(expire) => self.expire(Timestamp(expire.upto), moment),
@@ -468,9 +472,11 @@ impl Shard {
         let mut changed = BTreeSet::new();
         for held in self.indexes.take_changed_watchers() {
             let Some(report) = package::reporting_on(held.dialog.event()) else { continue };
-            let watched = match held.dialog.entries().is_empty() {
-                true => vec![held.presentity()],
-                false => self.entries_of(&held.dialog),
+            let watched = match held.dialog.is_list() {
+                false => vec![held.presentity()],
+                // Each agent follows the recorded watches, also those of other groups.
+                true if self.level.has(Capability::Watches) => continue,
+                true => self.entries_at_level_2(&held.dialog),
             };
             changed.extend(watched.into_iter().map(|key| (key, report.name)));
         }

@@ -230,8 +230,7 @@ pub(super) fn due_position(
     // No NOTIFY follows the one that ends a subscription (RFC 6665 section 4.4.1), and a watcher that waits for
     // approval does not get changes.
     // The entries of a list are compared by its owner.
-    let is_list = !subscription.dialog.entries().is_empty();
-    if is_list || subscription.ended.is_some() || subscription.is_pending() {
+    if subscription.dialog.is_list() || subscription.ended.is_some() || subscription.is_pending() {
         return subscription.asked_at;
     }
     let event = subscription.dialog.event();

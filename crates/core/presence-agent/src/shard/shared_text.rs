@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
+use super::dialog_extensions::Extensions;
+
 /// Our Contact, the event, the content type, and the tenant.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct SharedHeaders {
@@ -12,6 +14,8 @@ pub(super) struct SharedHeaders {
     text: Box<str>,
     /// The ends of contact, event and content type.
     ends: [usize; 3],
+    /// Here they cost other dialogs no memory. A value with extensions belongs to one dialog.
+    pub extensions: Extensions,
 }
 
 /// The values.
@@ -38,7 +42,7 @@ impl SharedHeaders {
         let text = [CONTACT, contact, EVENT, event, content_type, tenant].concat().into_boxed_str();
         let contact = CONTACT.len() + contact.len();
         let event = contact + EVENT.len() + event.len();
-        SharedHeaders { text, ends: [contact, event, event + content_type.len()] }
+        SharedHeaders { text, ends: [contact, event, event + content_type.len()], extensions: None }
     }
 
     pub fn values(&self) -> SharedValues<'_> {

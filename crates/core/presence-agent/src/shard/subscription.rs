@@ -6,7 +6,7 @@ use std::fmt;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::time::{Lifetime, Timestamp};
-use proto::v1::Standing;
+use proto::v1::{self, Standing};
 
 use super::{CommandRefusal, Dialog, Moment};
 use crate::mutants::{Mutant, broken};
@@ -93,6 +93,29 @@ impl Subscription {
     pub(super) fn restarted(&self, dialog: Dialog, owner: NodeId, moment: Moment) -> Subscription {
         // The dialog has the same identifiers, so its CSeqs must rise.
         Subscription { epoch: self.epoch + 1, ..Subscription::new(dialog, owner, moment) }
+    }
+
+    /// Returns the record of a fetch, which is not stored.
+    pub fn of_fetch(command: &v1::Subscribe) -> Option<Subscription> {
+        let (dialog, owner, ended) = (Dialog::of(command)?, NodeId(command.owner), Some(Ended::Timeout));
+        Some(Subscription {
+            dialog,
+            owner,
+            epoch: 1,
+            asked_at: Position::default(),
+            expires_at: Timestamp::default(),
+            ended,
+        })
+    }
+
+    /// Returns whether the subscription has timed out before it was approved (RFC 3857 section 4.7.1).
+    pub fn is_waiting(&self) -> bool {
+        self.ended == Some(Ended::Timeout) && self.is_pending()
+    }
+
+    /// Returns whether the record is kept only because its watcher waits; no NOTIFY is due.
+    pub(super) fn is_kept_waiting(&self) -> bool {
+        self.is_waiting() && self.asked_at == Position::default()
     }
 
     pub fn presentity(&self) -> PresentityKey {

@@ -4,16 +4,24 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use presence::entity_tag::EntityTag;
+use presence::position::Position;
 use presence::registration::Binding;
 use presence::repeat::RequestId;
+use presence::time::Lifetime;
 use proto::v1;
 use sip::FlowToken;
 
 use super::{
-    Applied, CommandRefusal, Dialog, Effect, Ended, Moment, Outcome, Shard, Subscription, SubscriptionId,
+    Applied, Capability, CommandRefusal, Dialog, Effect, Ended, Moment, Outcome, Presentity, Shard,
+    Subscription, SubscriptionId,
 };
 use crate::mutants::{Mutant, broken};
 use crate::requests::common::{route_uri, route_user};
+
+/// How long the presentity can learn that a watcher waited for approval in vain.
+const WAITING: Lifetime = Lifetime(3 * 24 * 3_600);
+/// The presentities for which one account waits in that way, in a group. Above: no further record is kept.
+const MAX_WAITING: usize = 100;
 
 impl Shard {
     pub(super) fn subscribe(&mut self, subscribe: v1::Subscribe, moment: Moment) -> Applied {
@@ -42,9 +50,21 @@ impl Shard {
             let lifetime = held.dialog.numbers.lifetime;
             return Applied::outcome(Outcome::Subscribed { id, lifetime });
         }
+        // The record of a fetch whose watcher waits for approval. Its NOTIFY has been sent.
+        let is_fetch = subscribe.is_informed && !subscribe.in_dialog && self.level.has(Capability::Watches);
+        if is_fetch && before.is_some() {
+            return Applied::done();
+        }
         let applied = state.subscribe(id, &subscribe, dialog, has_all, moment);
         let after = state.subscriptions.get(&id).cloned();
         self.indexes.subscription_changed(id, before.as_deref(), after.as_deref());
+        if is_fetch {
+            self.change_subscription(id, |fetch| fetch.end(Ended::Timeout, moment));
+            if !self.keep_waiting(id, moment) {
+                self.drop_subscription(id);
+            }
+            return Applied::outcome(applied.outcome);
+        }
         // Late copies of the previous request may still arrive.
         let replaced = before.map(|before| before.dialog.numbers.request).filter(RequestId::has_branch);
         let is_replaced = |old: &RequestId| after.is_some_and(|after| after.dialog.numbers.request != *old);
@@ -89,14 +109,47 @@ impl Shard {
     }
 
     /// An active subscription ends and stays as a tombstone until its final NOTIFY is delivered. One that ended
-    /// before is removed.
+    /// before is removed, unless its watcher waits.
     pub(super) fn expire_subscription(&mut self, id: SubscriptionId, moment: Moment) -> Option<Effect> {
         if self.subscription(id)?.ended.is_some() {
-            self.drop_subscription(id);
+            if !self.keep_waiting(id, moment) {
+                self.drop_subscription(id);
+            }
             return Some(Effect::SubscriptionEnded(id));
         }
         self.change_subscription(id, |held| held.end(Ended::Timeout, moment));
         Some(Effect::NotifyDue(id))
+    }
+
+    /// Keeps an ended subscription whose watcher waits for approval, in place of an earlier record of that watcher. Returns whether
+    /// it is kept.
+    fn keep_waiting(&mut self, id: SubscriptionId, moment: Moment) -> bool {
+        let is_new = |subscription: &&Arc<Subscription>| {
+            subscription.is_waiting() && !subscription.is_kept_waiting() && !subscription.dialog.is_list()
+        };
+        let subscription =
+            self.subscription(id).filter(is_new).filter(|_| self.level.has(Capability::Watches));
+        let Some(Subscription { dialog, .. }) = subscription.map(Arc::as_ref) else { return false };
+        let is_same = |other: &SubscriptionId| {
+            self.subscription(*other).is_some_and(|other| {
+                (other.dialog.watcher(), other.dialog.presentity(), other.dialog.event())
+                    == (dialog.watcher(), dialog.presentity(), dialog.event())
+            })
+        };
+        let earlier = self.indexes.waiting_of(dialog.watcher()).find(is_same);
+        // Live subscriptions need room too.
+        let has_room = self.indexes.waiting_of(dialog.watcher()).count() < MAX_WAITING
+            && self
+                .presentity_of(dialog.presentity())
+                .is_some_and(|state| state.watchers.len() < Presentity::MAX_WATCHERS / 2);
+        if earlier.is_none() && !has_room {
+            return false;
+        }
+        earlier.into_iter().for_each(|earlier| self.drop_subscription(earlier));
+        self.change_subscription(id, |kept| {
+            (kept.asked_at, kept.expires_at) = (Position::default(), moment.now + WAITING)
+        });
+        true
     }
 
     /// Changes a subscription and updates the indexes. Returns `None` if there is no such subscription.

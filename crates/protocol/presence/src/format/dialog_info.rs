@@ -49,6 +49,24 @@ pub enum Direction {
 const HELD: &str = "<param pname=\"+sip.rendering\" pval=\"no\"/>";
 const NAMESPACE: &str = "urn:ietf:params:xml:ns:dialog-info";
 
+/// Names the dialogs that a subscription is about (RFC 4235 section 3.2).
+#[derive(Clone, Copy, Debug)]
+pub struct Selector<'a> {
+    pub call_id: &'a str,
+    pub local_tag: &'a str,
+    /// Empty: all dialogs of the INVITE.
+    pub remote_tag: &'a str,
+}
+
+impl Selector<'_> {
+    fn matches(&self, dialog: &Dialog<'_>) -> bool {
+        dialog.identifiers.as_ref().is_some_and(|of| {
+            (&*of.call_id, &*of.local_tag) == (self.call_id, self.local_tag)
+                && (self.remote_tag.is_empty() || of.remote_tag.as_deref() == Some(self.remote_tag))
+        })
+    }
+}
+
 impl Direction {
     const ALL: [Direction; 2] = [Direction::Initiator, Direction::Recipient];
 
@@ -146,6 +164,34 @@ pub fn write(entity: &str, dialogs: &[Dialog<'_>]) -> (Bytes, usize) {
     dialogs.iter().for_each(|dialog| write_dialog(&mut page, entity, dialog));
     page.push_str("</dialog-info>\n");
     (page.into(), version_at)
+}
+
+/// Returns whether a composed document has no live dialog.
+pub fn is_idle(document: &[u8]) -> bool {
+    let info = DialogInfo::parse(document, &DocumentLimits::COMPOSED);
+    info.is_ok_and(|info| info.dialogs().all(|dialog| dialog.state == DialogState::Terminated))
+}
+
+/// Narrows the composed document `lamp` to one dialog, of which the first of `reports` that has it gives the state. The result is as
+/// of [`write`]; `None` if `lamp` shows nothing else.
+pub fn select<'r>(
+    lamp: &[u8],
+    reports: impl Iterator<Item = &'r [u8]>,
+    selector: Selector<'_>,
+) -> Option<(Bytes, usize)> {
+    let lamp = DialogInfo::parse(lamp, &DocumentLimits::COMPOSED).ok()?;
+    let shown = lamp.dialogs().find(|dialog| dialog.state != DialogState::Terminated)?;
+    let reports: Vec<_> =
+        reports.filter_map(|report| DialogInfo::parse(report, &DocumentLimits::COMPOSED).ok()).collect();
+    let selected = reports.iter().flat_map(DialogInfo::dialogs).find(|dialog| selector.matches(dialog));
+    if selected.as_ref().is_some_and(|selected| selected.state == shown.state && selector.matches(&shown)) {
+        return None;
+    }
+    let (state, direction, is_held) = selected.map_or((DialogState::Terminated, None, false), |dialog| {
+        (dialog.state, dialog.direction, dialog.is_held)
+    });
+    let dialog = Dialog { id: shown.id, identifiers: None, direction, state, is_held, remote: None };
+    Some(write(&lamp.markup.root().attribute("entity")?, &[dialog]))
 }
 
 /// Writes a document for publication.

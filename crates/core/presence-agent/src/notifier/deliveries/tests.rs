@@ -3,7 +3,7 @@ use super::*;
 const ID: SubscriptionId = SubscriptionId(7);
 
 fn start(deliveries: &mut Deliveries, position: u64) -> Option<NextNotify> {
-    deliveries.start(ID, Position(position), None, &"z9hG4bK1".into())
+    deliveries.start(ID, Position(position), 0, false, &"z9hG4bK1".into())
 }
 
 /// Sends the state at position 5.
@@ -16,7 +16,7 @@ fn notified() -> Deliveries {
 }
 
 fn send(cseq: u32) -> Option<NextNotify> {
-    Some(NextNotify::Send { cseq, hop: None })
+    Some(NextNotify::Send { cseq, version: 0, hop: None })
 }
 
 fn owned() -> Deliveries {
@@ -147,7 +147,7 @@ fn a_reconnected_dispatcher_gets_the_pending_notifies_of_its_watchers() {
         deliveries.set_next_hop(id, NextHop { address: next_hop, reliable: true });
         deliveries.wake(id, Position(5));
         deliveries.next_in_queue();
-        deliveries.start(id, Position(5), None, &format!("branch {id}").into());
+        deliveries.start(id, Position(5), 0, false, &format!("branch {id}").into());
     }
     deliveries.failed(SubscriptionId(1), Position(5), None, Instant(0));
 

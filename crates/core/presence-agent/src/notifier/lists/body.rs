@@ -1,0 +1,279 @@
+//! Chooses the watches for the next NOTIFY of a list (RFC 4662 section 5).
+//!
+//! A full state replaces all that the watcher has. So it holds every watch that is not idle, and names the others if they fit,
+//! even if the NOTIFY becomes larger than usual. The other watches follow in partial states, each once. If the busy watches do not
+//! fit, or some are unknown, all are sent in partial states, unless the watcher needs a full state.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use presence::compositor::Composed;
+use presence::format::pidf::Basic;
+use presence::format::rlmi::{self, Instance, Notification, Resource};
+use presence::format::{dialog_info, partial, resource_lists};
+use presence::package;
+
+use super::{List, Lists, Place};
+use crate::context::Context;
+use crate::notifier::next_hop::NextHop;
+use crate::notifier::notify::Body;
+use crate::notifier::watch::{self, WatchState};
+use crate::shard::SubscriptionId;
+
+/// The state of a watch that the watcher lacks.
+#[derive(Debug)]
+pub(super) struct Fresh {
+    state: WatchState,
+    /// Of the state, the URI and the name.
+    hash: u64,
+}
+
+/// What must be made up for if a NOTIFY is not accepted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct InFlight {
+    pub is_large: bool,
+    /// See [`List::needs_full`].
+    pub was_needed: bool,
+}
+
+/// The sizes of a body in bytes.
+#[derive(Clone, Copy, Debug)]
+struct Sizes {
+    usual: usize,
+    /// For what a full state must hold.
+    max: usize,
+}
+
+#[derive(Debug, Default)]
+struct Choice {
+    is_full: bool,
+    /// The watches whose state is sent.
+    places: BTreeSet<Place>,
+    /// The other watches are named without a state.
+    names_all: bool,
+    size: usize,
+}
+
+/// Many phones accept no more than 4,000 bytes over UDP, and each further fragment may be lost.
+const DATAGRAM: Sizes = Sizes { usual: 3 * 1024, max: 16 * 1024 };
+/// Dispatchers accept messages of 60 KiB. The headers of the dialog are subtracted from `max`.
+const STREAM: Sizes = Sizes { usual: 32 * 1024, max: 58 * 1024 };
+/// The bytes of a body without resources, besides the URI of the list.
+const FRAME: usize = 330;
+/// A smaller body is not deflated.
+const MIN_DEFLATED: usize = 1_000;
+/// The first guess of how many times smaller a deflated body is.
+const DEFLATION: usize = 12;
+/// The entity-tag of a list without watches; 0 would mean that it has none.
+pub(super) const TAG_OF_NOTHING: u64 = 1;
+
+impl Lists {
+    /// Returns the entity-tag of what the watcher was sent, and whether the watcher has the present state.
+    pub fn tag(&self, id: SubscriptionId) -> Option<(u64, bool)> {
+        let list = self.lists.get(&id)?;
+        let is_settled = list.stale.is_empty() && list.awaited.is_empty() && list.fresh.is_empty();
+        Some((list.tag, is_settled && list.full_by.is_none() && list.in_flight.is_none()))
+    }
+
+    /// Counts a prepared full state as sent if it has the entity-tag that the watcher has quoted. Returns whether it has.
+    pub fn skip_known(&mut self, id: SubscriptionId, quoted: u64) -> bool {
+        let Some(list) = self.lists.get_mut(&id).filter(|list| list.full_by.is_some()) else { return false };
+        let is_known =
+            list.fresh.values().fold(list.tag, |tag, fresh| tag.wrapping_add(fresh.hash)) == quoted;
+        if is_known {
+            list.full_by = None;
+            list.places().for_each(|place| list.set_sent(place, 0));
+        }
+        is_known
+    }
+
+    /// Composes the next NOTIFY of a prepared list. `is_only`: no other NOTIFY follows a fetch.
+    pub(in crate::notifier) fn compose(
+        &mut self,
+        cx: &Context<'_>,
+        id: SubscriptionId,
+        version: u32,
+        is_only: bool,
+    ) -> Option<Body> {
+        let list = self.lists.get_mut(&id)?;
+        let dialog = &list.subscription.dialog;
+        // No user can write it into a document, because it is a signature.
+        let seal = cx.config.secret.sign(&[b"list", dialog.local_tag().as_bytes(), &version.to_be_bytes()]);
+        let (boundary, uri) = (sip::hex(&seal[..8]), list.subscription.presentity().uri());
+        let is_reliable = NextHop::of(dialog).is_some_and(|hop| hop.reliable);
+        let mut sizes = match is_reliable {
+            true => {
+                Sizes { max: STREAM.max.saturating_sub(dialog.header_size()).max(STREAM.usual), ..STREAM }
+            }
+            false if list.drops_large => Sizes { max: DATAGRAM.usual, ..DATAGRAM },
+            false => DATAGRAM,
+        };
+        if is_only {
+            sizes.usual = sizes.max;
+        }
+        let factor = if dialog.accepts_deflate() { DEFLATION } else { 1 };
+        let room = |size: usize| size.saturating_sub(FRAME + uri.len()) * factor;
+        let mut rooms = Sizes { usual: room(sizes.usual), max: room(sizes.max) };
+        let (choice, content_type, bytes, is_deflated) = loop {
+            let choice = list.choose(rooms);
+            let (is_full, has_bare_ids) = (choice.is_full, dialog.is_list_of_linphone());
+            let notification =
+                Notification { uri: &uri, version, is_full, boundary: &boundary, has_bare_ids };
+            let (content_type, bytes) = list.write(notification, &choice);
+            let is_deflated = dialog.accepts_deflate() && bytes.len() >= MIN_DEFLATED;
+            let bytes = if is_deflated { resource_lists::deflate(&bytes) } else { bytes };
+            let limit = if choice.size > rooms.usual { sizes.max } else { sizes.usual };
+            if bytes.len() <= limit || choice.places.len() <= 1 && !choice.names_all || rooms.max == 0 {
+                break (choice, content_type, bytes, is_deflated);
+            }
+            // The body has more escapes, or deflates worse, than was guessed.
+            rooms = Sizes { usual: rooms.usual / 2, max: rooms.max / 2 };
+        };
+        choice.places.iter().for_each(|place| list.set_sent(*place, 1));
+        let was_needed = choice.is_full && std::mem::take(&mut list.needs_full);
+        list.in_flight =
+            Some(InFlight { is_large: !is_reliable && bytes.len() > DATAGRAM.usual, was_needed });
+        list.next_version += 1;
+        list.full_by = None;
+        let document = Composed {
+            content_type: Some(content_type.into()),
+            hash: list.tag,
+            ..Composed::of(bytes.into())
+        };
+        Some(Body { document: Arc::new(document), is_deflated })
+    }
+
+    /// Handles an accepted NOTIFY.
+    pub fn handle_delivered(&mut self, id: SubscriptionId) {
+        let Some(list) = self.lists.get_mut(&id) else { return };
+        list.in_flight = None;
+        if !list.fresh.is_empty() {
+            self.woken.insert(id);
+        }
+    }
+}
+
+impl List {
+    /// Takes the present state of a watch.
+    pub(super) fn set_state(&mut self, place: Place, state: WatchState) {
+        let watch = &self.watches[usize::from(place)];
+        let is_number =
+            watch.entry.key.as_str().starts_with(|first: char| first == '+' || first.is_ascii_digit());
+        let state = match (state, &watch.decision) {
+            (WatchState::Active(shown), Some(decision))
+                if is_number && self.subscription.dialog.is_list_of_linphone() =>
+            {
+                match rlmi::with_contact(&shown.document, &decision.main.uri()) {
+                    // With a contact, linphone would offer to call the number as a SIP user.
+                    Some(_) if decision.is_unknown => WatchState::Terminated("noresource"),
+                    Some(document) => WatchState::Active(watch::hashed(Composed {
+                        document: document.into(),
+                        ..(*shown).clone()
+                    })),
+                    None => WatchState::Active(shown),
+                }
+            }
+            (state, _) => state,
+        };
+        let of_state = match &state {
+            WatchState::Active(shown) => shown.hash,
+            WatchState::Pending => 0,
+            WatchState::Terminated(reason) => placement::hash(reason.as_bytes()),
+        };
+        let hashed =
+            [watch.entry.uri().as_bytes(), b" ", watch.entry.name.as_bytes(), &of_state.to_be_bytes()]
+                .concat();
+        let hash = placement::hash(&hashed);
+        if hash != watch.sent {
+            self.fresh.insert(place, Fresh { state, hash });
+        }
+    }
+
+    /// `versions`: how many versions of the watch's document were used.
+    fn set_sent(&mut self, place: Place, versions: u32) {
+        let Some(fresh) = self.fresh.remove(&place) else { return };
+        let watch = &mut self.watches[usize::from(place)];
+        self.tag = self.tag.wrapping_sub(watch.sent).wrapping_add(fresh.hash);
+        watch.sent = fresh.hash;
+        if matches!(fresh.state, WatchState::Active(_)) {
+            watch.version += versions;
+        }
+    }
+
+    fn choose(&self, rooms: Sizes) -> Choice {
+        let mut choice = Choice::default();
+        if self.full_by.is_some() {
+            let busy = self.fresh.iter().filter(|(_, fresh)| self.is_busy(&fresh.state));
+            let busy: Vec<_> = busy.map(|(place, _)| (*place, self.size(*place, true))).collect();
+            let fits = busy.iter().map(|(_, size)| size).sum::<usize>() <= rooms.max;
+            choice.is_full = self.needs_full || fits && self.is_known();
+            if choice.is_full {
+                choice.add(busy, if fits { rooms.max } else { rooms.usual });
+                let others = self.places().filter(|place| !choice.places.contains(place));
+                let with_names = choice.size + others.map(|place| self.size(place, false)).sum::<usize>();
+                if with_names <= rooms.max {
+                    (choice.names_all, choice.size) = (true, with_names);
+                }
+            }
+        }
+        let (chosen, names_all) = (choice.places.clone(), choice.names_all);
+        let others = self.fresh.keys().filter(|place| !chosen.contains(place));
+        let named = |place| if names_all { self.size(place, false) } else { 0 };
+        choice.add(others.map(|place| (*place, self.size(*place, true) - named(*place))), rooms.usual);
+        choice
+    }
+
+    /// Returns whether a phone would show something else if it had no state of the watch.
+    fn is_busy(&self, state: &WatchState) -> bool {
+        let WatchState::Active(shown) = state else { return false };
+        match self.subscription.dialog.event() {
+            package::DIALOG => !dialog_info::is_idle(&shown.document),
+            package::PRESENCE => shown.basic == Basic::Open || !shown.notes.is_empty(),
+            _ => true,
+        }
+    }
+
+    fn size(&self, place: Place, with_state: bool) -> usize {
+        self.resource(place, &self.watches[usize::from(place)].entry.uri(), with_state).size()
+    }
+
+    fn write(&self, notification: Notification<'_>, choice: &Choice) -> (String, Vec<u8>) {
+        let uri = |place: Place| (place, self.watches[usize::from(place)].entry.uri());
+        let uris: Vec<_> = match choice.names_all {
+            true => self.places().map(uri).collect(),
+            false => choice.places.iter().copied().map(uri).collect(),
+        };
+        let resources =
+            uris.iter().map(|(place, uri)| self.resource(*place, uri, choice.places.contains(place)));
+        notification.write(&resources.collect::<Vec<_>>())
+    }
+
+    fn resource<'a>(&'a self, place: Place, uri: &'a str, with_state: bool) -> Resource<'a> {
+        let (watch, dialog) = (&self.watches[usize::from(place)], &self.subscription.dialog);
+        // A watcher of partial documents also accepts whole ones (RFC 5263 section 4.2).
+        let accepted = Some(dialog.accept()).filter(|accepted| *accepted != partial::CONTENT_TYPE);
+        let instance = self.fresh.get(&place).filter(|_| with_state).map(|fresh| match &fresh.state {
+            WatchState::Active(document) => {
+                let content_type = document.content_type.as_deref().or(accepted);
+                let content_type = content_type.unwrap_or_else(|| dialog.package().default_type());
+                Instance::Active { document, content_type, version: watch.version }
+            }
+            WatchState::Pending => Instance::Pending,
+            WatchState::Terminated(reason) => Instance::Terminated(reason),
+        });
+        Resource { uri, name: &watch.entry.name, instance }
+    }
+}
+
+impl Choice {
+    /// Adds watches of these sizes while they fit. A NOTIFY without anything else takes a watch of any size.
+    fn add(&mut self, watches: impl IntoIterator<Item = (Place, usize)>, room: usize) {
+        for (place, size) in watches {
+            if self.size > 0 && self.size + size > room {
+                return;
+            }
+            self.places.insert(place);
+            self.size += size;
+        }
+    }
+}

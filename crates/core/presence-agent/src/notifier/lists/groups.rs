@@ -1,0 +1,209 @@
+//! What the agents of one manager's groups exchange, so that lists work with any number of groups.
+//!
+//! Each agent reports its stored lists, its subscriptions to lists, and the names of its changed presentities to all others.
+//! The owner of a list asks for the state of the watches whose presentities belong to other groups. Messages between two agents
+//! keep their order. A report replaces an unsent report about the same thing, and a watch has one open question, so the
+//! messages do not grow beyond the state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use placement::{GroupId, PresentityKey, Slot};
+use proto::v1::Standing;
+
+use super::stored::Stored;
+use super::{Lists, Place, SOURCE};
+use crate::config::Config;
+use crate::context::Context;
+use crate::notifier::watch::{self, WatchState};
+use crate::shard::{Capability, Subscription, SubscriptionId};
+
+#[derive(Debug, Default)]
+pub struct GroupMessage {
+    /// The sender has started or loaded a snapshot, or rules of a domain have changed: all its presentities may differ.
+    all_changed: Option<GroupId>,
+    changed: BTreeSet<PresentityKey>,
+    stored: BTreeMap<PresentityKey, Option<Arc<Stored>>>,
+    subscriptions: BTreeMap<SubscriptionId, Option<Arc<Subscription>>>,
+    questions: Vec<(GroupId, Question)>,
+    answers: Vec<Answer>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Question {
+    pub id: SubscriptionId,
+    pub generation: u64,
+    pub subscription: Arc<Subscription>,
+    pub addresses: Vec<PresentityKey>,
+    /// Each with its main address and billing's decision.
+    pub watches: Vec<(Place, PresentityKey, Standing)>,
+}
+
+#[derive(Debug)]
+struct Answer {
+    id: SubscriptionId,
+    generation: u64,
+    /// `None`: the group has not started yet.
+    states: Vec<(Place, Option<WatchState>)>,
+}
+
+/// The other groups.
+#[derive(Debug)]
+pub(super) struct Groups {
+    all: Vec<GroupId>,
+    /// The groups that have not reported their lists yet.
+    starting: BTreeSet<GroupId>,
+    unsent: BTreeMap<GroupId, GroupMessage>,
+}
+
+impl Groups {
+    pub fn new(config: &Config) -> Groups {
+        let mut starting = config.slots.groups();
+        starting.remove(&config.group);
+        Groups { all: starting.iter().copied().collect(), starting, unsent: BTreeMap::new() }
+    }
+
+    pub fn have_started(&self) -> bool {
+        self.starting.is_empty()
+    }
+
+    pub fn report_change(&mut self, key: &PresentityKey) {
+        self.report(|message| _ = message.changed.insert(key.clone()));
+    }
+
+    /// Asks each group about its part of `watches`.
+    pub fn ask(
+        &mut self,
+        config: &Config,
+        question: &Question,
+        watches: Vec<(Place, PresentityKey, Standing)>,
+    ) {
+        let mut questions = BTreeMap::new();
+        for watch in watches {
+            let group = config.slots.group_of(Slot::of(&watch.1));
+            questions.entry(group).or_insert_with(|| question.clone()).watches.push(watch);
+        }
+        for (group, question) in questions {
+            self.unsent.entry(group).or_default().questions.push((config.group, question));
+        }
+    }
+
+    fn report(&mut self, mut add: impl FnMut(&mut GroupMessage)) {
+        self.all.iter().for_each(|group| add(self.unsent.entry(*group).or_default()));
+    }
+}
+
+impl Lists {
+    pub fn has_message_for(&self, group: GroupId) -> bool {
+        self.groups.unsent.contains_key(&group)
+    }
+
+    pub fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
+        self.groups.unsent.remove(&group).unwrap_or_default()
+    }
+
+    pub fn handle_group_message(&mut self, cx: &mut Context<'_>, message: GroupMessage) {
+        // The changes in the message may be newer than its answers.
+        message.answers.into_iter().for_each(|answer| self.handle_answer(answer));
+        message.changed.iter().for_each(|key| self.mark_presentity(key));
+        self.set_stored(cx, message.stored);
+        for (id, subscription) in message.subscriptions {
+            self.set_subscription(cx, id, subscription);
+        }
+        if let Some(group) = message.all_changed {
+            self.groups.starting.remove(&group);
+            self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
+        }
+        let has_booted = cx.shard.has_booted(cx.config.node, cx.config.incarnation);
+        for (group, Question { id, generation, subscription, addresses, watches }) in message.questions {
+            let state = |(place, main, billing): (_, PresentityKey, _)| {
+                (
+                    place,
+                    has_booted
+                        .then(|| watch::state(cx, &subscription.dialog, &addresses, main.as_str(), billing)),
+                )
+            };
+            let answer = Answer { id, generation, states: watches.into_iter().map(state).collect() };
+            self.groups.unsent.entry(group).or_default().answers.push(answer);
+        }
+    }
+
+    /// Reads and reports all lists of this group, after a start or a snapshot. Reads all presentities.
+    pub fn scan(&mut self, cx: &mut Context<'_>) {
+        let known = self.stored.keys().filter(|key| cx.config.holds(key)).map(|key| (key.clone(), None));
+        let stored =
+            cx.shard.presentities().filter_map(|(key, state)| Some((key.clone(), Some(Stored::of(state)?))));
+        self.share_stored(cx, known.chain(stored).collect());
+        let known = self.watchers.lists().filter(|id| cx.config.slots.group_of(id.slot()) == cx.config.group);
+        for id in known.chain(cx.shard.list_subscriptions()).collect::<BTreeSet<_>>() {
+            self.share_subscription(cx, id);
+        }
+        self.handle_all_changed(cx.config);
+    }
+
+    /// Reports that all presentities of this group may have changed.
+    pub fn handle_all_changed(&mut self, config: &Config) {
+        self.groups.report(|message| message.all_changed = Some(config.group));
+    }
+
+    /// Handles a change of the lists that this group stores under an address, or of the user who has the address.
+    pub fn handle_stored(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
+        self.share_stored(cx, BTreeMap::from([(key.clone(), cx.shard.presentity(key).and_then(Stored::of))]));
+    }
+
+    /// Handles a changed or removed record of a subscription to a list in this group, whichever manager owns it.
+    pub fn share_subscription(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let live = cx
+            .shard
+            .subscription(id)
+            .filter(|subscription| subscription.ended.is_none() && subscription.dialog.is_list());
+        self.groups.report(|message| drop(message.subscriptions.insert(id, live.cloned())));
+        self.set_subscription(cx, id, live.cloned());
+    }
+
+    fn share_stored(&mut self, cx: &mut Context<'_>, stored: BTreeMap<PresentityKey, Option<Arc<Stored>>>) {
+        self.groups.report(|message| message.stored.extend(stored.clone()));
+        self.set_stored(cx, stored);
+    }
+
+    fn set_stored(&mut self, cx: &mut Context<'_>, stored: BTreeMap<PresentityKey, Option<Arc<Stored>>>) {
+        let mut changed = BTreeSet::new();
+        for (key, stored) in stored {
+            for (id, place) in self.indexed(&key) {
+                changed.insert(id);
+                if place != SOURCE {
+                    self.authorise(cx, id, place);
+                }
+            }
+            self.stored.set(key, stored);
+        }
+        changed.into_iter().for_each(|id| self.expand(cx, id));
+    }
+
+    fn set_subscription(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        subscription: Option<Arc<Subscription>>,
+    ) {
+        // Below level 3 the log lacks billing's decisions, so the rules alone tell the state of each watch.
+        let unrecorded = subscription.as_ref().filter(|_| !cx.shard.level().has(Capability::Watches));
+        let entries = unrecorded.map(|subscription| self.stored.expand(cx, &subscription.dialog).0);
+        let entries = entries.map(|entries| entries.into_iter().map(|entry| entry.key).collect());
+        for key in self.watchers.set(cx.config, id, subscription, entries) {
+            self.woken.extend(cx.shard.watcher_info_subscriptions(&key));
+        }
+    }
+
+    fn handle_answer(&mut self, Answer { id, generation, states }: Answer) {
+        let Some(list) = self.lists.get_mut(&id).filter(|list| list.generation == generation) else { return };
+        for (place, state) in states {
+            list.awaited.remove(&place);
+            // A watch that became stale meanwhile may have lost its right.
+            if let Some(state) = state.filter(|_| !list.stale.contains(&place)) {
+                list.set_state(place, state);
+            }
+        }
+        self.woken.insert(id);
+    }
+}

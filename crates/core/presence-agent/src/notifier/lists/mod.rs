@@ -1,0 +1,350 @@
+//! Subscriptions to a list of presentities (RFC 4662), at their owner. A list is a watch for each entry.
+//!
+//! A watch is *undecided* until billing has answered (`rights`). Then it is *stale* after each change of the presentity, its
+//! rules or billing's answer. Before a NOTIFY the state of each stale watch is read, here or from the agent of another group
+//! (`groups`). If the watcher lacks that state, the watch is *fresh* until a NOTIFY has room for it (`body`). So the work for a
+//! change does not depend on the length of the list.
+
+mod body;
+mod groups;
+mod rights;
+mod stored;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use placement::PresentityKey;
+use presence::position::Position;
+use sip::Instant;
+
+use super::watch;
+use super::watchers::ListWatchers;
+use crate::config::Config;
+use crate::context::Context;
+use crate::shard::{Subscription, SubscriptionId};
+use body::Fresh;
+pub use groups::GroupMessage;
+use groups::{Groups, Question};
+pub(crate) use rights::EntryId;
+use rights::{Decision, Turns};
+use stored::{Listed, StoredLists};
+
+/// The lists that this node notifies, and what it knows of all lists of all groups.
+#[derive(Debug)]
+pub(crate) struct Lists {
+    lists: BTreeMap<SubscriptionId, List>,
+    /// The watches by their entries and main addresses, and with [`SOURCE`] the stored lists from which a list was made.
+    index: BTreeSet<(PresentityKey, SubscriptionId, Place)>,
+    stored: StoredLists,
+    watchers: ListWatchers,
+    groups: Groups,
+    turns: Turns,
+    timers: BTreeSet<(Instant, SubscriptionId)>,
+    /// The subscriptions whose watchers may lack something, until [`Self::next_woken`].
+    woken: BTreeSet<SubscriptionId>,
+    generations: u64,
+}
+
+/// The number of a watch in its list.
+type Place = u16;
+
+const SOURCE: Place = Place::MAX;
+/// How long a full state waits for billing and the other groups. Watches that are still unknown follow later.
+const MAX_WAIT: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+struct List {
+    subscription: Arc<Subscription>,
+    /// Changes with the places of the watches, so that late answers are recognised.
+    generation: u64,
+    watches: Vec<Watch>,
+    sources: Vec<PresentityKey>,
+    /// The further addresses of the watcher, from billing's last answer.
+    addresses: Vec<PresentityKey>,
+    rights: rights::Progress,
+    stale: BTreeSet<Place>,
+    /// The watches for whose state another group was asked.
+    awaited: BTreeSet<Place>,
+    fresh: BTreeMap<Place, Fresh>,
+    /// While the next NOTIFY is to have the full state: until when it waits for unknown watches.
+    full_by: Option<Instant>,
+    /// Only a full state corrects what the watcher has: it has accepted none from this owner, or entries were removed.
+    needs_full: bool,
+    /// The request of the watcher for which the last full state was prepared.
+    asked_at: Position,
+    in_flight: Option<body::InFlight>,
+    /// A NOTIFY above the usual size of a datagram has failed.
+    drops_large: bool,
+    /// The sum of [`Watch::sent`], which is the entity-tag (RFC 5839 section 6.5).
+    tag: u64,
+    /// The first version of the documents of a new watch. No watch has used it.
+    next_version: u32,
+}
+
+#[derive(Debug)]
+struct Watch {
+    entry: Listed,
+    decision: Option<Decision>,
+    /// The hash of what the watcher was sent since the last full state began; 0: nothing.
+    sent: u64,
+    /// The version of the next document.
+    version: u32,
+}
+
+/// Whether a list has a NOTIFY to send.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Readiness {
+    Unchanged,
+    /// The list is woken when the answers have arrived, or [`MAX_WAIT`] has passed.
+    Waiting,
+    Ready,
+}
+
+impl Lists {
+    pub fn new(config: &Config) -> Lists {
+        Lists {
+            lists: BTreeMap::new(),
+            index: BTreeSet::new(),
+            stored: StoredLists::default(),
+            watchers: ListWatchers::default(),
+            groups: Groups::new(config),
+            turns: Turns::default(),
+            timers: BTreeSet::new(),
+            woken: BTreeSet::new(),
+            generations: 0,
+        }
+    }
+
+    /// Returns whether this is the address of a list: a list for everybody, or a list that the watcher made for itself.
+    pub fn is_list(&self, address: &str, watcher: &str) -> bool {
+        self.stored.has(address, watcher)
+    }
+
+    pub(in crate::notifier) fn watchers(&self) -> &ListWatchers {
+        &self.watchers
+    }
+
+    /// Adds a list, or takes the record of a known list after a request or a new epoch. `first_version` is that of the
+    /// documents in a new list.
+    pub fn own(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        subscription: &Arc<Subscription>,
+        first_version: u32,
+    ) {
+        let Some(list) = self.lists.get_mut(&id) else {
+            self.lists.insert(id, List::new(subscription.clone(), first_version));
+            return self.expand(cx, id);
+        };
+        let before = std::mem::replace(&mut list.subscription, subscription.clone());
+        if !before.dialog.has_list_of(&subscription.dialog) {
+            self.expand(cx, id);
+        }
+        if before.dialog.numbers.cseq != subscription.dialog.numbers.cseq {
+            // A refresh authorises every watch again.
+            self.authorise_all(cx, id);
+        }
+    }
+
+    pub fn disown(&mut self, id: SubscriptionId) {
+        if let Some(list) = self.lists.remove(&id) {
+            list.keys(id).for_each(|key| _ = self.index.remove(&key));
+        }
+    }
+
+    /// Returns a subscription for which [`Self::prepare`] or the composing of its watchers may have a new result.
+    pub fn next_woken(&mut self) -> Option<SubscriptionId> {
+        self.woken.pop_first()
+    }
+
+    /// Handles a change of a presentity of this group, or of its rules.
+    pub fn handle_change(&mut self, key: &PresentityKey) {
+        self.groups.report_change(key);
+        self.mark_presentity(key);
+    }
+
+    /// Reads the state of all watches of a list again.
+    pub fn mark_all(&mut self, id: SubscriptionId) {
+        if let Some(list) = self.lists.get_mut(&id) {
+            list.places().for_each(|place| list.mark(place));
+            self.woken.insert(id);
+        }
+    }
+
+    /// Runs the timers of the lists.
+    pub fn tick(&mut self, cx: &mut Context<'_>) {
+        let later = self.timers.split_off(&(Instant(cx.now.monotonic.0 + 1), SubscriptionId(0)));
+        for (_, id) in std::mem::replace(&mut self.timers, later) {
+            self.continue_rights(cx, id);
+            if self.lists.get(&id).is_some_and(|list| list.full_by.is_some()) {
+                self.woken.insert(id);
+            }
+        }
+    }
+
+    /// Reads the state of the stale watches. Call it while no NOTIFY of the list is in flight. `is_due`: a NOTIFY is to be sent
+    /// even without a change.
+    pub(in crate::notifier) fn prepare(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        is_due: bool,
+    ) -> Readiness {
+        let Some(list) = self.lists.get_mut(&id) else { return Readiness::Unchanged };
+        let lost = list.in_flight.take();
+        list.drops_large |= lost.is_some_and(|lost| lost.is_large);
+        list.needs_full |= lost.is_some_and(|lost| lost.was_needed);
+        let is_asked = is_due && list.asked_at != list.subscription.asked_at;
+        let is_first_change = list.needs_full && list.full_by.is_none() && !list.fresh.is_empty();
+        if lost.is_some() || is_asked || is_first_change {
+            list.asked_at = list.subscription.asked_at;
+            self.timers.insert((list.begin_full(cx.now.monotonic), id));
+        }
+        let mut elsewhere = Vec::new();
+        for place in std::mem::take(&mut list.stale) {
+            let Some(Decision { main, billing, .. }) = list.watches[usize::from(place)].decision.clone()
+            else {
+                continue;
+            };
+            if cx.config.holds(&main) {
+                let state =
+                    watch::state(cx, &list.subscription.dialog, &list.addresses, main.as_str(), billing);
+                list.set_state(place, state);
+            } else if list.awaited.insert(place) {
+                elsewhere.push((place, main, billing));
+            } else {
+                list.stale.insert(place);
+            }
+        }
+        if !elsewhere.is_empty() {
+            let (subscription, addresses) = (list.subscription.clone(), list.addresses.clone());
+            let question =
+                Question { id, generation: list.generation, subscription, addresses, watches: Vec::new() };
+            self.groups.ask(cx.config, &question, elsewhere);
+        }
+        match list.full_by {
+            Some(by) if cx.now.monotonic < by && !(list.is_known() && self.groups.have_started()) => {
+                Readiness::Waiting
+            }
+            None if list.needs_full && !list.fresh.is_empty() => self.prepare(cx, id, is_due),
+            None if list.fresh.is_empty() && !is_due => Readiness::Unchanged,
+            _ => Readiness::Ready,
+        }
+    }
+
+    /// Makes the watches of a list from its entries. A watch that stays keeps its decision and its versions.
+    fn expand(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let Some(list) = self.lists.get_mut(&id) else { return };
+        let (entries, sources) = self.stored.expand(cx, &list.subscription.dialog);
+        let is_new = list.generation == 0;
+        if !is_new && sources == list.sources && list.watches.iter().map(|watch| &watch.entry).eq(&entries) {
+            return;
+        }
+        list.keys(id).for_each(|key| _ = self.index.remove(&key));
+        let by_uri = |watch: Watch| (watch.entry.uri(), watch);
+        let mut before: BTreeMap<_, _> = std::mem::take(&mut list.watches).into_iter().map(by_uri).collect();
+        for entry in entries {
+            let (decision, version) = match before.remove(&entry.uri()) {
+                Some(watch) => (watch.decision, watch.version),
+                None => (
+                    list.subscription.dialog.watch(entry.key.as_str()).filter(|_| is_new).map(Decision::of),
+                    list.next_version,
+                ),
+            };
+            list.watches.push(Watch { entry, decision, sent: 0, version });
+        }
+        self.generations += 1;
+        (list.generation, list.sources) = (self.generations, sources);
+        list.needs_full |= !before.is_empty();
+        list.stale.clear();
+        list.awaited.clear();
+        list.fresh.clear();
+        self.index.extend(list.keys(id));
+        self.timers.insert((list.begin_full(cx.now.monotonic), id));
+        self.woken.insert(id);
+        self.restart_rights(cx, id, is_new);
+    }
+
+    fn mark_presentity(&mut self, key: &PresentityKey) {
+        for (id, place) in self.indexed(key) {
+            let Some(list) = self.lists.get_mut(&id).filter(|_| place != SOURCE) else { continue };
+            // An answer that arrives after the report of a change includes that change.
+            if !list.awaited.contains(&place) {
+                list.mark(place);
+                self.woken.insert(id);
+            }
+        }
+    }
+
+    fn indexed(&self, key: &PresentityKey) -> Vec<(SubscriptionId, Place)> {
+        let from = self.index.range((key.clone(), SubscriptionId(0), 0)..);
+        from.take_while(|(found, ..)| found == key).map(|(_, id, place)| (*id, *place)).collect()
+    }
+}
+
+impl List {
+    fn new(subscription: Arc<Subscription>, next_version: u32) -> List {
+        List {
+            asked_at: subscription.asked_at,
+            subscription,
+            generation: 0,
+            watches: Vec::new(),
+            sources: Vec::new(),
+            addresses: Vec::new(),
+            rights: rights::Progress::default(),
+            stale: BTreeSet::new(),
+            awaited: BTreeSet::new(),
+            fresh: BTreeMap::new(),
+            full_by: None,
+            needs_full: true,
+            in_flight: None,
+            drops_large: false,
+            tag: 0,
+            next_version,
+        }
+    }
+
+    fn places(&self) -> std::ops::Range<Place> {
+        0..self.watches.len() as Place
+    }
+
+    /// Returns the keys of this list in [`Lists::index`].
+    fn keys(&self, id: SubscriptionId) -> impl Iterator<Item = (PresentityKey, SubscriptionId, Place)> {
+        let of_watches = self.places().zip(&self.watches).flat_map(move |(place, watch)| {
+            let main = watch
+                .decision
+                .as_ref()
+                .map(|decision| &decision.main)
+                .filter(|main| **main != watch.entry.key);
+            std::iter::once(&watch.entry.key).chain(main).map(move |key| (key.clone(), id, place))
+        });
+        of_watches.chain(self.sources.iter().map(move |key| (key.clone(), id, SOURCE)))
+    }
+
+    fn mark(&mut self, place: Place) {
+        self.fresh.remove(&place);
+        self.stale.insert(place);
+    }
+
+    /// Forgets what the watcher has. Returns until when the full state waits.
+    fn begin_full(&mut self, now: Instant) -> Instant {
+        self.watches.iter_mut().for_each(|watch| watch.sent = 0);
+        self.tag = body::TAG_OF_NOTHING;
+        let unread: Vec<_> = self
+            .places()
+            .filter(|place| !self.fresh.contains_key(place) && !self.awaited.contains(place))
+            .collect();
+        self.stale.extend(unread);
+        *self.full_by.get_or_insert(now + MAX_WAIT)
+    }
+
+    /// Returns whether the state of every watch is ready for a full state.
+    fn is_known(&self) -> bool {
+        self.fresh.len() == self.watches.len()
+    }
+}
+
+/// The places of the watches that wait for their question to billing.
+type Queue = VecDeque<Place>;

@@ -1,0 +1,130 @@
+//! The stored lists of all groups, and the entries that a subscription gets from them or from its request.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use facts::Fact;
+use placement::PresentityKey;
+use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
+
+use crate::context::Context;
+use crate::shard::{Dialog, Presentity, STORED, entry_key};
+
+/// By the address under which they are stored. The documents share their bytes with the shards.
+#[derive(Debug, Default)]
+pub(super) struct StoredLists(BTreeMap<PresentityKey, Arc<Stored>>);
+
+#[derive(Debug, Default)]
+pub(super) struct Stored {
+    /// The list with this address.
+    list: Option<Bytes>,
+    /// The lists that this user made for itself, and their addresses.
+    own: Bytes,
+    own_addresses: Vec<String>,
+}
+
+/// An entry of a list.
+#[derive(Debug, PartialEq)]
+pub(super) struct Listed {
+    pub key: PresentityKey,
+    /// The URI as its author wrote it, if that differs from the URI of the key.
+    written: Option<Box<str>>,
+    pub name: Box<str>,
+}
+
+/// Entries that are read for one list, including duplicates and inner lists.
+const MAX_READ: usize = 10 * MAX_ENTRIES;
+
+impl Stored {
+    /// Returns `None` if the presentity has no list.
+    pub fn of(presentity: &Presentity) -> Option<Arc<Stored>> {
+        let document = |fact| presentity.documents.get(fact).map(|stored| stored.document.clone());
+        let (list, own) = (document(Fact::List), document(Fact::OwnLists).unwrap_or_default());
+        if list.is_none() && own.is_empty() {
+            return None;
+        }
+        let lists = resource_lists::parse_own(&own).unwrap_or_default();
+        Some(Arc::new(Stored {
+            list,
+            own,
+            own_addresses: lists.into_iter().map(|list| list.address).collect(),
+        }))
+    }
+}
+
+impl Listed {
+    pub fn uri(&self) -> String {
+        self.written.as_deref().map_or_else(|| self.key.uri(), str::to_owned)
+    }
+
+    /// `domain` is that of telephone numbers.
+    fn of(Entry { uri, name }: Entry, domain: &str) -> Listed {
+        match PresentityKey::of_uri_in(&uri, domain).filter(|_| uri.contains(':')) {
+            Some(key) => Listed { written: (uri != key.uri()).then(|| uri.into()), key, name: name.into() },
+            None => Listed { key: entry_key(&uri), written: None, name: name.into() },
+        }
+    }
+}
+
+impl StoredLists {
+    pub fn has(&self, address: &str, watcher: &str) -> bool {
+        let is_own = |stored: &Arc<Stored>| stored.own_addresses.iter().any(|own| own == address);
+        self.0.get(address).is_some_and(|stored| stored.list.is_some())
+            || self.0.get(watcher).is_some_and(is_own)
+    }
+
+    pub fn keys(&self) -> impl Iterator<Item = &PresentityKey> {
+        self.0.keys()
+    }
+
+    pub fn set(&mut self, key: PresentityKey, stored: Option<Arc<Stored>>) {
+        match stored {
+            Some(stored) => self.0.insert(key, stored),
+            None => self.0.remove(&key),
+        };
+    }
+
+    /// Returns the entries of a subscription, and the addresses whose stored lists decide them. In a stored list an address
+    /// that was met before is left out, so loops end. An inner list of another tenant is an entry like any other address.
+    pub fn expand(&self, cx: &Context<'_>, dialog: &Dialog) -> (Vec<Listed>, Vec<PresentityKey>) {
+        let (address, watcher) =
+            (PresentityKey::restored(dialog.presentity()), PresentityKey::restored(dialog.watcher()));
+        let listed = |entry| Listed::of(entry, watcher.domain());
+        if dialog.entries() != STORED {
+            return (
+                dialog.requested_entries().into_iter().take(MAX_ENTRIES).map(listed).collect(),
+                Vec::new(),
+            );
+        }
+        let mut ahead = self.list(&address).or_else(|| self.own_list(&address, &watcher)).unwrap_or_default();
+        ahead.reverse();
+        let (mut entries, mut met, mut read) = (Vec::new(), BTreeSet::from([address.clone()]), ahead.len());
+        let mut sources = vec![address, watcher.clone()];
+        while let Some(entry) = ahead.pop().filter(|_| entries.len() < MAX_ENTRIES).map(listed) {
+            if !met.insert(entry.key.clone()) {
+                continue;
+            }
+            let may_open = read < MAX_READ && cx.gate.may_reach(watcher.as_str(), entry.key.domain());
+            match may_open.then(|| self.list(&entry.key)).flatten() {
+                Some(inner) => {
+                    read += inner.len();
+                    ahead.extend(inner.into_iter().rev());
+                    sources.push(entry.key);
+                }
+                None => entries.push(entry),
+            }
+        }
+        (entries, sources)
+    }
+
+    fn list(&self, address: &PresentityKey) -> Option<Vec<Entry>> {
+        // Only lists that can be parsed are stored.
+        resource_lists::parse_stored(self.0.get(address)?.list.as_ref()?).ok()
+    }
+
+    fn own_list(&self, address: &PresentityKey, watcher: &PresentityKey) -> Option<Vec<Entry>> {
+        let lists = resource_lists::parse_own(&self.0.get(watcher)?.own).ok()?;
+        Some(lists.into_iter().find(|list| list.address == address.as_str())?.entries)
+    }
+}

@@ -1,0 +1,285 @@
+//! Decides whether a subscription or a fetch needs a NOTIFY, composes it, and sends it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use presence::compositor::Composed;
+use presence::format::partial;
+use presence::position::Position;
+use proto::v1;
+use proto::v1::command::Kind;
+
+use super::deliveries::NextNotify;
+use super::lists::Readiness;
+use super::next_hop::NextHop;
+use super::notify::{Body, Condition, Notify};
+use super::{Notifier, NotifyTarget, watch};
+use crate::agent::pending::Waiting;
+use crate::agent::{MetricEvent, Output};
+use crate::bound::Bound;
+use crate::context::Context;
+use crate::requests::subscribe::SubscribeRequest;
+use crate::shard::{Capability, Dialog, Ended, Subscription, SubscriptionId};
+
+/// What the next NOTIFY says about the state.
+enum Content {
+    /// The watcher may not see the state.
+    Hidden,
+    /// The watcher has the state with this entity-tag, or wants no state (RFC 5839 section 6.2).
+    Suppressed(u64),
+    Document(Arc<Composed>),
+    /// The watches of a prepared list.
+    List,
+}
+
+/// Fetches of lists that wait for billing or other groups. Above: a fetch gets the state that is known at once.
+const MAX_FETCHES: usize = 256;
+
+impl Notifier {
+    /// Sends queued NOTIFYs while client transactions are free. Without the lease another node may own the
+    /// subscriptions, so the queue waits. Cached answers of billing come first.
+    pub fn send_queued(&mut self, cx: &mut Context<'_>) {
+        while !cx.outbox.has_questions() {
+            if let Some(id) = self.lists.next_woken() {
+                self.deliveries.compare_again(id);
+                self.continue_fetch(cx, id);
+            } else if !cx.now.has_lease() || !self.deliveries.is_queued() {
+                return;
+            } else if !self.clients.has_room() {
+                return cx.outbox.note_full(Bound::ClientTransactions);
+            } else if let Some(id) = self.deliveries.next_in_queue() {
+                self.notify(cx, id);
+            }
+        }
+    }
+
+    /// Returns the position of the present state if a refresh needs no NOTIFY, because its condition is true (RFC 5839
+    /// section 6.3).
+    pub fn known_state(&mut self, cx: &mut Context<'_>, subscribe: &SubscribeRequest) -> Option<Position> {
+        let (condition, id) = (subscribe.condition?, SubscriptionId::of(&subscribe.local_tag)?);
+        let subscription = cx.shard.subscription_of(&subscribe.local_tag)?;
+        let is_unchanged = subscribe.expires > 0
+            && !subscribe.has_list_body
+            && subscribe.accept == subscription.dialog.accept();
+        if subscription.ended.is_some()
+            || subscription.is_pending()
+            || subscribe.is_pending()
+            || !is_unchanged
+        {
+            return None;
+        }
+        let is_true = match condition {
+            Condition::Always => true,
+            Condition::Tag(tag) if subscription.dialog.is_list() => self.lists.tag(id) == Some((tag, true)),
+            Condition::Tag(tag) => self.document(cx, &subscription.dialog).hash == tag,
+        };
+        is_true.then(|| cx.shard.due_position(subscription))
+    }
+
+    /// Handles a committed SUBSCRIBE that this node has received, before its effects.
+    pub fn handle_subscribed(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        subscribe: &SubscribeRequest,
+    ) {
+        match (subscribe.known_state, subscribe.condition) {
+            // If the state has changed since, a NOTIFY follows.
+            (Some(known), condition) => {
+                self.own(cx, id, known);
+                if let Some(Condition::Tag(tag)) = condition {
+                    self.deliveries.set_document(id, tag);
+                    self.partials.forget(id);
+                }
+            }
+            (None, Some(condition)) => drop(self.conditions.insert(id, condition)),
+            (None, None) => drop(self.conditions.remove(&id)),
+        }
+    }
+
+    /// Begins a fetch: a subscription that has ended at once, and that only this node knows (RFC 6665 section 4.4.3).
+    pub fn fetch(&mut self, cx: &mut Context<'_>, command: v1::Subscribe, condition: Option<Condition>) {
+        let Some(subscription) = Subscription::of_fetch(&command).map(Arc::new) else { return };
+        let Some(id) = SubscriptionId::of(subscription.dialog.local_tag()) else { return };
+        if subscription.dialog.is_list() {
+            self.lists.own(cx, id, &subscription, 0);
+        } else if subscription.is_pending() && cx.shard.level().has(Capability::Watches) {
+            // The presentity is to learn who waits (RFC 3857 section 4.7.1).
+            cx.outbox.propose(
+                Waiting::SetWatches(id),
+                Kind::Subscribe(v1::Subscribe { is_informed: true, ..command }),
+            );
+        }
+        self.conditions.extend(condition.map(|condition| (id, condition)));
+        self.fetches.insert(id, subscription);
+        self.continue_fetch(cx, id);
+    }
+
+    fn continue_fetch(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let Some(subscription) = self.fetches.get(&id).cloned() else { return };
+        let content = match self.content(cx, id, &subscription, true) {
+            Ok(content) => content,
+            Err(_) if self.fetches.len() <= MAX_FETCHES => return,
+            Err(_) => {
+                cx.outbox.note_full(Bound::Pending);
+                Content::List
+            }
+        };
+        if let Some(hop) = NextHop::of(&subscription.dialog) {
+            let branch = cx.outbox.next_branch();
+            let version = u32::from(
+                !subscription.dialog.is_list() && subscription.dialog.accept() == partial::CONTENT_TYPE,
+            );
+            let ended = Some(if subscription.is_pending() { "giveup" } else { "timeout" });
+            let notify = Notify {
+                subscription: &subscription,
+                cseq: 1,
+                version,
+                ended,
+                now: cx.now.log,
+                branch: &branch,
+            };
+            self.send(cx, id, &notify, content, hop, NotifyTarget::Fetch { next_hop: hop.address });
+        }
+        self.fetches.remove(&id);
+        self.disown(id);
+    }
+
+    fn notify(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        let ours = cx.shard.watch(id).filter(|(subscription, _)| subscription.owner == cx.config.node);
+        let Some((subscription, presentity)) = ours else { return self.disown(id) };
+        let Some(watcher) = self.deliveries.watcher(id) else { return };
+        let (dialog, epoch) = (&subscription.dialog, subscription.epoch);
+        let due = cx.shard.due_position_with(subscription, presentity);
+        // The answer to a request of the watcher, and a change of the subscription's state, are sent in any case and at once.
+        let is_due = watcher.delivered < subscription.asked_at;
+        let rates = self.pacing.rates(id, subscription);
+        if !is_due && rates.is_some_and(|rates| self.pacing.holds(id, rates, cx.now.monotonic)) {
+            return;
+        }
+        let content = match self.content(cx, id, subscription, is_due) {
+            Ok(Content::Document(shown)) if !is_due && shown.hash == watcher.document => {
+                return self.deliveries.skip(id, due);
+            }
+            Ok(content) => content,
+            Err(Readiness::Waiting) => return,
+            Err(_) => return self.deliveries.skip(id, due),
+        };
+        if is_due || watcher.document == 0 {
+            // A difference needs a document that the watcher has accepted (RFC 5263 section 4.4).
+            self.partials.forget(id);
+        }
+        let branch = cx.outbox.next_branch();
+        let (document, has_body) = match &content {
+            Content::Hidden => (0, false),
+            Content::Suppressed(_) if dialog.is_dormant() => (0, false),
+            Content::Suppressed(tag) => (*tag, false),
+            Content::Document(shown) => (shown.hash, true),
+            Content::List => (0, true),
+        };
+        let (cseq, version, hop) = match self.deliveries.start(id, due, document, has_body, &branch) {
+            Some(NextNotify::Send { cseq, version, hop }) => (cseq, version, hop),
+            Some(NextNotify::EpochUsedUp) => return self.raise_epoch(cx, id, epoch),
+            // The watcher gets a 481 at its next refresh and subscribes again.
+            Some(NextNotify::DialogUsedUp) => return self.propose_end(cx, id, epoch),
+            None => return,
+        };
+        let hop = hop.or_else(|| NextHop::of(dialog).inspect(|hop| self.deliveries.set_next_hop(id, *hop)));
+        let ended = subscription.ended.map(Ended::as_str);
+        let notify = Notify { subscription, cseq, version, ended, now: cx.now.log, branch: &branch };
+        if !hop.is_some_and(|hop| {
+            self.send(cx, id, &notify, content, hop, NotifyTarget::Subscription { id, epoch })
+        }) {
+            return self.retry_later(cx, id, None);
+        }
+        rates.into_iter().for_each(|rates| self.pacing.sent(id, rates, cx.now.monotonic));
+        let changed = presentity.filter(|presentity| presentity.position == due && watcher.is_current);
+        if let Some(changed_at) = changed.and_then(|presentity| self.entry_times.of(presentity.position)) {
+            let delay = cx.now.log.0.saturating_sub(changed_at.0);
+            cx.outbox.count(MetricEvent::ChangeNotified(Duration::from_millis(delay)));
+            cx.outbox.trace_notify(due, delay);
+        }
+    }
+
+    /// Returns the content of the next NOTIFY, or why there is none yet. `is_due`: a NOTIFY is sent even without a change.
+    fn content(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        subscription: &Subscription,
+        is_due: bool,
+    ) -> Result<Content, Readiness> {
+        let (dialog, may_see) = (&subscription.dialog, subscription.may_see_state());
+        if !is_due && (!may_see || subscription.ended.is_some() || dialog.is_dormant()) {
+            return Err(Readiness::Unchanged);
+        }
+        if !may_see {
+            return Ok(Content::Hidden);
+        }
+        let condition =
+            if dialog.is_dormant() { Some(Condition::Always) } else { self.conditions.get(&id).copied() };
+        if !dialog.is_list() {
+            let shown = self.document(cx, dialog);
+            let is_true = condition.is_some_and(|condition| {
+                [Condition::Always, Condition::Tag(shown.hash)].contains(&condition)
+            });
+            return Ok(if is_true { Content::Suppressed(shown.hash) } else { Content::Document(shown) });
+        }
+        if condition == Some(Condition::Always) {
+            return Ok(Content::Suppressed(self.lists.tag(id).map_or(0, |(tag, _)| tag)));
+        }
+        match (self.lists.prepare(cx, id, is_due), condition) {
+            (Readiness::Ready, Some(Condition::Tag(tag))) if self.lists.skip_known(id, tag) => {
+                Ok(Content::Suppressed(tag))
+            }
+            (Readiness::Ready, _) => Ok(Content::List),
+            (readiness, _) => Err(readiness),
+        }
+    }
+
+    /// Returns the document of a subscription to one presentity.
+    fn document(&self, cx: &mut Context<'_>, dialog: &Dialog) -> Arc<Composed> {
+        match dialog.package().reports_on {
+            Some(_) => watch::hashed(self.watcher_info(cx, dialog)),
+            None => watch::document(cx, dialog, dialog.presentity()),
+        }
+    }
+
+    /// Returns whether the NOTIFY was sent.
+    fn send(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        notify: &Notify<'_>,
+        content: Content,
+        hop: NextHop,
+        target: NotifyTarget,
+    ) -> bool {
+        let dialog = &notify.subscription.dialog;
+        let whole = |document| Some(Body { document, is_deflated: false });
+        let (tag, body) = match content {
+            Content::Hidden => (0, None),
+            Content::Suppressed(tag) => (tag, None),
+            Content::Document(shown) if dialog.accept() == partial::CONTENT_TYPE => {
+                (shown.hash, whole(self.partials.compose(id, &shown)))
+            }
+            Content::Document(shown) => (shown.hash, whole(shown)),
+            Content::List => {
+                let body =
+                    self.lists.compose(cx, id, notify.version, matches!(target, NotifyTarget::Fetch { .. }));
+                (body.as_ref().map_or(0, |body| body.document.hash), body)
+            }
+        };
+        self.conditions.remove(&id);
+        let rates = self.pacing.parameters(id, notify.subscription);
+        let bytes = notify.write(&cx.config.sent_by, &cx.keys.flow, &rates, tag, body.as_ref());
+        let started = self
+            .clients
+            .start(notify.branch.clone(), bytes.clone(), hop.reliable, target, cx.now.monotonic)
+            .is_ok();
+        if started {
+            cx.outbox.push(Output::Send { next_hop: hop.address, bytes });
+        }
+        started
+    }
+}

@@ -1,0 +1,76 @@
+//! The watch of one presentity, which is the unit of all subscriptions: a plain subscription or a fetch has one, a list many.
+//! Billing and the gate give a watch its state, and the gate its document.
+
+use std::sync::Arc;
+
+use placement::PresentityKey;
+use presence::compositor::Composed;
+use presence::format::dialog_info::{self, Selector};
+use presence::package;
+use proto::v1::Standing;
+
+use crate::auth::{Authorisation, Decision};
+use crate::context::Context;
+use crate::gate::Reader;
+use crate::shard::Dialog;
+
+#[derive(Clone, Debug)]
+pub(super) enum WatchState {
+    Active(Arc<Composed>),
+    Pending,
+    /// With a reason of RFC 6665 section 4.1.3.
+    Terminated(&'static str),
+}
+
+/// Returns the state of a watch to which billing gave the state `billing`. `addresses` are the watcher's further addresses.
+pub(super) fn state(
+    cx: &mut Context<'_>,
+    dialog: &Dialog,
+    addresses: &[PresentityKey],
+    presentity: &str,
+    billing: Standing,
+) -> WatchState {
+    let decision = match billing {
+        Standing::Active => Decision::Allow,
+        Standing::Pending => Decision::Pending,
+        _ => Decision::Deny,
+    };
+    let billing = Authorisation { decision, addresses: addresses.to_vec(), ..Authorisation::default() };
+    match cx.gate.admit(dialog.watcher(), presentity, dialog.package(), &billing) {
+        Some(Standing::Active) => WatchState::Active(document(cx, dialog, presentity)),
+        Some(Standing::Pending) => WatchState::Pending,
+        _ => WatchState::Terminated("rejected"),
+    }
+}
+
+/// Returns the document of an active watch, in the form that the dialog has negotiated.
+pub(super) fn document(cx: &mut Context<'_>, dialog: &Dialog, presentity: &str) -> Arc<Composed> {
+    let package = dialog.package();
+    let shown = cx.gate.show(Reader::User(dialog.watcher()), presentity, package);
+    if let Some(selector) = dialog.selector() {
+        return selected(cx, presentity, selector, &shown).map_or(shown, hashed);
+    }
+    match package.render(dialog.accept(), || PresentityKey::restored(presentity).uri(), &shown) {
+        Some(rendered) => hashed(Composed { basic: shown.basic, ..rendered }),
+        None => shown,
+    }
+}
+
+/// Sets the hash, which is the entity-tag of the document.
+pub(super) fn hashed(composed: Composed) -> Arc<Composed> {
+    Arc::new(Composed { hash: placement::hash(&composed.document), ..composed })
+}
+
+/// Narrows the lamp that the gate shows to the dialog that the watcher has named (RFC 4235 section 3.2).
+fn selected(cx: &Context<'_>, presentity: &str, selector: Selector<'_>, lamp: &Composed) -> Option<Composed> {
+    let state = cx.shard.presentity_of(presentity)?;
+    let published =
+        state.publications.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
+    let observed = state.sources.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
+    let mut reports: Vec<_> =
+        published.chain(observed).filter(|(event, ..)| *event == package::DIALOG).collect();
+    reports.sort_by_key(|(_, at, _)| std::cmp::Reverse(*at));
+    let (document, version_at) =
+        dialog_info::select(&lamp.document, reports.iter().map(|(.., document)| *document), selector)?;
+    Some(Composed { version_at: Some(version_at), ..Composed::of(document) })
+}

@@ -1,0 +1,110 @@
+//! The list in the body of a SUBSCRIBE (RFC 5367).
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use placement::PresentityKey;
+use presence::format::BadDocument;
+use presence::format::resource_lists::{self, CONTENT_TYPE, Entry, MAX_BYTES, MAX_ENTRIES};
+use presence::package::Package;
+use sip::{Message, Name};
+
+use crate::context::Context;
+use crate::requests::responses::Refusal;
+use crate::shard::{Capability, IN_EXTENSIONS, MAX_ENTRIES_AS_TEXT};
+
+/// The option tag of requests with a list.
+pub(crate) const BODY_LISTS: &str = "recipient-list-subscribe";
+/// The bytes of a list in a command, which also has the dialog and at most 60 KiB.
+const MAX_RECORDED: usize = 40 * 1024;
+/// The longest URI that level 2 records as it was sent, in bytes.
+const MAX_URI_AS_TEXT: usize = 64;
+
+/// Returns whether the body is a list, without reading it.
+pub(crate) fn is_present(request: &Message, package: &Package) -> Result<bool, Refusal> {
+    let kind = request.text(Name::ContentType).and_then(|kind| kind.get(..CONTENT_TYPE.len()));
+    let is_required =
+        || request.values(Name::Require).any(|option| option.eq_ignore_ascii_case(BODY_LISTS.as_bytes()));
+    match kind.is_some_and(|kind| kind.eq_ignore_ascii_case(CONTENT_TYPE)) {
+        _ if request.body().is_empty() => Ok(false),
+        false if is_required() => Err(Refusal::UnsupportedBody(CONTENT_TYPE)),
+        true if !package.has_lists() => Err(Refusal::UnknownExtension(BODY_LISTS.to_owned())),
+        is_list => Ok(is_list),
+    }
+}
+
+pub(crate) fn accepts_deflate(request: &Message) -> bool {
+    let codings = request.extension("Accept-Encoding").and_then(|value| std::str::from_utf8(value).ok());
+    codings.unwrap_or_default().split(',').any(|coding| {
+        let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
+        let weight = weight.split_once('=').and_then(|(_, weight)| weight.trim().parse::<f32>().ok());
+        name.trim().eq_ignore_ascii_case("deflate") && weight.is_none_or(|weight| weight > 0.0)
+    })
+}
+
+/// Returns the entries of the dialog, and the list of its extensions. A contact without presence, such as a mail address, is left
+/// out, so that the watcher sees the others.
+pub(crate) fn read(request: &Message, watcher: &str, cx: &Context<'_>) -> Result<(String, Bytes), Refusal> {
+    let (watcher, has_extensions) =
+        (PresentityKey::restored(watcher), cx.shard.level().has(Capability::Watches));
+    let entries = parse(request).map_err(|bad| match bad {
+        BadDocument::TooLarge(_) => Refusal::BodyTooLarge,
+        bad => Refusal::BadBody(bad.to_string()),
+    })?;
+    let mut known = BTreeSet::new();
+    let users = entries.into_iter().filter(|entry| entry.uri.len() <= PresentityKey::MAX_LENGTH);
+    let users =
+        users.filter_map(|entry| Some((PresentityKey::of_uri_in(&entry.uri, watcher.domain())?, entry)));
+    // The watcher may know a user by two spellings.
+    let is_new = |(key, entry): &(PresentityKey, Entry)| {
+        known.insert(if has_extensions { entry.uri.clone() } else { key.to_string() })
+    };
+    let (keys, mut entries): (Vec<_>, Vec<_>) = users.filter(is_new).unzip();
+    let (count, max) = (
+        entries.len(),
+        cx.config.limits.list_entries.min(if has_extensions { MAX_ENTRIES } else { MAX_ENTRIES_AS_TEXT }),
+    );
+    if count == 0 {
+        return Err(Refusal::BadBody("the list has no address of a user".to_owned()));
+    }
+    if count > max {
+        return Err(Refusal::ListTooLong { count, max });
+    }
+    let (text, list) = match has_extensions {
+        true => {
+            let deflated = |entries: &[Entry]| {
+                let document = resource_lists::write(entries);
+                (document.len() <= MAX_BYTES).then(|| resource_lists::deflate(document.as_bytes()))
+            };
+            let list = deflated(&entries).filter(|list| list.len() <= MAX_RECORDED).or_else(|| {
+                // The watcher knows the names that it has sent.
+                entries.iter_mut().for_each(|entry| entry.name.clear());
+                deflated(&entries)
+            });
+            (IN_EXTENSIONS.to_owned(), list.ok_or(Refusal::BodyTooLarge)?)
+        }
+        false => (keys.iter().zip(&entries).map(as_text).collect::<Vec<_>>().join(" "), Vec::new()),
+    };
+    match text.len() + list.len() {
+        0..=MAX_RECORDED => Ok((text, list.into())),
+        size => Err(Refusal::ListTooLong { count, max: count * MAX_RECORDED / size }),
+    }
+}
+
+fn parse(request: &Message) -> Result<Vec<Entry>, BadDocument> {
+    match request.values(Name::ContentEncoding).any(|coding| coding.eq_ignore_ascii_case(b"deflate")) {
+        true => resource_lists::parse(&resource_lists::inflate(&request.body(), MAX_BYTES)?),
+        false => resource_lists::parse(&request.body()),
+    }
+}
+
+/// Returns an entry as level 2 records it: its key, or its URI if that is short and differs.
+fn as_text<'a>((key, Entry { uri, .. }): (&'a PresentityKey, &'a Entry)) -> &'a str {
+    let is_short =
+        uri.len() <= MAX_URI_AS_TEXT && !uri.contains(|c: char| c.is_control() || " <>".contains(c));
+    if is_short && *uri != key.uri() && PresentityKey::of(uri).as_ref() == Some(key) {
+        uri
+    } else {
+        key.as_str()
+    }
+}
