@@ -121,6 +121,7 @@ enum JobName {
 }
 
 /// What follows a visit.
+#[expect(clippy::large_enum_variant, reason = "it is returned once and never stored")]
 pub(crate) enum Next {
     /// A command, and a visit after its change or after [`RETRY`].
     Propose(Kind),
