@@ -50,8 +50,13 @@ fn subscribed(server: &mut Server, request: &str) -> (String, Message) {
     (tag, notifies.into_iter().next().unwrap())
 }
 
-/// Rules with one condition, handling and permission each.
+/// Rules with one condition, handling and permission each, as the API stores them.
 pub fn rules(rules: &[(&str, &str, &str)]) -> String {
+    let parsed = Ruleset::parse(rules_of_client(rules).as_bytes()).unwrap();
+    Ruleset::new(parsed.rules().to_vec()).unwrap().document()
+}
+
+fn rules_of_client(rules: &[(&str, &str, &str)]) -> String {
     let rules = rules.iter().enumerate().map(|(number, (identity, handling, shows))| {
         format!(
             "<cr:rule id='r{number}'><cr:conditions>{identity}</cr:conditions><cr:actions>\
@@ -121,7 +126,8 @@ fn rules_follow_the_resource_lists_of_the_presentity_and_their_changes() {
     };
     let mut server = Server::open();
     server.receive(&udp(PHONE), &publish(1, PRESENCE, AWAY));
-    let by_list = rules(&[(&members("granted"), "allow", ""), (&members("blocked"), "polite-block", "")]);
+    let by_list =
+        rules_of_client(&[(&members("granted"), "allow", ""), (&members("blocked"), "polite-block", "")]);
     server.store(ALICE, "pres-rules", &by_list);
     server.store(ALICE, "resource-lists", &lists("bob", "eve"));
 
@@ -139,9 +145,8 @@ fn rules_follow_the_resource_lists_of_the_presentity_and_their_changes() {
 
 #[test]
 fn a_watcher_whom_neither_the_rules_of_a_client_nor_those_of_the_domain_match_waits() {
-    let of_client = rules(&[(&one("bob"), "allow", SERVICES)]);
-    let of_vedette =
-        Ruleset::new(Ruleset::parse(of_client.as_bytes()).unwrap().rules().to_vec()).unwrap().document();
+    let for_bob = [(&*one("bob"), "allow", SERVICES)];
+    let (of_client, of_vedette) = (rules_of_client(&for_bob), rules(&for_bob));
 
     for (document, is_on, watcher, expected) in [
         (&of_client, true, "eve@lab.test", "pending"),
