@@ -1,10 +1,11 @@
 //! Calls: the decision, the one status, and the keys of phones.
 
+use presence_agent::Config;
 use sip::{Message, Method, Name};
 
 use crate::phone::{PHONE, body, header, publish, statuses, subscribe, text, to_tag};
 use crate::policy::{one, rules};
-use crate::server::{SECRET, Server, udp};
+use crate::server::{SECRET, Server, config, udp};
 
 const ALICE: &str = "alice@lab.test";
 const FORWARD_TO_201: &str = r#"{"forward": {"default": {"always": "201"}}}"#;
@@ -29,6 +30,36 @@ fn keys_and_programs_change_the_same_rules() {
 }
 
 #[test]
+fn at_level_2_keys_and_programs_end_the_forwards_of_each_other() {
+    let mut server = Server::with(Config { level: 2, ..config(true) });
+    let mut keys = Keys::subscribe(&mut server);
+
+    assert_eq!(keys.press(&mut server, Some("202")).as_deref(), Some("202"));
+    assert_eq!(forwarded_to(&mut server).as_deref(), Some("202"));
+    let sent = server.store(ALICE, "call-rules", "");
+    assert_eq!((shown(&mut server, &sent), forwarded_to(&mut server)), (None, None));
+
+    server.store(ALICE, "call-rules", FORWARD_TO_201);
+    assert_eq!(keys.press(&mut server, Some("202")).as_deref(), Some("202"));
+    assert_eq!((keys.press(&mut server, None), forwarded_to(&mut server)), (None, None));
+}
+
+#[test]
+fn a_key_is_applied_to_rules_that_changed_while_it_waited_for_the_log() {
+    let mut server = Server::open();
+    let mut keys = Keys::subscribe(&mut server);
+    server.log_paused = true;
+
+    server.store(ALICE, "call-rules", r#"{"ring_through": "100"}"#);
+    server.receive(&udp(PHONE), &keys.request(Some("202")));
+    server.log_paused = false;
+
+    assert_eq!(statuses(&server.commit_all()), [200]);
+    assert_eq!(forwarded_to(&mut server).as_deref(), Some("202"));
+    assert_eq!(call(&mut server, "sip:100@lab.test").status(), Some(200));
+}
+
+#[test]
 fn a_repeated_key_does_not_undo_a_later_change() {
     let mut server = Server::open();
     let request = Keys::subscribe(&mut server).request(Some("202"));
@@ -38,6 +69,22 @@ fn a_repeated_key_does_not_undo_a_later_change() {
     let repeated = server.receive(&udp(PHONE), &request.replacen(";rport", "again;rport", 1));
 
     assert_eq!((statuses(&repeated), forwarded_to(&mut server).as_deref()), (vec![200], Some("201")));
+}
+
+#[test]
+fn a_key_that_is_not_stored_is_not_accepted() {
+    let mut server = Server::open();
+    let mut keys = Keys::subscribe(&mut server);
+
+    for target in ["alice@lab.test", "voicemail"] {
+        assert_eq!(statuses(&server.receive(&udp(PHONE), &keys.request(Some(target)))), [400], "{target}");
+    }
+    server.log_paused = true;
+    server.receive(&udp(PHONE), &keys.request(Some("202")));
+    assert_eq!(statuses(&server.fail_commands()), [503]);
+    server.receive(&udp(PHONE), &keys.request(Some("202")));
+    assert!(server.lose_commands().is_empty());
+    assert_eq!(forwarded_to(&mut server), None);
 }
 
 #[test]

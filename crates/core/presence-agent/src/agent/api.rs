@@ -27,6 +27,7 @@ use crate::features::addresses;
 use crate::features::calls::decision::{self, Asker, Question};
 use crate::features::calls::dial;
 use crate::features::calls::feature_code::SOURCE;
+use crate::features::calls::feature_keys;
 use crate::gate::{Reader, Reason};
 use crate::requests::common::at_most;
 use crate::shard::Capability;
@@ -170,6 +171,9 @@ impl Agent {
         commands.push(Kind::SetDocument(set));
         commands.reverse();
         self.propose_parts(ticket, commands);
+        if fact == Fact::CallRules {
+            feature_keys::remove_sources(&mut context!(self, now), &key, replaces);
+        }
     }
 
     /// Proposes the last of the commands. The others follow one by one.

@@ -454,7 +454,12 @@ impl Agent {
                     // For other senders the user is offline, so their messages are kept.
                     Some(Standing::Active) => {
                         message.sees_recipient = cx.gate.shows_anything(account, message.presentity.as_str());
-                        if let Some(reason) = decision::visible_refusal(cx, &message.presentity, account) {
+                        if let Some(reason) = decision::visible_refusal(
+                            cx,
+                            &message.presentity,
+                            account,
+                            &authorisation.addresses,
+                        ) {
                             return denied(480, reason);
                         }
                     }

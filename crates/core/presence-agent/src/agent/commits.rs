@@ -102,6 +102,15 @@ impl Agent {
             (Waiting::Commit { client, .. }, Outcome::Refused(CommandRefusal::Late)) => {
                 self.servers.abandon(&client.transaction)
             }
+            // The command was that of a key. The subscription follows, or the key is applied to the new call rules.
+            (
+                Waiting::Commit { client, intent: Intent::Subscribe(mut subscribe) },
+                outcome @ (Outcome::Done | Outcome::Refused(CommandRefusal::DocumentChanged)),
+            ) if subscribe.feature_change.is_some() => {
+                subscribe.feature_change.take_if(|_| outcome == Outcome::Done);
+                let account = subscribe.watcher.clone();
+                self.propose_request(client, Intent::Subscribe(subscribe), &account, now);
+            }
             (Waiting::Commit { client, intent }, outcome) => self.answer(client, intent, outcome, now),
             (Waiting::Api(ticket) | Waiting::Upload(ticket, _), Outcome::Refused(refusal)) => {
                 self.note_refusal(&refusal);

@@ -298,13 +298,17 @@ impl Agent {
             if self.shard.level().has(Capability::DialogValues) && subscribe.kind == SubscribeKind::InDialog {
                 subscribe.known_state = self.notifier.known_state(&mut context!(self, now), subscribe);
             }
-            if let Some(change) = subscribe.feature_change.take() {
-                feature_keys::propose_feature_change(
-                    &mut context!(self, now),
-                    &subscribe.presentity,
-                    &change,
-                    client.id.key,
-                );
+            if let Some(change) = &subscribe.feature_change {
+                let (cx, level) = (&mut context!(self, now), self.shard.level());
+                return match feature_keys::command(cx, &subscribe.presentity, change, client.id.key) {
+                    Ok(key) => self.outbox.propose_write(
+                        Waiting::Commit { client, intent },
+                        key,
+                        now.write_deadline(),
+                        level,
+                    ),
+                    Err(refusal) => self.refuse(client, &refusal, now),
+                };
             }
         }
         if let Intent::Publish(publish) = &mut intent {

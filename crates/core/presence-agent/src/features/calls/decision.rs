@@ -147,8 +147,13 @@ pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: 
 }
 
 /// Returns the reason with which the user refuses a message, if the user does and the sender may see that.
-pub(crate) fn visible_refusal(cx: &mut Context<'_>, called: &PresentityKey, sender: &str) -> Option<String> {
-    match decide(cx, called, sender, Some((sender, &[]))) {
+pub(crate) fn visible_refusal(
+    cx: &mut Context<'_>,
+    called: &PresentityKey,
+    sender: &str,
+    addresses: &[PresentityKey],
+) -> Option<String> {
+    match decide(cx, called, sender, Some((sender, addresses))) {
         Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
         _ => None,
     }

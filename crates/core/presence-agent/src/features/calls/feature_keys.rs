@@ -1,5 +1,7 @@
 //! The do-not-disturb and forward keys of desk phones: the body of a SUBSCRIBE to `as-feature-event` changes the state, and the
 //! NOTIFY that follows shows the result.
+//!
+//! The change is committed before the subscription, so a 200 means that both are stored.
 
 use bytes::Bytes;
 use call_rules::{BadRules, CallRules};
@@ -7,6 +9,7 @@ use facts::Fact;
 use placement::PresentityKey;
 use presence::format::feature_event::{FeatureChange, Forward};
 use presence::package::{self, Package};
+use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::status::Status;
 use proto::v1;
@@ -56,15 +59,19 @@ pub(crate) fn command(
     }
 }
 
-/// Proposes the change of a key. If it is refused or lost, the NOTIFY shows the phone that nothing changed.
-pub(crate) fn propose_feature_change(
-    cx: &mut Context<'_>,
-    user: &PresentityKey,
-    change: &FeatureChange,
-    request: RepeatKey,
-) {
-    if let Ok(command) = command(cx, user, change, request) {
-        cx.outbox.propose_write(Waiting::Nothing, command, cx.now.write_deadline(), cx.shard.level());
+/// Proposes to remove the sources of keys after a write of the call rules, whose writer has read the sources as part of the rules.
+/// From level 3 the write removes them itself.
+pub(crate) fn remove_sources(cx: &mut Context<'_>, user: &PresentityKey, replaces: Position) {
+    let state = cx.shard.presentity(user);
+    if cx.shard.level().has(Capability::CallRulesOnKeys) || replaces < rules::position(state) {
+        return;
+    }
+    for (name, _) in rules::key_sources(state) {
+        let repeat_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&cx.outbox.next_branch()).0);
+        cx.outbox.propose(
+            Waiting::Nothing,
+            set_source(user, name, package::FEATURE_KEYS, Bytes::new(), repeat_key),
+        );
     }
 }
 
