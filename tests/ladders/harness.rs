@@ -8,8 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::{NodeId, PresentityKey};
 use presence::time::Timestamp;
-use presence_agent::auth::{Authorisation, Invalidated, Proof, Subject};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, Proof, Subject};
 use presence_agent::config::Settings;
+use presence_agent::driver::Shell;
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Silence, Ticket};
 use prost::Message as _;
 use proto::v1;
@@ -114,7 +115,7 @@ impl Harness {
     pub fn phone(&mut self, text: &str) {
         let text = text.trim_start().replace('\n', "\r\n");
         let arrow = format!("phone  -> {}", self.managers[self.at].name);
-        self.arrow(&arrow, &text);
+        write_message(&mut self.ladder, &arrow, &text);
         let message =
             Message::parse(Bytes::from(text), &Limits::default()).expect("the tests write valid SIP");
         let agent = &mut self.managers[self.at].agent;
@@ -225,50 +226,72 @@ impl Harness {
     }
 
     fn collect(&mut self) {
-        for at in 0..self.managers.len() {
-            while let Some(output) = self.managers[at].agent.poll_output() {
-                self.perform(at, output);
-            }
+        let Harness { now, proposed, authorisations, received, ladder, .. } = self;
+        for (at, Manager { agent, name, .. }) in self.managers.iter_mut().enumerate() {
+            agent.drive(&mut Scribe { at, who: name, now: *now, proposed, authorisations, received, ladder });
         }
     }
+}
 
-    fn perform(&mut self, at: usize, output: Output) {
-        let who = self.managers[at].name.clone();
+/// The surroundings of one agent, which write its outputs into the ladder.
+struct Scribe<'a> {
+    at: usize,
+    who: &'a str,
+    now: Now,
+    proposed: &'a mut Vec<Proposed>,
+    authorisations: &'a mut Vec<(usize, Ticket)>,
+    received: &'a mut String,
+    ladder: &'a mut String,
+}
+
+impl Shell for Scribe<'_> {
+    fn now(&self, _: u64) -> Now {
+        self.now
+    }
+
+    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+        let _ = writeln!(self.ladder, "{:<6} -> log      {}\n", self.who, name(&command));
+        self.proposed.push(Proposed { by: self.at, ticket, command });
+        true
+    }
+
+    fn authorise(
+        &mut self,
+        ticket: Ticket,
+        question: AuthorisationRequest,
+        source: String,
+    ) -> Option<Authorisation> {
+        let (who, Subject { account, method, presentity, .. }) = (self.who, question.subject);
+        let proof = match question.proof {
+            Proof::Digest(_) => "by a digest",
+            Proof::Dialog => "in the dialog",
+            Proof::Asserted(_) => "asserted by a peer",
+        };
+        let _ = writeln!(
+            self.ladder,
+            "{who:<6} -> billing  {account} {method} {presentity}, from {source}, {proof}\n"
+        );
+        self.authorisations.push((self.at, ticket));
+        None
+    }
+
+    fn perform(&mut self, _: &mut Agent, output: Output) {
         match output {
             Output::Respond { bytes, .. } | Output::Send { bytes, .. } => {
-                let text = String::from_utf8_lossy(&bytes).into_owned();
-                self.arrow(&format!("{who:<6} -> phone"), &text);
-                self.received = text;
+                *self.received = String::from_utf8_lossy(&bytes).into_owned();
+                write_message(self.ladder, &format!("{:<6} -> phone", self.who), self.received);
             }
-            Output::Authorise { ticket, question, source } => {
-                let Subject { account, method, presentity, .. } = question.subject;
-                let proof = match question.proof {
-                    Proof::Digest(_) => "by a digest",
-                    Proof::Dialog => "in the dialog",
-                    Proof::Asserted(_) => "asserted by a peer",
-                };
-                let _ = writeln!(
-                    self.ladder,
-                    "{who:<6} -> billing  {account} {method} {presentity}, from {source}, {proof}\n"
-                );
-                self.authorisations.push((at, ticket));
-            }
-            Output::Propose { ticket, command } => {
-                let _ = writeln!(self.ladder, "{who:<6} -> log      {}\n", name(&command));
-                self.proposed.push(Proposed { by: at, ticket, command });
-            }
-            Output::Move { .. } | Output::Forward { .. } | Output::Diverged { .. } | Output::Stop(_) => {
-                panic!("unexpected output of {who}: {output:?}")
+            Output::Diverged { .. } | Output::Stop(_) => {
+                panic!("unexpected output of {}: {output:?}", self.who)
             }
             _ => {}
         }
     }
+}
 
-    fn arrow(&mut self, arrow: &str, text: &str) {
-        let lines: String =
-            text.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect();
-        let _ = writeln!(self.ladder, "{arrow}\n{}\n", lines.trim_end());
-    }
+fn write_message(ladder: &mut String, arrow: &str, text: &str) {
+    let lines: String = text.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect();
+    let _ = writeln!(ladder, "{arrow}\n{}\n", lines.trim_end());
 }
 
 fn config(node: NodeId, open: bool) -> Config {

@@ -11,6 +11,7 @@ use sip::{Message, Name};
 use crate::phone::{PHONE, body, call, header, note, statuses, text, to_tag, version, watch};
 use crate::policy::{logged_in, rules};
 use crate::server::{Server, config, stream, udp};
+use presence_agent::api::{ApiReply, ApiRequest};
 
 const LIST: &str = "Event: presence\nExpires: 600\nSupported: eventlist\n";
 const LAMPS: &str = "Event: dialog\nExpires: 600\nSupported: eventlist\n";
@@ -34,15 +35,15 @@ fn the_first_notify_waits_for_billing_and_no_entry_is_pending() {
 #[test]
 fn an_entry_that_billing_does_not_answer_has_no_state_and_is_asked_again() {
     let mut server = team(Server::with_digest(), 2);
-    server.billing = |subject, answer| {
+    server.billing = Box::new(|subject, answer| {
         if subject.presentity == "u1@lab.test" {
             answer.decision = Decision::Unavailable;
         }
-    };
+    });
 
     logged_in(&mut server, PHONE, "eve", &watch("eve", "team", 1, "", LIST));
     let first = after(&mut server, 2_100);
-    server.billing = |_, _| {};
+    server.billing = Box::new(|_, _| {});
     let later = after(&mut server, 2_000);
 
     assert_eq!(states(&first), ["active"]);
@@ -56,11 +57,11 @@ fn a_refresh_sends_the_state_once_and_applies_billing_again() {
     let tag = subscribe(&mut server, "eve", "team").0;
 
     let (_, refreshed) = server.exchange(&watch("eve", "team", 100, &tag, LIST));
-    server.billing = |subject, answer| {
+    server.billing = Box::new(|subject, answer| {
         if subject.presentity == "u1@lab.test" {
             answer.decision = Decision::Deny;
         }
-    };
+    });
     let (_, denied) = server.exchange(&watch("eve", "team", 101, &tag, LIST));
 
     assert_eq!((refreshed.len(), states(&refreshed)), (1, vec!["active".to_owned(); 2]));
@@ -186,7 +187,8 @@ fn a_deflated_request_has_two_thousand_named_entries_and_no_more() {
 #[test]
 fn an_app_on_liblinphone_gets_a_contact_for_each_number_or_no_document() {
     let mut server = Server::with_digest();
-    server.billing = |subject, answer| answer.unknown_presentity = subject.presentity.starts_with('+');
+    server.billing =
+        Box::new(|subject, answer| answer.unknown_presentity = subject.presentity.starts_with('+'));
     let list =
         resource_lists::write(&[named("sip:100@lab.test", ""), named("sip:+431@lab.test;user=phone", "")]);
     let challenged = server.receive_bytes(&udp(PHONE), with_list("z9hG4bK.Ab3~-x9Zq", &list));
@@ -234,11 +236,11 @@ fn the_entity_tag_of_a_list_is_that_of_its_full_state() {
 #[test]
 fn an_entry_is_a_watcher_with_its_own_state_for_every_reader() {
     let mut server = Server::with_digest();
-    server.billing = |subject, answer| {
+    server.billing = Box::new(|subject, answer| {
         if (&*subject.account, &*subject.presentity) == ("eve@lab.test", "100@lab.test") {
             answer.decision = Decision::Pending;
         }
-    };
+    });
     server.store("team@lab.test", "list", "100@lab.test bob@lab.test");
     let sent = logged_in(&mut server, PHONE, "alice", &watch("alice", "alice", 1, "", WATCHERS));
     server.accept(sent);
@@ -252,10 +254,9 @@ fn an_entry_is_a_watcher_with_its_own_state_for_every_reader() {
     assert!(
         sent.iter().any(|notify| body(notify).contains("status=\"pending\" event=\"subscribe\">sip:eve@"))
     );
-    let [eve, alice] = ["eve", "alice"].map(key);
-    let explained = server
-        .with_agent(|agent, now| agent.explain(&eve, &alice, presence::package::presence(), false, now))
-        .0;
+    let (watcher, presentity, package) = (key("eve"), key("alice"), presence::package::presence());
+    let explained = server.ask(ApiRequest::Explain { watcher, presentity, package, is_owner: false });
+    let Some(ApiReply::Explained(explained)) = explained else { panic!("{explained:?}") };
     assert_eq!(explained.subscriptions[0].state, "pending");
 
     let sent = server.store("alice@lab.test", "pres-rules", &rules(&[("", "allow", "")]));
@@ -352,15 +353,10 @@ impl Groups {
     /// Passes the messages between the groups. Returns all NOTIFYs.
     fn settle(&mut self, group: usize, sent: Vec<Message>) -> Vec<Message> {
         let mut notifies = self.0[group].accept(sent);
-        let pairs: Vec<_> =
-            (0..self.0.len()).flat_map(|from| (0..self.0.len()).map(move |to| (from, to))).collect();
-        let id = |group: usize| GroupId(group as u32 + 1);
-        while let Some(&(from, to)) = pairs
-            .iter()
-            .find(|(from, to)| self.0[*from].with_agent(|agent, _| agent.has_message_for(id(*to))).0)
-        {
-            let message = self.0[from].with_agent(|agent, _| agent.take_message_for(id(to))).0;
-            let sent = self.0[to].with_agent(|agent, now| agent.handle_group_message(message, now)).1;
+        while let Some(sender) = self.0.iter_mut().find(|server| !server.passed.is_empty()) {
+            let (group, input) = sender.passed.remove(0);
+            let to = group.0 as usize - 1;
+            let sent = self.0[to].handle(input);
             notifies.extend(self.0[to].accept(sent));
         }
         notifies
@@ -412,7 +408,9 @@ fn states(notifies: &[Message]) -> Vec<String> {
 
 /// Returns the watchers of a user's presence, each with its state.
 fn watchers(server: &mut Server, user: &str) -> Vec<String> {
-    let all = server.with_agent(|agent, now| agent.watchers(&key(user), now)).0;
+    let Some(ApiReply::Watchers(all)) = server.ask(ApiRequest::Watchers(key(user))) else {
+        panic!("no watchers")
+    };
     let states: BTreeMap<_, _> =
         all.into_iter().filter(|one| one.event == "presence").map(|one| (one.watcher, one.pending)).collect();
     let named = |(watcher, pending): (String, bool)| {

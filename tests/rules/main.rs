@@ -4,6 +4,7 @@
 //! `list.txt` lists all rules. Most are tested in the crate that implements them; the tests here need the proxy and the
 //! presence agent together.
 
+mod access;
 mod calls;
 mod clients;
 mod known_faults;

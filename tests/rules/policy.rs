@@ -410,13 +410,9 @@ fn a_watcher_of_partial_documents_gets_the_whole_one_first_and_then_differences(
     for notify in [&whole, &change] {
         assert_eq!(header(notify, Name::ContentType), "application/pidf-diff+xml");
     }
+    assert!(body(&whole).contains("pidf-full") && body(&whole).contains("version=\"1\""), "{}", body(&whole));
     assert!(
-        body(&whole).contains("pidf-full") && body(&whole).contains("version=\"4097\""),
-        "{}",
-        body(&whole)
-    );
-    assert!(
-        body(&change).contains("pidf-diff") && body(&change).contains("version=\"4098\""),
+        body(&change).contains("pidf-diff") && body(&change).contains("version=\"2\""),
         "{}",
         body(&change)
     );

@@ -1,13 +1,15 @@
 //! The server under test: the proxy core and the presence agent of one manager, with a log that commits at once and a billing
 //! system with an account for every user. Time advances only with [`Server::advance`].
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
-use placement::PresentityKey;
+use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 use presence::time::Timestamp;
-use presence_agent::api::{ApiTicket, SetDocument, Write};
+use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, SetDocument, Write};
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Ticket};
 use proxy::deliver::Deliverer;
@@ -19,6 +21,7 @@ use sip::{Edit, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, S
 use crate::phone::{PHONE, to_tag};
 use facts::Fact;
 use presence_agent::config::Settings;
+use presence_agent::driver::{Input, Shell};
 
 const LISTENER: &str = "192.0.2.1:5060";
 /// The WebSocket listener.
@@ -29,10 +32,17 @@ const INNER: &str = "127.0.0.1:7060";
 pub const SECRET: &str = "the secret of the rules";
 
 pub struct Server {
+    agent: Agent,
+    lab: Lab,
+}
+
+type Billing = dyn Fn(&Subject, &mut Authorisation);
+
+/// The surroundings of the agent. Tests reach its fields through the server.
+pub struct Lab {
     local_addresses: LocalAddresses,
     forwarder: Forwarder,
     deliverer: Deliverer,
-    agent: Agent,
     now: Now,
     index: u64,
     proposed: Vec<(Ticket, Bytes)>,
@@ -41,7 +51,16 @@ pub struct Server {
     /// Billing answers `Pending` for every watcher.
     pub approval_pending: bool,
     /// Changes billing's answers.
-    pub billing: fn(&Subject, &mut Authorisation),
+    pub billing: Box<Billing>,
+    /// Billing answers nothing.
+    pub is_billing_silent: bool,
+    /// The last reply to the API.
+    pub reply: Option<ApiReply>,
+    /// The kinds of documents that were reported as unreadable.
+    pub unreadable: BTreeSet<Fact>,
+    /// The other groups of the manager, and the inputs for their agents.
+    other_groups: Vec<GroupId>,
+    pub passed: Vec<(GroupId, Input)>,
     /// The questions that wait for [`Server::answer_billing`]; `None`: billing answers at once.
     pub unanswered: Option<Vec<(Ticket, AuthorisationRequest)>>,
     /// The failed log-ins that were reported to the operator.
@@ -76,21 +95,27 @@ impl Server {
             (address(BROWSERS), ListenerProtocol::Ws),
             (address(SECURE), ListenerProtocol::Tls),
         ];
-        let mut server = Server {
+        let lab = Lab {
             local_addresses: LocalAddresses::new(address(INNER), &listeners, &["lab.test".to_owned()]),
             forwarder: Forwarder::new(&secret, &[]),
             deliverer: Deliverer::new(&secret),
-            agent: Agent::new(config, now),
+
             now,
             index: 0,
             proposed: Vec::new(),
             log_paused: false,
             approval_pending: false,
-            billing: |_, _| {},
+            billing: Box::new(|_, _| {}),
+            is_billing_silent: false,
+            reply: None,
+            unreadable: BTreeSet::new(),
+            other_groups: config.slots.groups().into_iter().filter(|group| *group != config.group).collect(),
+            passed: Vec::new(),
             unanswered: None,
             refused_logins: 0,
             sent: Vec::new(),
         };
+        let mut server = Server { agent: Agent::new(config, now), lab };
         server.settle();
         server
     }
@@ -108,7 +133,7 @@ impl Server {
     /// Passes a request of a dispatcher, signed with this secret, to the server.
     pub fn receive_report(&mut self, text: &str, secret: &str) -> Vec<Message> {
         let signed = OwnRequests::new(&Secret::new(secret)).sign(&parse(sip_text(text)));
-        self.agent.handle_request(LinkId(1), parse(signed), self.now);
+        self.agent.handle_request(LinkId(1), parse(signed), self.lab.now);
         self.take_sent()
     }
 
@@ -174,16 +199,16 @@ impl Server {
 
     /// Fails all proposed commands: none is in the log.
     pub fn fail_commands(&mut self) -> Vec<Message> {
-        for (ticket, _) in std::mem::take(&mut self.proposed) {
-            self.agent.handle_failed(ticket, self.now);
+        for (ticket, _) in std::mem::take(&mut self.lab.proposed) {
+            self.agent.handle_failed(ticket, self.lab.now);
         }
         self.take_sent()
     }
 
     /// Reports all proposed commands as lost: the outcome is unknown.
     pub fn lose_commands(&mut self) -> Vec<Message> {
-        for (ticket, _) in std::mem::take(&mut self.proposed) {
-            self.agent.handle_lost(ticket, self.now);
+        for (ticket, _) in std::mem::take(&mut self.lab.proposed) {
+            self.agent.handle_lost(ticket, self.lab.now);
         }
         self.take_sent()
     }
@@ -191,7 +216,7 @@ impl Server {
     pub fn advance(&mut self, millis: u64) -> Vec<Message> {
         self.pass(millis);
         let leading = Leading { term: 1, silences: &[], withdrawn: &[] };
-        self.agent.handle_timeout(self.now, Some(leading));
+        self.agent.handle_timeout(self.lab.now, Some(leading));
         self.take_sent()
     }
 
@@ -200,15 +225,15 @@ impl Server {
         let without_lease = |now| Now { lease: Instant(0), ..now };
         // A leader stays one without its followers.
         let leading = Leading { term: 1, silences: &[], withdrawn: &[] };
-        self.agent.handle_timeout(without_lease(self.now), Some(leading));
+        self.agent.handle_timeout(without_lease(self.lab.now), Some(leading));
         self.pass(millis);
-        self.agent.handle_timeout(without_lease(self.now), Some(leading));
+        self.agent.handle_timeout(without_lease(self.lab.now), Some(leading));
     }
 
     fn pass(&mut self, millis: u64) {
-        self.now.monotonic = Instant(self.now.monotonic.0 + millis);
-        self.now.log = Timestamp(self.now.log.0 + millis);
-        self.now.unix += millis / 1000;
+        self.lab.now.monotonic = Instant(self.lab.now.monotonic.0 + millis);
+        self.lab.now.log = Timestamp(self.lab.now.log.0 + millis);
+        self.lab.now.unix += millis / 1000;
     }
 
     /// Stores a document about a presentity or a domain, as the API does. Returns the messages to phones.
@@ -223,27 +248,27 @@ impl Server {
             replaces,
             write: Write::default(),
         };
-        self.agent.set_document(ApiTicket(1), change, self.now);
-        self.take_sent()
+        self.handle(Input::Api(ApiTicket(1), ApiRequest::SetDocument(change)))
     }
 
     /// Like [`Server::receive`], but returns the flows of the messages.
     pub fn flows(&mut self, flow: &Flow, text: &str) -> Vec<Flow> {
         self.process(flow, sip_text(text));
         self.settle();
-        std::mem::take(&mut self.sent).into_iter().map(|(flow, _)| flow).collect()
+        std::mem::take(&mut self.lab.sent).into_iter().map(|(flow, _)| flow).collect()
     }
 
     /// Returns the request as the proxy forwards it to a manager.
     pub fn forwarded(&self, flow: &Flow, text: &str) -> Message {
         let request = parse(sip_text(text));
-        parse(self.forwarder.request(&request, flow, &self.local_addresses).unwrap().bytes)
+        parse(self.lab.forwarder.request(&request, flow, &self.lab.local_addresses).unwrap().bytes)
     }
 
     /// Answers the questions that wait now. Returns the messages to phones.
     pub fn answer_billing(&mut self) -> Vec<Message> {
         for (ticket, question) in self.unanswered.replace(Vec::new()).unwrap_or_default() {
-            self.answer(ticket, &question);
+            let authorisation = self.authorisation(&question);
+            self.agent.handle(Input::Authorisation(ticket, authorisation), self.lab.now);
         }
         self.take_sent()
     }
@@ -251,14 +276,28 @@ impl Server {
     /// Starts the manager again, with the state that it has recorded.
     pub fn restart(&mut self, config: Config) -> Vec<Message> {
         let snapshot = self.agent.snapshot();
-        self.agent = Agent::new(config, self.now);
-        self.agent.restore(snapshot.chunks().collect(), self.index, self.now);
+        self.agent = Agent::new(config, self.lab.now);
+        self.agent.restore(snapshot.chunks().collect(), self.lab.index, self.lab.now);
         self.take_sent()
     }
 
-    /// Calls the agent. Returns the result and the messages to phones.
-    pub fn with_agent<T>(&mut self, call: impl FnOnce(&mut Agent, Now) -> T) -> (T, Vec<Message>) {
-        (call(&mut self.agent, self.now), self.take_sent())
+    /// Passes a request of the API to the agent. Returns the reply, if there is one yet.
+    pub fn ask(&mut self, request: ApiRequest) -> Option<ApiReply> {
+        self.agent.handle(Input::Api(ApiTicket(1), request), self.lab.now);
+        self.settle();
+        self.reply.take()
+    }
+
+    /// Passes an input to the agent. Returns the messages to phones.
+    pub fn handle(&mut self, input: Input) -> Vec<Message> {
+        self.agent.handle(input, self.lab.now);
+        self.take_sent()
+    }
+
+    /// Finishes an upgrade to this level.
+    pub fn raise_level(&mut self, level: u32) {
+        self.agent.set_level(level);
+        self.settle();
     }
 
     pub fn subscriptions(&self) -> u64 {
@@ -268,23 +307,23 @@ impl Server {
     /// Returns the messages to phones after the agent has completed its work.
     fn take_sent(&mut self) -> Vec<Message> {
         self.settle();
-        std::mem::take(&mut self.sent).into_iter().map(|(_, message)| message).collect()
+        std::mem::take(&mut self.lab.sent).into_iter().map(|(_, message)| message).collect()
     }
 
     fn process(&mut self, flow: &Flow, bytes: Bytes) {
         let message = parse(bytes);
         if !message.is_request() {
-            if let Ok((_, answer)) = self.deliverer.response(&message, &self.local_addresses) {
-                self.agent.handle_response(&parse(answer), self.now);
+            if let Ok((_, answer)) = self.lab.deliverer.response(&message, &self.lab.local_addresses) {
+                self.agent.handle_response(&parse(answer), self.lab.now);
             }
             return;
         }
-        match self.forwarder.request(&message, flow, &self.local_addresses) {
-            Ok(forwarded) => self.agent.handle_request(LinkId(1), parse(forwarded.bytes), self.now),
+        match self.lab.forwarder.request(&message, flow, &self.lab.local_addresses) {
+            Ok(forwarded) => self.agent.handle_request(LinkId(1), parse(forwarded.bytes), self.lab.now),
             Err(refusal) => {
                 let noted = forward::with_source(&message, flow.remote, &Limits::default()).unwrap();
                 let answer = refusal.response(&noted);
-                self.sent.extend(answer.map(|answer| (*flow, parse(answer))));
+                self.lab.sent.extend(answer.map(|answer| (*flow, parse(answer))));
             }
         }
     }
@@ -292,10 +331,8 @@ impl Server {
     /// Performs the outputs of the agent until there are none.
     fn settle(&mut self) {
         loop {
-            while let Some(output) = self.agent.poll_output() {
-                self.perform(output);
-            }
-            if self.log_paused || self.proposed.is_empty() {
+            self.agent.drive(&mut self.lab);
+            if self.log_paused || self.lab.proposed.is_empty() {
                 return;
             }
             self.commit();
@@ -303,14 +340,50 @@ impl Server {
     }
 
     fn commit(&mut self) {
-        self.index += 1;
-        let commands = std::mem::take(&mut self.proposed);
+        self.lab.index += 1;
+        let commands = std::mem::take(&mut self.lab.proposed);
         let commands = commands.into_iter().map(|(ticket, command)| (Some(ticket), command)).collect();
-        self.agent
-            .handle_entry(LogEntry { index: self.index, term: 1, stamp: self.now.log, commands }, self.now);
+        self.agent.handle_entry(
+            LogEntry { index: self.lab.index, term: 1, stamp: self.lab.now.log, commands },
+            self.lab.now,
+        );
     }
 
-    fn perform(&mut self, output: Output) {
+    /// Answers a NOTIFY with the 430 of a dispatcher that has lost the flow.
+    pub fn lose_flow(&mut self, notify: &Message) -> Vec<Message> {
+        let answer = Edit::new(&parse(ResponseWriter::new(notify, 430).finish())).pop_via().finish();
+        self.agent.handle_response(&parse(answer), self.lab.now);
+        self.take_sent()
+    }
+}
+
+impl Shell for Lab {
+    fn now(&self, _: u64) -> Now {
+        self.now
+    }
+
+    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+        self.proposed.push((ticket, command));
+        true
+    }
+
+    fn authorise(
+        &mut self,
+        ticket: Ticket,
+        question: AuthorisationRequest,
+        _: String,
+    ) -> Option<Authorisation> {
+        match &mut self.unanswered {
+            _ if self.is_billing_silent => {}
+            Some(unanswered) if question.subject.presentity != question.subject.account => {
+                unanswered.push((ticket, question))
+            }
+            _ => return Some(self.authorisation(&question)),
+        }
+        None
+    }
+
+    fn perform(&mut self, agent: &mut Agent, output: Output) {
         match output {
             Output::Respond { bytes, .. } => {
                 let answer = parse(bytes);
@@ -327,31 +400,30 @@ impl Server {
                     Ok(delivery) => self.sent.push((delivery.to, parse(delivery.bytes))),
                     Err(refusal) => {
                         let answer = refusal.response(&request).expect("a NOTIFY is well-formed");
-                        self.agent.handle_response(&parse(answer), self.now);
+                        agent.handle_response(&parse(answer), self.now);
                     }
                 }
             }
-            Output::Authorise { ticket, question, .. } => match &mut self.unanswered {
-                Some(unanswered) if question.subject.presentity != question.subject.account => {
-                    unanswered.push((ticket, question))
-                }
-                _ => self.answer(ticket, &question),
-            },
-            Output::Propose { ticket, command } => self.proposed.push((ticket, command)),
+            Output::Reply { reply, .. } => self.reply = Some(reply),
+            Output::Unreadable(_, fact) => drop(self.unreadable.insert(fact)),
             Output::LoginRefused(_) => self.refused_logins += 1,
-            Output::Move { .. } | Output::Forward { .. } | Output::Diverged { .. } | Output::Stop(_) => {
+            Output::Diverged { .. } | Output::Stop(_) => {
                 panic!("{output:?}")
             }
             _ => {}
         }
     }
 
-    fn answer(&mut self, ticket: Ticket, question: &AuthorisationRequest) {
-        let mut authorisation = self.authorisation(question);
-        (self.billing)(&question.subject, &mut authorisation);
-        self.agent.handle_authorisation(ticket, authorisation, self.now);
+    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
+        self.other_groups.iter().copied()
     }
 
+    fn pass(&mut self, group: GroupId, input: Input) {
+        self.passed.push((group, input));
+    }
+}
+
+impl Lab {
     fn authorisation(&self, question: &AuthorisationRequest) -> Authorisation {
         let user = question.subject.account.split('@').next().unwrap_or_default();
         let ha1 = |algorithm| digest::ha1(algorithm, user, &question.realm, &format!("{user}pw"));
@@ -359,7 +431,7 @@ impl Server {
         // 100 is another address of alice, and her login; erin publishes for her.
         let main =
             |address: &str| address.starts_with("100@").then(|| PresentityKey::restored("alice@lab.test"));
-        Authorisation {
+        let mut answer = Authorisation {
             decision,
             publishes_for_domain: user == "pbx",
             is_delegate: user == "erin" && question.subject.presentity == "alice@lab.test",
@@ -369,14 +441,23 @@ impl Server {
             ha1_sha256: ha1(Algorithm::Sha256),
             ha1_sha512_256: ha1(Algorithm::Sha512_256),
             ..Authorisation::allowed()
-        }
+        };
+        (self.billing)(&question.subject, &mut answer);
+        answer
     }
+}
 
-    /// Answers a NOTIFY with the 430 of a dispatcher that has lost the flow.
-    pub fn lose_flow(&mut self, notify: &Message) -> Vec<Message> {
-        let answer = Edit::new(&parse(ResponseWriter::new(notify, 430).finish())).pop_via().finish();
-        self.agent.handle_response(&parse(answer), self.now);
-        self.take_sent()
+impl Deref for Server {
+    type Target = Lab;
+
+    fn deref(&self) -> &Lab {
+        &self.lab
+    }
+}
+
+impl DerefMut for Server {
+    fn deref_mut(&mut self) -> &mut Lab {
+        &mut self.lab
     }
 }
 

@@ -3,7 +3,8 @@
 use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
-use presence_agent::api::{ApiTicket, SetDocument};
+use presence_agent::api::{ApiRequest, ApiTicket, SetDocument};
+use presence_agent::driver::Input;
 
 use crate::event::Event;
 use crate::invariants::Check;
@@ -50,11 +51,8 @@ impl World {
         let (now, fact, write) = (self.now_of(node), Fact::Rules, Default::default());
         let agent = &mut self.nodes[node].agent;
         let replaces = agent.document(&key, fact).map_or(Position::default(), |(_, at)| at);
-        agent.set_document(
-            ApiTicket(0),
-            SetDocument { key, fact, document: document.into(), replaces, write },
-            now,
-        );
+        let change = SetDocument { key, fact, document: document.into(), replaces, write };
+        agent.handle(Input::Api(ApiTicket(0), ApiRequest::SetDocument(change)), now);
         self.handle_agent_outputs(node)
     }
 }

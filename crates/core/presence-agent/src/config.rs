@@ -119,7 +119,7 @@ impl Default for AgentLimits {
             verdicts: 100_000,
             documents: 50_000,
             document: 32_768,
-            list_entries: 1_000,
+            list_entries: 2_000,
             subscriptions_per_account: 10_000,
             subscriptions_per_source: 100_000,
             requests_per_account: Rate { per_second: 100.0, burst: 10_000 },

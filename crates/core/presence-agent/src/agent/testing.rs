@@ -14,6 +14,7 @@ use crate::api::{ApiReply, ApiTicket, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::config::{Config, Settings};
 use crate::context::Context;
+use crate::driver::Shell;
 
 pub struct Manager {
     pub agent: Agent,
@@ -117,27 +118,54 @@ impl Manager {
     }
 
     pub fn perform(&mut self) {
-        let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap();
-        while let Some(output) = self.agent.poll_output() {
-            match output {
-                Output::Propose { ticket, command } => self.commit(ticket, command),
-                Output::Respond { bytes, .. } => self.response = text(bytes),
-                Output::Send { bytes, .. } => self.sent = text(bytes),
-                Output::Reply { reply, .. } => self.replied = Some(reply),
-
-                Output::Authorise { ticket, question, .. } => {
-                    self.questions.push(question);
-                    self.agent.handle_authorisation(ticket, Authorisation::allowed(), now());
-                }
-                _ => {}
+        loop {
+            let Manager { response, sent, replied, questions, .. } = self;
+            let mut lab = Lab { proposed: Vec::new(), response, sent, replied, questions };
+            self.agent.drive(&mut lab);
+            if lab.proposed.is_empty() {
+                return;
+            }
+            for (ticket, command) in lab.proposed {
+                self.index += 1;
+                let commands = vec![(Some(ticket), command)];
+                self.agent
+                    .handle_entry(LogEntry { commands, ..LogEntry::new(self.index, self.index) }, now());
             }
         }
     }
+}
 
-    fn commit(&mut self, ticket: Ticket, command: Bytes) {
-        self.index += 1;
-        let commands = vec![(Some(ticket), command)];
-        self.agent.handle_entry(LogEntry { commands, ..LogEntry::new(self.index, self.index) }, now());
+struct Lab<'a> {
+    proposed: Vec<(Ticket, Bytes)>,
+    response: &'a mut String,
+    sent: &'a mut String,
+    replied: &'a mut Option<ApiReply>,
+    questions: &'a mut Vec<AuthorisationRequest>,
+}
+
+impl Shell for Lab<'_> {
+    fn now(&self, _: u64) -> Now {
+        now()
+    }
+
+    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+        self.proposed.push((ticket, command));
+        true
+    }
+
+    fn authorise(&mut self, _: Ticket, question: AuthorisationRequest, _: String) -> Option<Authorisation> {
+        self.questions.push(question);
+        Some(Authorisation::allowed())
+    }
+
+    fn perform(&mut self, _: &mut Agent, output: Output) {
+        let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap();
+        match output {
+            Output::Respond { bytes, .. } => *self.response = text(bytes),
+            Output::Send { bytes, .. } => *self.sent = text(bytes),
+            Output::Reply { reply, .. } => *self.replied = Some(reply),
+            _ => {}
+        }
     }
 }
 

@@ -12,8 +12,6 @@ use super::{BadDocument, DocumentLimits, quotable, xml};
 pub const CONTENT_TYPE: &str = "application/resource-lists+xml";
 /// The entries of a list, including those of the lists within it.
 pub const MAX_ENTRIES: usize = 2_000;
-/// The entries of a list before level 3.
-pub const MOST_ENTRIES: usize = 1_000;
 /// A longer display name is cut.
 pub const MAX_NAME_BYTES: usize = 128;
 /// The size of a document without compression.

@@ -60,10 +60,15 @@ impl Office {
         Office { number, known: known.clone(), phones: phones.collect(), dialogs: dialogs.collect() }
     }
 
-    /// Returns the entries for an accounts file. They have no further addresses, so only the stored ones count.
+    /// Returns the entries for an accounts file.
     pub fn accounts(&self) -> String {
-        let entry =
-            |name: &str| format!("[[account]]\nuri = \"sip:{name}@vedette.test\"\npassword = \"{name}pw\"\n");
+        let entry = |name: &str| {
+            let further =
+                if name.starts_with("dave") { self.fill("\"sip:10#@vedette.test\"") } else { String::new() };
+            format!(
+                "[[account]]\nuri = \"sip:{name}@vedette.test\"\npassword = \"{name}pw\"\naddresses = [{further}]\n"
+            )
+        };
         let without_phone = ["judy#", "ken#"].map(|user| entry(&self.fill(user)));
         self.phones.values().map(|phone| entry(phone.name)).chain(without_phone).collect()
     }

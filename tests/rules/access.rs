@@ -1,0 +1,373 @@
+//! One gate and safe writes: addresses, tenants, passwords, refusals, deadlines and repeats, by SIP and by the API.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use call_rules::Decision;
+use facts::Fact;
+use placement::PresentityKey;
+use presence::position::Position;
+use presence::repeat::RepeatKey;
+use presence::status::Status;
+use presence::time::Timestamp;
+use presence_agent::Config;
+use presence_agent::api::{ApiReply, ApiRequest, SetDocument, SetSource, SourceState, Write};
+use presence_agent::auth::{Decision as Billing, Invalidated};
+use presence_agent::shard::{Capability, CommandRefusal};
+use proto::v1::Standing;
+use sip::digest::Algorithm;
+
+use crate::phone::{PHONE, PRESENCE, authorization, nonce, statuses, subscribe, text};
+use crate::policy::{logged_in, one, rules};
+use crate::server::{SECRET, Server, config, udp};
+use presence_agent::driver::Input;
+
+const NOTE: &str = "At the clinic";
+const STRANGER: &str = "203.0.113.9:5060";
+
+fn key(user: &str) -> PresentityKey {
+    PresentityKey::restored(&format!("{user}@lab.test"))
+}
+
+fn set_status(server: &mut Server, status: Status, write: Write) -> Option<ApiReply> {
+    let state = SourceState { status: Some(status), note: Some(NOTE.into()), ..SourceState::default() };
+    let (presentity, source) = (key("alice"), "portal".into());
+    server.ask(ApiRequest::SetSource(SetSource {
+        presentity,
+        source,
+        state: Some(state),
+        credentials: None,
+        write,
+    }))
+}
+
+fn status(server: &mut Server) -> Status {
+    let Some(ApiReply::State(state)) = server.ask(ApiRequest::State(key("alice"))) else {
+        panic!("no state")
+    };
+    state.status
+}
+
+fn owner(server: &mut Server, user: &str) -> PresentityKey {
+    let Some(ApiReply::Resolved(owner)) = server.ask(ApiRequest::Resolve(key(user))) else {
+        panic!("no owner")
+    };
+    owner.main
+}
+
+/// Returns the state of a user's view of alice, and whether the view has her note.
+fn view(server: &mut Server, user: &str) -> (Standing, bool) {
+    let reply = server.ask(ApiRequest::View { watcher: key(user), presentity: key("alice") });
+    let Some(ApiReply::Viewed(standing, state)) = reply else { panic!("{reply:?}") };
+    (standing, format!("{state:?}").contains(NOTE))
+}
+
+/// Returns the answer to a dispatcher that asks about a call or a message.
+fn asked(server: &mut Server, method: &str, called: &str, caller: &str) -> String {
+    let question = format!(
+        "OPTIONS sip:{called}@lab.test SIP/2.0\nVia: SIP/2.0/TCP 127.0.0.1:7060;branch=z9hG4bKq\nMax-Forwards: 70\n\
+         From: <sip:{caller}@lab.test>;tag=q\nTo: <sip:{called}@lab.test>\nCall-ID: q\nCSeq: 1 OPTIONS\n\
+         Vedette-Method: {method}\nContent-Length: 0\n\n"
+    );
+    let mut sent = server.receive_report(&question, SECRET);
+    sent.extend(server.advance(50));
+    text(&sent[0]).lines().next().unwrap().to_owned()
+}
+
+fn message(server: &mut Server, from: &str, to: &str) -> String {
+    let request = format!(
+        "MESSAGE sip:{to}@lab.test SIP/2.0\nVia: SIP/2.0/UDP 10.0.0.7:5062;branch=z9hG4bK{from}{to};rport\nMax-Forwards: 70\n\
+         From: <sip:{from}@lab.test>;tag=m\nTo: <sip:{to}@lab.test>\nCall-ID: {from}{to}\nCSeq: 1 MESSAGE\n\
+         Content-Type: text/plain\nContent-Length: ?\n\nhi"
+    );
+    text(&logged_in(server, PHONE, from, &request)[0]).lines().next().unwrap().to_owned()
+}
+
+/// Gives further addresses to users; a change of the map is a change at billing.
+fn with_numbers(
+    server: &mut Server,
+    numbers: &[(&str, &str)],
+) -> Rc<RefCell<BTreeMap<PresentityKey, PresentityKey>>> {
+    let owners = Rc::new(RefCell::new(BTreeMap::from_iter(
+        numbers.iter().map(|(number, user)| (key(number), key(user))),
+    )));
+    let known = owners.clone();
+    server.billing = Box::new(move |subject, answer| {
+        let owners = known.borrow();
+        let of_account = owners.iter().filter(|(_, user)| user.as_str() == subject.account);
+        answer.presentity = owners.get(subject.presentity.as_str()).cloned();
+        answer.identity = owners.get(subject.account.as_str()).cloned();
+        answer.addresses = of_account.map(|(number, _)| number.clone()).collect();
+        answer.cache = std::time::Duration::from_secs(60);
+    });
+    owners
+}
+
+#[test]
+fn a_refusal_has_the_note_only_for_a_caller_who_may_see_it() {
+    let mut server = Server::with_digest();
+    let services = "<pr:provide-services><pr:all-services/></pr:provide-services>";
+    let named = [
+        ("bob", "polite-block", ""),
+        ("carol", "confirm", ""),
+        ("dave", "allow", services),
+        ("eve", "block", ""),
+    ];
+    let named = named.map(|(user, handling, shows)| (one(user), handling, shows));
+    server.store(
+        "alice@lab.test",
+        "pres-rules",
+        &rules(&named.each_ref().map(|(one, handling, shows)| (&**one, *handling, *shows))),
+    );
+    server.billing = Box::new(|subject, answer| {
+        let waits = subject.account.starts_with("frank@") && subject.presentity.starts_with("alice@");
+        answer.decision = if waits { Billing::Pending } else { answer.decision };
+    });
+    set_status(&mut server, Status::DoNotDisturb, Write::default());
+
+    assert!(asked(&mut server, "INVITE", "alice", "grace").contains(NOTE));
+    assert!(message(&mut server, "grace", "alice").contains(NOTE));
+    for user in ["bob", "carol", "dave", "eve", "frank"] {
+        assert_eq!(
+            asked(&mut server, "INVITE", "alice", user),
+            "SIP/2.0 480 Temporarily Unavailable",
+            "{user}"
+        );
+        let expected = if user == "eve" { "SIP/2.0 403 Forbidden" } else { "SIP/2.0 202 Accepted" };
+        assert_eq!(message(&mut server, user, "alice"), expected, "{user}: as for a user who is offline");
+        let decided = server.ask(ApiRequest::Decide { called: key("alice"), caller: user.into() });
+        assert_eq!(
+            decided,
+            Some(ApiReply::Decided(Decision::Refuse { reason: "Temporarily Unavailable".into() }))
+        );
+        assert!(!view(&mut server, user).1, "{user}");
+    }
+    assert_eq!(view(&mut server, "grace"), (Standing::Active, true));
+}
+
+#[test]
+fn the_upstream_delivers_no_message_of_a_blocked_sender_but_its_calls() {
+    let mut server = Server::with_digest();
+    server.store("alice@lab.test", "pres-rules", &rules(&[(&one("eve"), "block", "")]));
+
+    assert_eq!(asked(&mut server, "MESSAGE", "alice", "eve"), "SIP/2.0 403 Forbidden");
+    assert_eq!(asked(&mut server, "MESSAGE", "alice", "bob"), "SIP/2.0 200 OK");
+    assert_eq!(asked(&mut server, "INVITE", "alice", "eve"), "SIP/2.0 200 OK");
+}
+
+#[test]
+fn a_message_to_an_address_that_is_no_account_is_refused() {
+    let mut server = Server::with_digest();
+    server.billing =
+        Box::new(|subject, answer| answer.unknown_presentity = subject.presentity.starts_with("alcie@"));
+
+    assert_eq!(message(&mut server, "bob", "alcie"), "SIP/2.0 404 Not Found");
+    assert_eq!(message(&mut server, "bob", "alice"), "SIP/2.0 202 Accepted");
+}
+
+#[test]
+fn a_number_means_its_present_owner_from_the_first_request() {
+    let mut server = Server::with_digest();
+    let owners = with_numbers(&mut server, &[("201", "alice")]);
+    set_status(&mut server, Status::DoNotDisturb, Write::default());
+    assert!(asked(&mut server, "INVITE", "201", "bob").contains(" 480 "));
+    assert_eq!(owner(&mut server, "201"), key("alice"));
+
+    owners.borrow_mut().clear();
+    server.handle(Input::Invalidated(Invalidated::Accounts(vec![key("201")])));
+
+    assert_eq!(asked(&mut server, "INVITE", "201", "bob"), "SIP/2.0 200 OK");
+    assert_eq!(owner(&mut server, "201"), key("201"));
+}
+
+#[test]
+fn without_a_report_of_billing_an_owner_counts_for_the_cache_time() {
+    let mut server = Server::with_digest();
+    let owners = with_numbers(&mut server, &[("201", "alice")]);
+    assert_eq!(owner(&mut server, "201"), key("alice"));
+
+    owners.borrow_mut().insert(key("201"), key("carol"));
+    server.advance(60_000);
+
+    assert_eq!(owner(&mut server, "201"), key("carol"));
+}
+
+#[test]
+fn a_call_does_not_wait_for_billing_and_goes_by_the_last_known_owner() {
+    let mut server = Server::with_digest();
+    with_numbers(&mut server, &[("201", "alice")]);
+    set_status(&mut server, Status::DoNotDisturb, Write::default());
+    owner(&mut server, "201");
+
+    server.is_billing_silent = true;
+    server.advance(60_000);
+
+    assert_eq!(asked(&mut server, "INVITE", "201", "bob"), "SIP/2.0 480 Temporarily Unavailable");
+}
+
+#[test]
+fn a_rule_that_names_a_further_address_applies_to_its_present_owner() {
+    let mut server = Server::with_digest();
+    let owners = with_numbers(&mut server, &[("202", "bob")]);
+    server.store("alice@lab.test", "pres-rules", &rules(&[(&one("202"), "block", "")]));
+    assert_eq!(statuses(&logged_in(&mut server, PHONE, "bob", &subscribe(1, "", PRESENCE))), [403]);
+
+    owners.borrow_mut().insert(key("202"), key("carol"));
+    server.handle(Input::Invalidated(Invalidated::All));
+    server.advance(100);
+
+    assert_eq!(
+        (view(&mut server, "bob").0, view(&mut server, "carol").0),
+        (Standing::Active, Standing::Rejected)
+    );
+}
+
+#[test]
+fn a_rule_finds_the_owner_of_an_address_although_billing_names_no_further_addresses() {
+    let mut server = Server::with_digest();
+    server.billing = Box::new(|subject, answer| {
+        let main = |address: &str| address.starts_with("202@").then(|| key("bob"));
+        (answer.presentity, answer.identity) = (main(&subject.presentity), main(&subject.account));
+    });
+
+    server.store("alice@lab.test", "pres-rules", &rules(&[(&one("202"), "block", "")]));
+    server.advance(100);
+
+    assert_eq!(view(&mut server, "bob").0, Standing::Rejected);
+}
+
+#[test]
+fn the_tenants_of_billing_separate_in_a_new_cluster_and_in_an_older_one_on_request() {
+    let (active, rejected) = (Standing::Active, Standing::Rejected);
+    for (founded_at, setting, expected) in
+        [(3, None, rejected), (3, Some(false), active), (2, None, active), (2, Some(true), rejected)]
+    {
+        let mut config = Config { level: founded_at, ..config(false) };
+        config.settings.separate_tenants = setting;
+        let mut server = Server::with(config);
+        server.raise_level(3);
+        server.billing = Box::new(|subject, answer| {
+            let tenant =
+                |address: &str| if address.starts_with("eve@") { "globex" } else { "acme" }.to_owned();
+            (answer.tenant, answer.presentity_tenant) =
+                (tenant(&subject.account), tenant(&subject.presentity));
+        });
+
+        assert_eq!(
+            (view(&mut server, "bob").0, view(&mut server, "eve").0),
+            (active, expected),
+            "{founded_at} {setting:?}"
+        );
+    }
+}
+
+#[test]
+fn wrong_passwords_are_limited_by_account_and_source_and_lock_no_other_source_out() {
+    let mut server = Server::with_digest();
+    let nonce = nonce(&server.answer_to(&udp(PHONE), &subscribe(1, "", PRESENCE)), Algorithm::Md5);
+    let attempt = |server: &mut Server, source, cseq, login, is_right| {
+        let credentials = authorization(&nonce, Algorithm::Md5, login, "SUBSCRIBE", "sip:alice@lab.test");
+        let credentials =
+            if is_right { credentials } else { credentials.replace("response=\"", "response=\"0") };
+        let request = subscribe(cseq, "", &format!("{PRESENCE}{credentials}"))
+            .replace("From: <sip:bob", "From: <sip:alice");
+        statuses(&server.receive(&udp(source), &request))[0]
+    };
+
+    // 100 is another login of alice.
+    let wrong: Vec<_> = (0..12)
+        .map(|n| attempt(&mut server, STRANGER, 10 + n, ["alice", "100"][n as usize % 2], false))
+        .collect();
+
+    assert_eq!(wrong, [[403; 10].as_slice(), &[480; 2]].concat());
+    assert_eq!(
+        attempt(&mut server, STRANGER, 30, "alice", true),
+        480,
+        "the answer does not show a right guess"
+    );
+    assert_eq!(attempt(&mut server, PHONE, 31, "alice", true), 200);
+    server.advance(7_000);
+    assert_eq!(attempt(&mut server, STRANGER, 32, "alice", true), 200);
+}
+
+#[test]
+fn a_write_that_reaches_the_log_after_its_deadline_is_not_stored() {
+    let mut server = Server::with_digest();
+    set_status(&mut server, Status::Away, Write::default());
+
+    server.log_paused = true;
+    assert_eq!(set_status(&mut server, Status::DoNotDisturb, Write::default()), None);
+    server.advance(4_000);
+    server.log_paused = false;
+    server.commit_all();
+
+    assert_eq!(server.reply.take(), Some(ApiReply::Refused(CommandRefusal::Late)));
+    let retry = Write { deadline: Some(Timestamp(1)), ..Write::default() };
+    assert_eq!(
+        set_status(&mut server, Status::DoNotDisturb, retry),
+        Some(ApiReply::Refused(CommandRefusal::Late))
+    );
+    assert_eq!(status(&mut server), Status::Away);
+}
+
+#[test]
+fn a_repeated_write_does_not_undo_a_later_one() {
+    let (mut server, write) =
+        (Server::with_digest(), Write { repeat_key: Some(RepeatKey([7; 16])), deadline: None });
+    let list = |document: &'static str, write| SetDocument {
+        key: key("team"),
+        fact: Fact::List,
+        document: document.into(),
+        replaces: Position::default(),
+        write,
+    };
+    set_status(&mut server, Status::DoNotDisturb, write);
+    set_status(&mut server, Status::Away, Write::default());
+    let other = Write { repeat_key: Some(RepeatKey([8; 16])), ..write };
+    server.ask(ApiRequest::SetDocument(list("bob@lab.test", other)));
+    server.store("team@lab.test", "list", "");
+
+    let repeats = [
+        set_status(&mut server, Status::DoNotDisturb, write),
+        server.ask(ApiRequest::SetDocument(list("bob@lab.test", other))),
+    ];
+
+    assert!(repeats.iter().all(|reply| matches!(reply, Some(ApiReply::Done(_)))), "{repeats:?}");
+    assert_eq!(status(&mut server), Status::Away);
+    assert_eq!(
+        server.ask(ApiRequest::Document(key("team"), Fact::List)),
+        Some(ApiReply::Document("".into(), Position::default()))
+    );
+}
+
+#[test]
+fn a_document_larger_than_a_command_is_stored_whole_and_below_level_3_refused_with_its_cause() {
+    let list: Vec<_> = (0..2_000).map(|n| format!("{n:0>90}@lab.test")).collect();
+    let mut server = Server::with(Config { level: 2, ..config(false) });
+
+    server.store("team@lab.test", "list", &list.join(" "));
+    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::DocumentParts)));
+    server.raise_level(3);
+    server.store("team@lab.test", "list", &list.join(" "));
+
+    let Some(ApiReply::Document(stored, _)) = server.ask(ApiRequest::Document(key("team"), Fact::List))
+    else {
+        panic!("no document")
+    };
+    assert!(stored == list.join(" "));
+}
+
+#[test]
+fn stored_rules_that_cannot_be_parsed_show_nothing_and_are_reported() {
+    let mut server = Server::with_digest();
+    set_status(&mut server, Status::Away, Write::default());
+
+    server.store("alice@lab.test", "pres-rules", "<ruleset");
+    server.store("alice@lab.test", "call-rules", "{");
+
+    assert_eq!(view(&mut server, "bob"), (Standing::Active, false));
+    assert_eq!(asked(&mut server, "INVITE", "alice", "bob"), "SIP/2.0 200 OK");
+    server.advance(100);
+    assert_eq!(server.unreadable, [Fact::Rules, Fact::CallRules].into());
+}
