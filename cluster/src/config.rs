@@ -150,7 +150,7 @@ pub struct Timings {
     /// A group whose members are healthy for this time is transferred to its preferred leader.
     pub settle: Duration,
     /// A leaving member keeps its vote for this time, while others take over what it serves.
-    pub farewell: Duration,
+    pub leave_grace: Duration,
 }
 
 /// A lease must last over two heartbeats, since the leader's last message may be that old, and end before an
@@ -208,7 +208,7 @@ impl Default for Timings {
             election_min: Duration::from_millis(500),
             election_max: Duration::from_millis(750),
             settle: Duration::from_secs(10),
-            farewell: Duration::from_secs(5),
+            leave_grace: Duration::from_secs(5),
         }
     }
 }

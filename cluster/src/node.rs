@@ -294,7 +294,7 @@ impl Starting {
             system: directory_group.clone(),
             others: presence.values().cloned().collect(),
             read: read.clone(),
-            farewell: self.config.timings.farewell,
+            leave_grace: self.config.timings.leave_grace,
         };
         for (raft, _) in served.values() {
             self.tasks.spawn(member_sync::sync_members(raft.clone(), guide.clone()));

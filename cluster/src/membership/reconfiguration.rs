@@ -4,7 +4,7 @@
 //! stopped. A new member is a learner first and becomes a voter when it has caught up, in place of the member that it
 //! replaces. Only one voter changes at a time, and only if a majority of the new set is reachable.
 //!
-//! A leaving member keeps its vote for `farewell`, so that it serves until others have taken over.
+//! A leaving member keeps its vote for `leave_grace`, so that it serves until others have taken over.
 //!
 //! Values: the state of the group is an argument, the step is returned.
 
@@ -51,13 +51,13 @@ pub enum MemberStep {
 }
 
 impl LeaveDeadlines {
-    /// Returns the members that should vote now. A leaving member does until `farewell` is over or it becomes
+    /// Returns the members that should vote now. A leaving member does until `leave_grace` is over or it becomes
     /// unreachable.
     pub fn wanted_voters(
         &mut self,
         directory: &Directory,
         live: &BTreeSet<NodeId>,
-        farewell: Duration,
+        leave_grace: Duration,
         now: Instant,
     ) -> WantedVoters {
         let leaving: BTreeSet<_> =
@@ -65,7 +65,7 @@ impl LeaveDeadlines {
         self.0.retain(|node, _| leaving.contains(node));
         let mut voters = directory.staying();
         for node in &leaving {
-            let until = self.0.entry(*node).or_insert(now + farewell);
+            let until = self.0.entry(*node).or_insert(now + leave_grace);
             if !live.contains(node) {
                 *until = now.min(*until);
             }
@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn a_leaving_member_keeps_its_vote_for_a_while_if_it_is_reachable() {
-        let (start, farewell) = (Instant::now(), Duration::from_secs(5));
+        let (start, leave_grace) = (Instant::now(), Duration::from_secs(5));
         let directory = Directory {
             members: ids(&[1, 2, 3]).into_iter().map(|node| (node, Default::default())).collect(),
             withdrawn: [(NodeId(2), Withdrawal::Drained), (NodeId(3), Withdrawal::Leaving)].into(),
@@ -287,7 +287,7 @@ mod tests {
             let mut leave_deadlines = LeaveDeadlines::default();
             let mut look = |(live, seconds): &(&[u64], u64)| {
                 let now = start + Duration::from_secs(*seconds);
-                leave_deadlines.wanted_voters(&directory, &ids(live), farewell, now).voters.len()
+                leave_deadlines.wanted_voters(&directory, &ids(live), leave_grace, now).voters.len()
             };
             looks.iter().map(&mut look).collect::<Vec<_>>()
         };

@@ -86,7 +86,7 @@ pub struct SnapshotBuilder {
 #[derive(Debug, thiserror::Error)]
 enum NotBuilt {
     #[error("the consumer did not capture its state")]
-    NoPicture,
+    NoSnapshot,
     #[error("encoding the state failed")]
     Encoding,
     #[error("no thread for it: {0}")]
@@ -333,7 +333,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
 impl SnapshotBuilder {
     async fn build(&mut self) -> Result<Snapshot, NotBuilt> {
-        let chunks = (&mut self.picture).await.map_err(|_| NotBuilt::NoPicture)?;
+        let chunks = (&mut self.picture).await.map_err(|_| NotBuilt::NoSnapshot)?;
         let (snapshots, header) = (self.snapshots.clone(), self.position.header(self.proposals.group.0));
         let (done, written) = oneshot::channel();
         let write = move || {

@@ -93,14 +93,14 @@ pub struct MemberSync {
     /// All groups but the system group.
     pub others: Vec<RaftGroup>,
     pub read: AppliedPosition,
-    /// See `Timings::farewell`.
-    pub farewell: Duration,
+    /// See `Timings::leave_grace`.
+    pub leave_grace: Duration,
 }
 
 /// Changes the members of a group to match the directory while this node leads the group.
 pub async fn sync_members(
     group: RaftGroup,
-    MemberSync { local, system, others, read, farewell }: MemberSync,
+    MemberSync { local, system, others, read, leave_grace }: MemberSync,
 ) {
     let (me, name) = (local.identity().id, group.id().to_string());
     let (mut leave_deadlines, mut lead_until) = (LeaveDeadlines::default(), Instant::now());
@@ -109,7 +109,7 @@ pub async fn sync_members(
         let (directory, members, leads) = (local.directory(), group.members(), group.is_leader());
         // Only a leader knows which members are silent.
         let live = if leads { members.live.clone() } else { directory.members.keys().copied().collect() };
-        let wanted = leave_deadlines.wanted_voters(&directory, &live, farewell, Instant::now());
+        let wanted = leave_deadlines.wanted_voters(&directory, &live, leave_grace, Instant::now());
         // An outdated directory could add a removed voter again.
         if !leads || !directory.is_bootstrapped() || !read.is_current(&system) {
             continue;

@@ -35,7 +35,7 @@ pub const GROUP: GroupId = GroupId(1);
 /// Threads of each node.
 const THREADS: usize = 2;
 /// Longer than a leadership transfer.
-const FAREWELL: Duration = Duration::from_millis(500);
+const LEAVE_GRACE: Duration = Duration::from_millis(500);
 /// Longer than any test takes.
 const NEVER: Duration = Duration::from_secs(86_400);
 
@@ -217,7 +217,7 @@ impl Cluster {
             data: self.nodes[at].folder.path().join("data"),
             detours: detours.collect(),
             internal_tls: self.nodes[at].internal_tls.clone(),
-            timings: Timings { settle: self.settle, farewell: FAREWELL, ..Timings::default() },
+            timings: Timings { settle: self.settle, leave_grace: LEAVE_GRACE, ..Timings::default() },
             limits: self.limits.clone(),
             levels: self.nodes[at].levels.clone(),
         }

@@ -157,7 +157,7 @@ impl History {
             }
             Kind::SetSource(_) => seen.count(Seen::CallReported),
             Kind::SetDocument(_) => seen.count(Seen::RulesChanged),
-            Kind::Judge(_) => seen.count(Seen::DecisionApplied),
+            Kind::SetSubscriptionState(_) => seen.count(Seen::DecisionApplied),
             Kind::TakeOver(take) => {
                 let lost = NodeId(take.node);
                 let present = self.shard.node(lost).is_some_and(|node| node.incarnation == take.incarnation);

@@ -23,7 +23,7 @@ const CALM: usize = 300;
 const SYSTEM: usize = 0;
 /// See `AppliedPosition::is_current`.
 const LEASE: Duration = Duration::from_millis(450);
-const FAREWELL: Duration = Duration::from_secs(2);
+const LEAVE_GRACE: Duration = Duration::from_secs(2);
 
 struct World {
     random: SeededRandom,
@@ -317,7 +317,7 @@ impl World {
             let all = || directory.members.keys().copied().collect();
             let live = members.as_ref().map_or_else(all, |members| members.live.clone());
             let wanted =
-                self.processes[at].leave_deadlines[number].wanted_voters(&directory, &live, FAREWELL, now);
+                self.processes[at].leave_deadlines[number].wanted_voters(&directory, &live, LEAVE_GRACE, now);
             let Some(members) = members.filter(|_| is_current && self.has_quorum(&self.groups[number]))
             else {
                 continue;

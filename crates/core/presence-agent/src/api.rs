@@ -16,7 +16,7 @@ use facts::Fact;
 use presence::package::Package;
 use presence::repeat::RepeatKey;
 use presence::time::Timestamp;
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -171,7 +171,7 @@ pub enum ApiReply {
     /// The present owner of an address.
     Resolved(Owner),
     /// The state of a watch, and the presentity as the watcher sees it while the watch is active.
-    Viewed(Standing, Option<Box<PresentityState>>),
+    Viewed(SubscriptionState, Option<Box<PresentityState>>),
     Decided(Decision),
     Explained(Explanation),
     State(PresentityState),

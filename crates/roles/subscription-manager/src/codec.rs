@@ -229,14 +229,14 @@ fn basic(open: bool) -> &'static str {
 }
 
 pub fn live_source(live: LiveSource) -> v1::Source {
-    let said = summarize(&live.document);
+    let summary = summarize(&live.document);
     v1::Source {
         source: live.source,
         event: live.event,
-        status: said.status.map(Status::name).unwrap_or_default().to_owned(),
-        basic: said.basic.map_or("", |basic| basic.as_str()).to_owned(),
-        activities: said.activities,
-        note: said.note.unwrap_or_default(),
+        status: summary.status.map(Status::name).unwrap_or_default().to_owned(),
+        basic: summary.basic.map_or("", |basic| basic.as_str()).to_owned(),
+        activities: summary.activities,
+        note: summary.note.unwrap_or_default(),
         contacts: contacts(&live.document),
         expires: live.seconds_left.unwrap_or(0),
         position: live.documented_at.to_string(),
@@ -290,20 +290,20 @@ pub fn span(from: u64, to: u64) -> Span {
 }
 
 pub fn recorded_change(change: Change) -> v1::Change {
-    let (what, said) = match &change.kind {
-        ChangeKind::Published(summary) => ("said", v1::Said::decode(&**summary).unwrap_or_default()),
-        ChangeKind::Removed => ("removed", v1::Said::default()),
-        ChangeKind::Expired => ("expired", v1::Said::default()),
+    let (what, summary) = match &change.kind {
+        ChangeKind::Published(summary) => ("said", v1::StatusSummary::decode(&**summary).unwrap_or_default()),
+        ChangeKind::Removed => ("removed", v1::StatusSummary::default()),
+        ChangeKind::Expired => ("expired", v1::StatusSummary::default()),
     };
     v1::Change {
         position: Position(change.position).to_string(),
         at: change.at,
         source: change.source.into(),
         what: what.to_owned(),
-        status: said.status,
-        basic: said.open.map_or("", basic).to_owned(),
-        activities: said.activities,
-        note: said.note,
+        status: summary.status,
+        basic: summary.open.map_or("", basic).to_owned(),
+        activities: summary.activities,
+        note: summary.note,
     }
 }
 
@@ -328,14 +328,15 @@ pub fn record_gap(gap: Gap) -> v1::RecordGap {
 /// Returns changes for another manager.
 pub fn fill_piece(changes: Vec<Change>) -> v1::FillPiece {
     let change = |change: Change| {
-        let (kind, said) = match change.kind {
-            ChangeKind::Published(summary) => (v1::DeedKind::Said, summary.into_vec()),
-            ChangeKind::Removed => (v1::DeedKind::Removed, Vec::new()),
-            ChangeKind::Expired => (v1::DeedKind::Expired, Vec::new()),
+        let (kind, summary) = match change.kind {
+            ChangeKind::Published(summary) => (v1::ActionKind::Set, summary.into_vec()),
+            ChangeKind::Removed => (v1::ActionKind::Removed, Vec::new()),
+            ChangeKind::Expired => (v1::ActionKind::Expired, Vec::new()),
         };
-        let deed = v1::DeedRecord { source: change.source.into(), kind: kind.into(), said: said.into() };
+        let action =
+            v1::ActionRecord { source: change.source.into(), kind: kind.into(), summary: summary.into() };
         let (presentity, at, position) = (change.presentity.into(), change.at, change.position);
-        v1::RecordedChange { presentity, at, position, deed: Some(deed) }
+        v1::RecordedChange { presentity, at, position, action: Some(action) }
     };
     v1::FillPiece { changes: changes.into_iter().map(change).collect(), missing: Vec::new() }
 }
@@ -343,13 +344,13 @@ pub fn fill_piece(changes: Vec<Change>) -> v1::FillPiece {
 /// Returns the changes of another manager that belong to this gap.
 pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<Change> {
     let change = |change: v1::RecordedChange| {
-        let deed = change.deed.unwrap_or_default();
-        let kind = match deed.kind() {
-            v1::DeedKind::Said => ChangeKind::Published((&*deed.said).into()),
-            v1::DeedKind::Removed => ChangeKind::Removed,
-            v1::DeedKind::Expired => ChangeKind::Expired,
+        let action = change.action.unwrap_or_default();
+        let kind = match action.kind() {
+            v1::ActionKind::Set => ChangeKind::Published((&*action.summary).into()),
+            v1::ActionKind::Removed => ChangeKind::Removed,
+            v1::ActionKind::Expired => ChangeKind::Expired,
         };
-        let (presentity, source) = (change.presentity.into(), deed.source.into());
+        let (presentity, source) = (change.presentity.into(), action.source.into());
         Change { presentity, at: change.at, group: gap.group, position: change.position, source, kind }
     };
     let query = Query::of_gap(gap);

@@ -12,7 +12,7 @@ use placement::PresentityKey;
 use presence_agent::api::{ApiReply, ApiRequest, LogIn};
 use prost::Message as _;
 use proto::v1::readers_server::Readers;
-use proto::v1::{self, Standing};
+use proto::v1::{self, SubscriptionState};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use sip::Secret;
 use tonic::{Request, Response, Status};
@@ -58,12 +58,12 @@ impl ApiLink {
 
     async fn view_of(&self, watcher: &PresentityKey, presentity: String) -> Result<v1::View, Status> {
         let Ok(key) = codec::presentity(&presentity, &self.api()?.domains) else {
-            return Ok(view(Standing::Rejected, None));
+            return Ok(view(SubscriptionState::Rejected, None));
         };
         let ((presentity, group), watcher) = (self.kept(key).await?, watcher.clone());
-        let (standing, state) =
-            call!(self, group, ApiRequest::View { watcher, presentity }, Viewed(standing, state));
-        Ok(view(standing, state.map(|state| codec::state(*state))))
+        let (granted, state) =
+            call!(self, group, ApiRequest::View { watcher, presentity }, Viewed(granted, state));
+        Ok(view(granted, state.map(|state| codec::state(*state))))
     }
 }
 
@@ -143,11 +143,11 @@ impl Readers for ApiLink {
     }
 }
 
-fn view(standing: Standing, state: Option<v1::PresentityState>) -> v1::View {
-    let subscription_state = match standing {
-        Standing::Active => "active",
-        Standing::Pending => "pending",
-        Standing::Rejected | Standing::Unspecified => "rejected",
+fn view(granted: SubscriptionState, state: Option<v1::PresentityState>) -> v1::View {
+    let subscription_state = match granted {
+        SubscriptionState::Active => "active",
+        SubscriptionState::Pending => "pending",
+        SubscriptionState::Rejected | SubscriptionState::Unspecified => "rejected",
     };
     v1::View { subscription_state: subscription_state.to_owned(), state }
 }

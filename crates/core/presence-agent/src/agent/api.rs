@@ -36,7 +36,7 @@ use crate::shard::{HistoryEntry, Presentity};
 use presence::compositor::Composed;
 use presence::format::pidf::Basic;
 use presence::package::Package;
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 
 impl Agent {
     /// Handles a request of the API. [`Output::Reply`] has the reply. While the agent does not serve, its state may be incomplete.
@@ -213,7 +213,7 @@ impl Agent {
             return self.reply(ticket, refusal);
         }
         if !context!(self, now).gate.may_reach(watcher.as_str(), presentity.domain()) {
-            return self.reply(ticket, ApiReply::Viewed(Standing::Rejected, None));
+            return self.reply(ticket, ApiReply::Viewed(SubscriptionState::Rejected, None));
         }
         let question = AuthorisationRequest::of_subscription(
             watcher.as_str(),
@@ -234,14 +234,14 @@ impl Agent {
         let (cx, Subject { account, presentity, .. }) = (&mut context!(self, now), &question.subject);
         let reply = match cx.gate.admit(account, presentity, package::presence(), answer) {
             None => ApiReply::Unavailable(Cause::Billing),
-            Some(Standing::Active) => {
+            Some(SubscriptionState::Active) => {
                 let shown = cx.gate.show_with(account, &answer.addresses, presentity, package::presence());
                 ApiReply::Viewed(
-                    Standing::Active,
+                    SubscriptionState::Active,
                     Some(Box::new(state(PresentityKey::restored(presentity), &shown))),
                 )
             }
-            Some(standing) => ApiReply::Viewed(standing, None),
+            Some(withheld) => ApiReply::Viewed(withheld, None),
         };
         self.addresses.note_watcher(cx, question, answer);
         self.reply(ticket, reply);

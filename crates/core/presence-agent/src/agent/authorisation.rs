@@ -4,7 +4,7 @@
 //! takes the answer from the cache or outputs [`Output::Authorise`], and [`Agent::handle_authorisation`] receives
 //! it.
 
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 use sip::{Message, Name, OwnRequests};
 
 use super::context;
@@ -401,7 +401,7 @@ impl Agent {
         let subscription = subscription
             .filter(|subscription| subscription.ended.is_none() && subscription.dialog.watcher() == account);
         if let Some((id, subscription)) = SubscriptionId::of(&subscribe.local_tag).zip(subscription) {
-            self.notifier.propose_subscription_state(cx, id, subscription.epoch, Standing::Rejected);
+            self.notifier.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Rejected);
         }
     }
 
@@ -421,8 +421,8 @@ impl Agent {
         }
         match intent {
             Intent::Subscribe(subscribe) => {
-                let standing = match subscribe.is_list() {
-                    true => cx.gate.billing_standing(authorisation),
+                let state = match subscribe.is_list() {
+                    true => cx.gate.billing_state(authorisation),
                     false => cx.gate.admit(
                         account,
                         subscribe.presentity.as_str(),
@@ -430,12 +430,12 @@ impl Agent {
                         authorisation,
                     ),
                 };
-                let Some(standing @ (Standing::Active | Standing::Pending)) = standing else {
+                let Some(state @ (SubscriptionState::Active | SubscriptionState::Pending)) = state else {
                     return denied(403, String::new());
                 };
                 subscribe.read_list(request, account, cx)?;
                 let max = if self.config.open { 0 } else { self.config.limits.subscriptions_per_account };
-                subscribe.apply(Grant::new(standing, authorisation, max));
+                subscribe.apply(Grant::new(state, authorisation, max));
             }
             Intent::Publish(publish) => {
                 publish.expires = at_most(publish.expires, authorisation.max_expires);
@@ -449,10 +449,10 @@ impl Agent {
             Intent::Message(message) => {
                 match cx.gate.admit(account, message.presentity.as_str(), package::presence(), authorisation)
                 {
-                    None | Some(Standing::Rejected) => return denied(403, String::new()),
+                    None | Some(SubscriptionState::Rejected) => return denied(403, String::new()),
                     _ if authorisation.unknown_presentity => return Err(Refusal::UnknownPresentity),
                     // For other senders the user is offline, so their messages are kept.
-                    Some(Standing::Active) => {
+                    Some(SubscriptionState::Active) => {
                         message.sees_recipient = cx.gate.shows_anything(account, message.presentity.as_str());
                         if let Some(reason) = decision::visible_refusal(
                             cx,

@@ -16,7 +16,7 @@ use presence::compositor::{Composed, View};
 use presence::package::Package;
 use presence::policy::Handling;
 use presence::time::Timestamp;
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 use sip::Instant;
 
 use crate::auth::{Authorisation, Decision};
@@ -94,30 +94,30 @@ impl Gate<'_> {
         presentity: &str,
         package: &Package,
         billing: &Authorisation,
-    ) -> Option<Standing> {
-        let standing = self.billing_standing(billing)?;
-        Some(self.decide(watcher, &billing.addresses, presentity, package, standing))
+    ) -> Option<SubscriptionState> {
+        let state = self.billing_state(billing)?;
+        Some(self.decide(watcher, &billing.addresses, presentity, package, state))
     }
 
     /// Returns what billing's answer alone grants; `None` if billing did not answer.
-    pub fn billing_standing(&self, billing: &Authorisation) -> Option<Standing> {
+    pub fn billing_state(&self, billing: &Authorisation) -> Option<SubscriptionState> {
         match billing.decision {
             Decision::Unavailable => None,
-            Decision::Deny => Some(Standing::Rejected),
-            _ if self.is_other_tenant(billing) => Some(Standing::Rejected),
-            Decision::Pending => Some(Standing::Pending),
-            Decision::Allow | Decision::Verify => Some(Standing::Active),
+            Decision::Deny => Some(SubscriptionState::Rejected),
+            _ if self.is_other_tenant(billing) => Some(SubscriptionState::Rejected),
+            Decision::Pending => Some(SubscriptionState::Pending),
+            Decision::Allow | Decision::Verify => Some(SubscriptionState::Active),
         }
     }
 
     /// Returns the state of a watch to which billing gave the state `billing`.
-    pub fn standing(
+    pub fn subscription_state(
         &mut self,
         watcher: &str,
         presentity: &str,
         package: &Package,
-        billing: Standing,
-    ) -> Standing {
+        billing: SubscriptionState,
+    ) -> SubscriptionState {
         self.decide(watcher, &[], presentity, package, billing)
     }
 
@@ -251,12 +251,12 @@ impl Gate<'_> {
         addresses: &[PresentityKey],
         presentity: &str,
         package: &Package,
-        billing: Standing,
-    ) -> Standing {
-        if billing == Standing::Rejected || !self.may_ask(watcher, presentity, package) {
-            return Standing::Rejected;
+        billing: SubscriptionState,
+    ) -> SubscriptionState {
+        if billing == SubscriptionState::Rejected || !self.may_ask(watcher, presentity, package) {
+            return SubscriptionState::Rejected;
         }
-        self.permit(watcher, addresses, presentity).map_or(billing, |permit| permit.standing(billing))
+        self.permit(watcher, addresses, presentity).map_or(billing, |permit| permit.state(billing))
     }
 
     fn permit(&mut self, watcher: &str, addresses: &[PresentityKey], presentity: &str) -> Option<Permit> {

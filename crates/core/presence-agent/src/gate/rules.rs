@@ -14,7 +14,7 @@ use placement::PresentityKey;
 use presence::policy::{self, Handling, Permissions, Ruleset};
 use presence::position::Position;
 use presence::time::Timestamp;
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 
 use super::documents;
 use crate::shard::{Presentity, Shard};
@@ -81,12 +81,12 @@ impl Default for Rules {
 impl Permit {
     /// Combines the rules with billing's decision. If that left the decision to the presentity, only a rule of its own grants
     /// the subscription.
-    pub fn standing(&self, billing: Standing) -> Standing {
+    pub fn state(&self, billing: SubscriptionState) -> SubscriptionState {
         match self.handling {
-            Handling::Block => Standing::Rejected,
-            Handling::Confirm => Standing::Pending,
-            _ if billing == Standing::Pending && self.is_default => Standing::Pending,
-            Handling::PoliteBlock | Handling::Allow => Standing::Active,
+            Handling::Block => SubscriptionState::Rejected,
+            Handling::Confirm => SubscriptionState::Pending,
+            _ if billing == SubscriptionState::Pending && self.is_default => SubscriptionState::Pending,
+            Handling::PoliteBlock | Handling::Allow => SubscriptionState::Active,
         }
     }
 }

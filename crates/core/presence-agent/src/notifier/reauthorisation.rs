@@ -3,7 +3,7 @@
 
 use presence::position::Position;
 use proto::v1::command::Kind;
-use proto::v1::{self, Standing};
+use proto::v1::{self, SubscriptionState};
 
 use super::Notifier;
 use crate::agent::pending::{AuthorisationPurpose, Waiting};
@@ -55,7 +55,7 @@ impl Notifier {
         };
         let (dialog, epoch) = (&subscription.dialog, subscription.epoch);
         if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {
-            return self.propose_subscription_state(cx, id, epoch, Standing::Rejected);
+            return self.propose_subscription_state(cx, id, epoch, SubscriptionState::Rejected);
         }
         let (watcher, realm) = (dialog.watcher(), subscription.presentity());
         let presentity = if dialog.is_list() { watcher } else { dialog.presentity() };
@@ -75,7 +75,7 @@ impl Notifier {
         epoch: u32,
         authorisation: &Authorisation,
     ) {
-        let Some(billing) = cx.gate.billing_standing(authorisation) else {
+        let Some(billing) = cx.gate.billing_state(authorisation) else {
             self.rechecks.pause(cx.now.monotonic);
             return self.rechecks.add(id);
         };
@@ -86,12 +86,12 @@ impl Notifier {
             return self.rechecks.add(id);
         }
         let (watcher, presentity) = (subscription.dialog.watcher(), subscription.dialog.presentity());
-        let standing = match billing {
+        let state = match billing {
             _ if subscription.dialog.is_list() => billing,
-            _ => cx.gate.standing(watcher, presentity, subscription.dialog.package(), billing),
+            _ => cx.gate.subscription_state(watcher, presentity, subscription.dialog.package(), billing),
         };
-        if subscription.standing() != standing {
-            return self.propose_subscription_state(cx, id, epoch, standing);
+        if subscription.state() != state {
+            return self.propose_subscription_state(cx, id, epoch, state);
         }
         self.lists.authorise_all(cx, id);
     }
@@ -118,9 +118,9 @@ impl Notifier {
         cx: &mut Context<'_>,
         id: SubscriptionId,
         epoch: u32,
-        standing: Standing,
+        state: SubscriptionState,
     ) {
-        let judge = v1::Judge { id: id.0, epoch, standing: standing.into() };
-        cx.outbox.propose(Waiting::SetSubscriptionState(id), Kind::Judge(judge));
+        let command = v1::SetSubscriptionState { id: id.0, epoch, state: state.into() };
+        cx.outbox.propose(Waiting::SetSubscriptionState(id), Kind::SetSubscriptionState(command));
     }
 }

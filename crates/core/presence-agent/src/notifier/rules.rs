@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use placement::PresentityKey;
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 
 use super::Notifier;
 use crate::context::Context;
@@ -61,12 +61,12 @@ impl Notifier {
         };
         let (dialog, is_pending) = (&subscription.dialog, subscription.is_pending());
         let (watcher, presentity) = (dialog.watcher(), dialog.presentity());
-        match cx.gate.standing(watcher, presentity, dialog.package(), subscription.standing()) {
-            Standing::Rejected => {
-                self.propose_subscription_state(cx, id, subscription.epoch, Standing::Rejected)
+        match cx.gate.subscription_state(watcher, presentity, dialog.package(), subscription.state()) {
+            SubscriptionState::Rejected => {
+                self.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Rejected)
             }
-            Standing::Pending if !is_pending => {
-                self.propose_subscription_state(cx, id, subscription.epoch, Standing::Pending)
+            SubscriptionState::Pending if !is_pending => {
+                self.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Pending)
             }
             _ if have_changed => {
                 // Billing may have left the decision to the presentity, which then was made by a rule.

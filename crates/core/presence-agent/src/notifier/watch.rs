@@ -7,7 +7,7 @@ use placement::PresentityKey;
 use presence::compositor::Composed;
 use presence::format::dialog_info::{self, Selector};
 use presence::package;
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 
 use crate::auth::{Authorisation, Decision};
 use crate::context::Context;
@@ -28,17 +28,17 @@ pub(super) fn state(
     dialog: &Dialog,
     addresses: &[PresentityKey],
     presentity: &str,
-    billing: Standing,
+    billing: SubscriptionState,
 ) -> WatchState {
     let decision = match billing {
-        Standing::Active => Decision::Allow,
-        Standing::Pending => Decision::Pending,
+        SubscriptionState::Active => Decision::Allow,
+        SubscriptionState::Pending => Decision::Pending,
         _ => Decision::Deny,
     };
     let billing = Authorisation { decision, addresses: addresses.to_vec(), ..Authorisation::default() };
     match cx.gate.admit(dialog.watcher(), presentity, dialog.package(), &billing) {
-        Some(Standing::Active) => WatchState::Active(document(cx, dialog, presentity)),
-        Some(Standing::Pending) => WatchState::Pending,
+        Some(SubscriptionState::Active) => WatchState::Active(document(cx, dialog, presentity)),
+        Some(SubscriptionState::Pending) => WatchState::Pending,
         _ => WatchState::Terminated("rejected"),
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
 use presence::package::{Facts, Package, Watcher};
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
@@ -19,7 +19,7 @@ use crate::shard::{Dialog, Ended, Subscription, SubscriptionId};
 #[derive(Debug, Default)]
 pub(super) struct ListWatchers {
     /// The live subscriptions to lists, each with billing's decisions by main address.
-    lists: BTreeMap<SubscriptionId, (Arc<Subscription>, BTreeMap<PresentityKey, Standing>)>,
+    lists: BTreeMap<SubscriptionId, (Arc<Subscription>, BTreeMap<PresentityKey, SubscriptionState>)>,
     index: BTreeSet<(PresentityKey, SubscriptionId)>,
 }
 
@@ -66,12 +66,12 @@ impl ListWatchers {
                     watch.billing(),
                 )
             });
-            let assumed = entries.into_iter().flatten().map(|key| (key, Standing::Active));
+            let assumed = entries.into_iter().flatten().map(|key| (key, SubscriptionState::Active));
             let here = recorded
                 .chain(assumed)
-                .filter(|(key, billing)| *billing != Standing::Rejected && config.holds(key));
+                .filter(|(key, billing)| *billing != SubscriptionState::Rejected && config.holds(key));
             watches.extend(here.map(|(key, billing)| {
-                (key, if subscription.is_pending() { Standing::Pending } else { billing })
+                (key, if subscription.is_pending() { SubscriptionState::Pending } else { billing })
             }));
         }
         let all = before.keys().chain(watches.keys().filter(|key| !before.contains_key(*key)));
@@ -87,7 +87,10 @@ impl ListWatchers {
     }
 
     /// Returns the lists with this presentity, and billing's decision about it in each.
-    fn of(&self, key: &PresentityKey) -> impl Iterator<Item = (SubscriptionId, &Subscription, Standing)> {
+    fn of(
+        &self,
+        key: &PresentityKey,
+    ) -> impl Iterator<Item = (SubscriptionId, &Subscription, SubscriptionState)> {
         let found =
             self.index.range((key.clone(), SubscriptionId(0))..=(key.clone(), SubscriptionId(u64::MAX)));
         found.filter_map(|(key, id)| {
@@ -148,8 +151,8 @@ impl Notifier {
             let (watcher, package) = (subscription.dialog.watcher(), subscription.dialog.package());
             !subscription.is_waiting()
                 || named.insert(watcher)
-                    && cx.gate.standing(watcher, key.as_str(), package, Standing::Pending)
-                        == Standing::Pending
+                    && cx.gate.subscription_state(watcher, key.as_str(), package, SubscriptionState::Pending)
+                        == SubscriptionState::Pending
         });
         let watchers = found.into_iter().map(|Found { id, subscription, is_pending }| Watcher {
             id: id.to_string(),
@@ -174,9 +177,9 @@ impl Notifier {
             plain.map(|(id, subscription)| Found { id, subscription, is_pending: subscription.is_pending() });
         let listed = self.lists.watchers().of(key).filter_map(|(id, subscription, billing)| {
             let dialog = &subscription.dialog;
-            let standing = cx.gate.standing(dialog.watcher(), key.as_str(), dialog.package(), billing);
-            let is_pending = standing == Standing::Pending || subscription.is_pending();
-            (standing != Standing::Rejected).then_some(Found { id, subscription, is_pending })
+            let state = cx.gate.subscription_state(dialog.watcher(), key.as_str(), dialog.package(), billing);
+            let is_pending = state == SubscriptionState::Pending || subscription.is_pending();
+            (state != SubscriptionState::Rejected).then_some(Found { id, subscription, is_pending })
         });
         plain.chain(listed).collect()
     }

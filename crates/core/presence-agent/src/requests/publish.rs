@@ -105,7 +105,7 @@ impl PublishRequest {
             document: if self.expires == 0 { Bytes::new() } else { document() },
             expires: self.expires,
             source: client.source.clone(),
-            said: summary::encode(&self.summary),
+            summary: summary::encode(&self.summary),
             call,
             cseq,
             ..v1::Publish::default()

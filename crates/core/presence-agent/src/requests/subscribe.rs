@@ -7,7 +7,7 @@ use presence::format::feature_event::FeatureChange;
 use presence::package::{self, Package};
 use presence::position::Position;
 use presence::repeat::RequestId;
-use proto::v1::{self, Standing};
+use proto::v1::{self, SubscriptionState};
 use sip::header::Contacts;
 use sip::{Checked, FlowToken, Message, Name, Scheme, Secret, uri};
 
@@ -76,7 +76,7 @@ pub(crate) struct Parties {
 /// What billing granted. The default leaves a dialog unchanged.
 #[derive(Debug, Default)]
 pub(crate) struct Grant {
-    pub standing: Standing,
+    pub state: SubscriptionState,
     /// The longest lifetime in seconds; 0 is unlimited.
     pub max_expires: u32,
     /// The most subscriptions of the watcher; 0 is unlimited.
@@ -243,7 +243,7 @@ impl SubscribeRequest {
 
     /// Returns whether the watcher waits for approval.
     pub fn is_pending(&self) -> bool {
-        self.grant.standing == Standing::Pending
+        self.grant.state == SubscriptionState::Pending
     }
 
     /// Returns the address to which NOTIFYs are sent.
@@ -288,7 +288,7 @@ impl SubscribeRequest {
             owner: owner.0,
             in_dialog: self.kind == SubscribeKind::InDialog,
             max_expires: self.grant.max_expires,
-            standing: self.grant.standing.into(),
+            state: self.grant.state.into(),
             max_subscriptions: self.grant.max_subscriptions,
             is_informed: self.known_state.is_some(),
             extensions: (level.has(Capability::Watches)
@@ -303,10 +303,10 @@ impl SubscribeRequest {
 
 impl Grant {
     /// `max`: the number of subscriptions if billing sets none.
-    pub fn new(standing: Standing, authorisation: &Authorisation, max: u32) -> Grant {
+    pub fn new(state: SubscriptionState, authorisation: &Authorisation, max: u32) -> Grant {
         let Authorisation { max_expires, max_subscriptions, ref tenant, .. } = *authorisation;
         let max_subscriptions = if max_subscriptions == 0 { max } else { max_subscriptions };
-        Grant { standing, max_expires, max_subscriptions, tenant: tenant.clone() }
+        Grant { state, max_expires, max_subscriptions, tenant: tenant.clone() }
     }
 }
 
@@ -357,7 +357,7 @@ mod tests {
     fn without_a_number_of_billing_the_configured_number_of_subscriptions_applies() {
         let limits = [(0, 10_000), (7, 10_000), (20_000, 10_000), (0, 0)].map(|(billing, max)| {
             let authorisation = Authorisation { max_subscriptions: billing, ..Authorisation::allowed() };
-            Grant::new(Standing::Active, &authorisation, max).max_subscriptions
+            Grant::new(SubscriptionState::Active, &authorisation, max).max_subscriptions
         });
 
         assert_eq!(limits, [10_000, 7, 20_000, 0]);

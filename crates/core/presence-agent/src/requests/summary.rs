@@ -24,7 +24,7 @@ pub(crate) fn with_history(mut command: Kind, keep: u32) -> Kind {
             source.keep = keep;
             // The history has changes of the status only.
             if !source.document.is_empty() && source.event.is_empty() {
-                source.said = encode(&summarize(&source.document));
+                source.summary = encode(&summarize(&source.document));
             }
         }
         _ => {}
@@ -34,7 +34,7 @@ pub(crate) fn with_history(mut command: Kind, keep: u32) -> Kind {
 
 /// Returns the summary as a command carries it.
 pub(crate) fn encode(summary: &DocumentSummary) -> Bytes {
-    let record = v1::Said {
+    let record = v1::StatusSummary {
         status: summary.status.map(Status::name).unwrap_or_default().to_owned(),
         open: summary.basic.map(|basic| basic == Basic::Open),
         activities: summary.activities.iter().take(ACTIVITIES).cloned().collect(),
@@ -47,9 +47,9 @@ pub(crate) fn encode(summary: &DocumentSummary) -> Bytes {
 mod tests {
     use super::*;
 
-    fn kept(command: Kind) -> v1::Said {
+    fn kept(command: Kind) -> v1::StatusSummary {
         match with_history(command, 60) {
-            Kind::SetSource(source) => v1::Said::decode(source.said).unwrap(),
+            Kind::SetSource(source) => v1::StatusSummary::decode(source.summary).unwrap(),
             other => panic!("not a source: {other:?}"),
         }
     }
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn a_removal_has_an_empty_summary() {
-        assert_eq!(kept(Kind::SetSource(v1::SetSource::default())), v1::Said::default());
+        assert_eq!(kept(Kind::SetSource(v1::SetSource::default())), v1::StatusSummary::default());
     }
 
     #[test]
@@ -77,7 +77,7 @@ mod tests {
             activities: vec!["away".into(); 9],
             ..DocumentSummary::default()
         };
-        let kept = |note| v1::Said::decode(encode(&summary(note))).unwrap();
+        let kept = |note| v1::StatusSummary::decode(encode(&summary(note))).unwrap();
 
         assert_eq!((kept("ä".repeat(200)).note.len(), kept("ä".repeat(200)).activities.len()), (256, 8));
         assert_eq!(kept(format!("x{}", "ä".repeat(200))).note.len(), 255);

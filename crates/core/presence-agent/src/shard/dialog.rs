@@ -7,7 +7,7 @@ use std::sync::Arc;
 use presence::package;
 use presence::repeat::RequestId;
 use presence::time::Lifetime;
-use proto::v1::{self, Standing};
+use proto::v1::{self, SubscriptionState};
 
 use super::Level;
 use super::dialog_extensions;
@@ -33,7 +33,7 @@ pub struct Numbers {
     pub request: RequestId,
     pub cseq: u32,
     pub lifetime: Lifetime,
-    pub standing: Standing,
+    pub state: SubscriptionState,
 }
 
 /// Where each value ends, in the order of the text. Between two values is the text that separates them in a NOTIFY.
@@ -74,7 +74,7 @@ impl Dialog {
             request: RequestId::recorded(&request.repeat_key),
             cseq: request.cseq,
             lifetime: Lifetime(request.expires),
-            standing: request.standing(),
+            state: request.state(),
         };
         let (routes, shared) = (Routes::new(&fields.route_set), SharedHeaders::new(fields.shared));
         Dialog::made_of(&fields, Arc::new(routes), Arc::new(shared), numbers)
@@ -117,12 +117,12 @@ impl Dialog {
     /// Returns the dialog after a request in it. Values that the request does not repeat are kept. `None` if the
     /// result is too long.
     pub(super) fn refreshed(&self, requested: Dialog) -> Option<Dialog> {
-        let mut numbers = Numbers { standing: self.numbers.standing, ..requested.numbers };
+        let mut numbers = Numbers { state: self.numbers.state, ..requested.numbers };
         // A node without the dialog has authorised the presentity in To, which may be another one.
-        let is_authorised = requested.numbers.standing != Standing::Unspecified
+        let is_authorised = requested.numbers.state != SubscriptionState::Unspecified
             && requested.presentity() == self.presentity();
         if is_authorised {
-            numbers.standing = requested.numbers.standing;
+            numbers.state = requested.numbers.state;
         }
         let extensions = self.refreshed_extensions(&requested);
         // Most refreshes repeat the previous request.
@@ -212,7 +212,7 @@ impl Dialog {
             repeat_key: self.numbers.request.record().into(),
             cseq: self.numbers.cseq,
             expires: self.numbers.lifetime.0,
-            standing: self.numbers.standing.into(),
+            state: self.numbers.state.into(),
             extensions: self.shared.extensions.as_deref().cloned(),
             ..v1::Subscribe::default()
         };
@@ -419,7 +419,7 @@ mod tests {
             repeat_key: vec![7; 16].into(),
             cseq: 3,
             expires: 600,
-            standing: Standing::Active.into(),
+            state: SubscriptionState::Active.into(),
             ..v1::Subscribe::default()
         };
         requested.write(&mut request, Level::SECOND);
@@ -452,18 +452,18 @@ mod tests {
         let moved = DialogFields { remote_target: "sip:bob@192.0.2.8", shared, route_set, ..requested() };
         for (routed, judged) in [(true, true), (true, false), (false, true), (false, false)] {
             let (mut new, mut expected) = (moved.clone(), moved.clone());
-            let (mut standing, mut kept) = (Standing::Pending, Standing::Pending);
+            let (mut state, mut kept) = (SubscriptionState::Pending, SubscriptionState::Pending);
             if !routed {
                 new.route_set.clear();
                 (expected.route_set, expected.shared.contact) =
                     (requested().route_set, requested().shared.contact);
             }
             if !judged {
-                (standing, kept) = (Standing::Unspecified, Standing::Active);
+                (state, kept) = (SubscriptionState::Unspecified, SubscriptionState::Active);
                 expected.shared.tenant = requested().shared.tenant;
             }
-            let new = v1::Subscribe { cseq: 4, standing: standing.into(), ..request(&new) };
-            let expected = v1::Subscribe { cseq: 4, standing: kept.into(), ..request(&expected) };
+            let new = v1::Subscribe { cseq: 4, state: state.into(), ..request(&new) };
+            let expected = v1::Subscribe { cseq: 4, state: kept.into(), ..request(&expected) };
             let refreshed = held.refreshed(Dialog::of(&new).unwrap()).unwrap();
             assert_eq!(refreshed.record(Level::SECOND), expected, "routed {routed}, judged {judged}");
         }

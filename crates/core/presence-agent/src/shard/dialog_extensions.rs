@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use presence::format::dialog_info::Selector;
 use presence::format::resource_lists::{self, Entry, MAX_BYTES, MAX_ENTRIES};
-use proto::v1::{self, Standing};
+use proto::v1::{self, SubscriptionState};
 
 use super::presentity::own;
 use super::{Dialog, IN_EXTENSIONS};
@@ -73,8 +73,10 @@ impl Dialog {
     pub(super) fn set_watches(&mut self, changes: Vec<v1::Watch>) -> bool {
         let all = self.watches().iter().cloned().chain(changes);
         let by_entry: BTreeMap<_, _> = all.map(|watch| (watch.entry.clone(), watch)).collect();
-        let watches: Vec<_> =
-            by_entry.into_values().filter(|watch| watch.billing() != Standing::Unspecified).collect();
+        let watches: Vec<_> = by_entry
+            .into_values()
+            .filter(|watch| watch.billing() != SubscriptionState::Unspecified)
+            .collect();
         let fits = watches.len() <= MAX_ENTRIES;
         if fits {
             Arc::make_mut(Arc::make_mut(&mut self.shared).extensions.get_or_insert_default()).watches =

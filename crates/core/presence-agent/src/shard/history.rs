@@ -52,7 +52,8 @@ pub struct SourceEvent {
 
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum SourceEventKind {
-    /// A [`v1::Said`] as encoded in the command: builds may decode it differently, but must store the same.
+    /// A [`v1::StatusSummary`] as encoded in the command: builds may decode it differently, but must store
+    /// the same bytes.
     Published(Box<[u8]>),
     Removed,
     Expired,
@@ -168,7 +169,7 @@ impl SourceEvent {
         let kind = if source.document.is_empty() {
             SourceEventKind::Removed
         } else {
-            SourceEventKind::published(&source.said)
+            SourceEventKind::published(&source.summary)
         };
         SourceEvent { source: source.source.as_str().into(), kind }
     }
@@ -178,15 +179,17 @@ impl SourceEvent {
         let kind = match (publish.expires, publish.document.is_empty()) {
             (0, _) => SourceEventKind::Removed,
             (_, true) => return None,
-            (_, false) => SourceEventKind::published(&publish.said),
+            (_, false) => SourceEventKind::published(&publish.summary),
         };
         Some(SourceEvent { source: phone(&publish.source), kind })
     }
 
     /// Returns the summary of the published state, if there is one.
-    pub fn summary(&self) -> Option<v1::Said> {
+    pub fn summary(&self) -> Option<v1::StatusSummary> {
         match &self.kind {
-            SourceEventKind::Published(summary) => Some(v1::Said::decode(&**summary).unwrap_or_default()),
+            SourceEventKind::Published(summary) => {
+                Some(v1::StatusSummary::decode(&**summary).unwrap_or_default())
+            }
             SourceEventKind::Removed | SourceEventKind::Expired => None,
         }
     }
@@ -218,17 +221,17 @@ impl History {
                 position: change.position.0,
                 at: change.at.0,
                 kept_until: change.kept_until.begin().0,
-                deed: event as u32,
+                action: event as u32,
             });
         }
-        record.deeds = events.into_iter().map(|event| event_record(event)).collect();
+        record.actions = events.into_iter().map(|event| event_record(event)).collect();
         record.keep = self.keep.0;
     }
 
-    pub(super) fn read(keep: u32, changes: Vec<v1::ChangeRecord>, events: Vec<v1::DeedRecord>) -> History {
+    pub(super) fn read(keep: u32, changes: Vec<v1::ChangeRecord>, events: Vec<v1::ActionRecord>) -> History {
         let events: Vec<_> = events.into_iter().map(event).map(Arc::new).collect();
         let change = |change: v1::ChangeRecord| {
-            let event = events.get(change.deed as usize)?.clone();
+            let event = events.get(change.action as usize)?.clone();
             Some(HistoryEntry {
                 position: Position(change.position),
                 at: Timestamp(change.at),
@@ -241,20 +244,20 @@ impl History {
     }
 }
 
-fn event_record(event: &SourceEvent) -> v1::DeedRecord {
-    let (kind, said) = match &event.kind {
-        SourceEventKind::Published(summary) => (v1::DeedKind::Said, Bytes::copy_from_slice(summary)),
-        SourceEventKind::Removed => (v1::DeedKind::Removed, Bytes::new()),
-        SourceEventKind::Expired => (v1::DeedKind::Expired, Bytes::new()),
+fn event_record(event: &SourceEvent) -> v1::ActionRecord {
+    let (kind, summary) = match &event.kind {
+        SourceEventKind::Published(summary) => (v1::ActionKind::Set, Bytes::copy_from_slice(summary)),
+        SourceEventKind::Removed => (v1::ActionKind::Removed, Bytes::new()),
+        SourceEventKind::Expired => (v1::ActionKind::Expired, Bytes::new()),
     };
-    v1::DeedRecord { source: event.source.to_string(), kind: kind.into(), said }
+    v1::ActionRecord { source: event.source.to_string(), kind: kind.into(), summary }
 }
 
-fn event(record: v1::DeedRecord) -> SourceEvent {
+fn event(record: v1::ActionRecord) -> SourceEvent {
     let kind = match record.kind() {
-        v1::DeedKind::Said => SourceEventKind::Published((&*record.said).into()),
-        v1::DeedKind::Removed => SourceEventKind::Removed,
-        v1::DeedKind::Expired => SourceEventKind::Expired,
+        v1::ActionKind::Set => SourceEventKind::Published((&*record.summary).into()),
+        v1::ActionKind::Removed => SourceEventKind::Removed,
+        v1::ActionKind::Expired => SourceEventKind::Expired,
     };
     SourceEvent { source: record.source.into(), kind }
 }

@@ -230,7 +230,7 @@ impl Shard {
             }
             Kind::Subscribe(subscribe) => self.subscribe(subscribe, moment),
             Kind::EndSubscription(end) => self.end_subscription(SubscriptionId(end.id), end.epoch, moment),
-            Kind::Judge(judge) => self.set_subscription_state(&judge, moment),
+            Kind::SetSubscriptionState(command) => self.set_subscription_state(&command, moment),
             Kind::SetWatches(set) => self.set_watches(set),
             Kind::RaiseEpoch(raise) => self.raise_epoch(SubscriptionId(raise.id), raise.epoch),
             Kind::Expire(expire) if self.is_outdated(expire.term) => Applied::done(),

@@ -281,7 +281,7 @@ pub(super) fn restore_presentity(presentity: &mut Presentity, record: v1::Presen
         presentity.documents.restore(held.name, &held.document, Position(held.position));
     }
     presentity.publications = record.publications.into_iter().map(publication).collect();
-    presentity.history = History::read(record.keep, record.history, record.deeds);
+    presentity.history = History::read(record.keep, record.history, record.actions);
     presentity.bindings = record.bindings.into_iter().map(binding).collect();
     presentity.sources = record
         .sources

@@ -6,7 +6,7 @@ use std::fmt;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::time::{Lifetime, Timestamp};
-use proto::v1::{self, Standing};
+use proto::v1::{self, SubscriptionState};
 
 use super::{CommandRefusal, Dialog, Moment};
 use crate::mutants::{Mutant, broken};
@@ -124,7 +124,7 @@ impl Subscription {
 
     /// Returns whether the watcher waits for approval.
     pub fn is_pending(&self) -> bool {
-        self.dialog.numbers.standing == Standing::Pending
+        self.dialog.numbers.state == SubscriptionState::Pending
     }
 
     /// Returns whether the watcher may see the presentity's state.
@@ -133,10 +133,10 @@ impl Subscription {
         may_end_with_state && (!self.is_pending() || broken(Mutant::PendingShown))
     }
 
-    pub fn standing(&self) -> Standing {
+    pub fn state(&self) -> SubscriptionState {
         match self.is_pending() {
-            true => Standing::Pending,
-            false => Standing::Active,
+            true => SubscriptionState::Pending,
+            false => SubscriptionState::Active,
         }
     }
 
@@ -161,7 +161,7 @@ impl Subscription {
         let dialog = held.refreshed(requested).ok_or(Self::TOO_LONG)?;
         let moved = !held.is_reached_like(&dialog);
         let expires_at = moment.now + dialog.numbers.lifetime;
-        let is_same = dialog.numbers.standing == held.numbers.standing;
+        let is_same = dialog.numbers.state == held.numbers.state;
         let asked_at = if is_informed && is_same { self.asked_at } else { moment.at };
         let mut new =
             Subscription { dialog, expires_at, asked_at, owner: self.owner, epoch: self.epoch, ended: None };
@@ -178,14 +178,14 @@ impl Subscription {
     }
 
     /// Applies billing's decision. Returns whether it changes anything; the NOTIFY in flight is then outdated.
-    pub(super) fn set_state(&mut self, standing: Standing, moment: Moment) -> bool {
+    pub(super) fn set_state(&mut self, state: SubscriptionState, moment: Moment) -> bool {
         if self.ended.is_some() {
             return false;
         }
-        match standing {
-            Standing::Rejected => self.end(Ended::Rejected, moment),
-            Standing::Active | Standing::Pending if standing != self.standing() => {
-                self.dialog.numbers.standing = standing;
+        match state {
+            SubscriptionState::Rejected => self.end(Ended::Rejected, moment),
+            SubscriptionState::Active | SubscriptionState::Pending if state != self.state() => {
+                self.dialog.numbers.state = state;
                 self.asked_at = moment.at;
             }
             _ => return false,

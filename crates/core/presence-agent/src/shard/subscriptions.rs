@@ -89,12 +89,16 @@ impl Shard {
 
     /// Applies billing's decision on a subscription. In a later epoch it is outdated: the watcher has refreshed or
     /// the owner has changed, and a new authorisation is requested.
-    pub(super) fn set_subscription_state(&mut self, judge: &v1::Judge, moment: Moment) -> Applied {
-        let id = SubscriptionId(judge.id);
-        if self.subscription(id).is_none_or(|held| held.epoch != judge.epoch) {
+    pub(super) fn set_subscription_state(
+        &mut self,
+        command: &v1::SetSubscriptionState,
+        moment: Moment,
+    ) -> Applied {
+        let id = SubscriptionId(command.id);
+        if self.subscription(id).is_none_or(|held| held.epoch != command.epoch) {
             return Applied::done();
         }
-        let changed = self.change_subscription(id, |held| held.set_state(judge.standing(), moment));
+        let changed = self.change_subscription(id, |held| held.set_state(command.state(), moment));
         Applied::done().with((changed == Some(true)).then_some(Effect::SubscriptionStateSet(id)))
     }
 

@@ -14,7 +14,7 @@ use presence::package;
 use presence::position::Position;
 use presence::status::Status;
 use presence::time::Timestamp;
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 use sip::{Instant, Message, ResponseWriter};
 
 use super::rules;
@@ -121,12 +121,12 @@ impl Question {
         // Billing has no say about a caller without an account.
         let (is_outsider, outsider) = (is_foreign || billing.is_unknown, Authorisation::allowed());
         let billing = if billing.is_unknown { &outsider } else { billing };
-        let standing = cx.gate.admit(user, called.as_str(), package::presence(), billing);
+        let state = cx.gate.admit(user, called.as_str(), package::presence(), billing);
         // A user whom a rule restricts could hide their number, and would see more than as a watcher.
         let is_hidden =
             is_outsider && has_rules(cx.shard, &called) && !cx.gate.has_rule_for(user, called.as_str());
-        let watcher =
-            (standing == Some(Standing::Active) && !is_hidden).then_some((user, &billing.addresses[..]));
+        let watcher = (state == Some(SubscriptionState::Active) && !is_hidden)
+            .then_some((user, &billing.addresses[..]));
         let decision = decide(cx, &called, &caller, watcher);
         let is_blocked = is_message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
         cx.outbox.push(match asker {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use placement::{GroupId, PresentityKey, Slot};
-use proto::v1::Standing;
+use proto::v1::SubscriptionState;
 
 use super::stored::Stored;
 use super::{Lists, Place, SOURCE};
@@ -36,7 +36,7 @@ pub(super) struct Question {
     pub subscription: Arc<Subscription>,
     pub addresses: Vec<PresentityKey>,
     /// Each with its main address and billing's decision.
-    pub watches: Vec<(Place, PresentityKey, Standing)>,
+    pub watches: Vec<(Place, PresentityKey, SubscriptionState)>,
 }
 
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl Groups {
         &mut self,
         config: &Config,
         question: &Question,
-        watches: Vec<(Place, PresentityKey, Standing)>,
+        watches: Vec<(Place, PresentityKey, SubscriptionState)>,
     ) {
         let mut questions = BTreeMap::new();
         for watch in watches {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1::command::Kind;
-use proto::v1::{self, Standing};
+use proto::v1::{self, SubscriptionState};
 use sip::Instant;
 
 use super::{List, Lists, Place, Queue};
@@ -24,7 +24,7 @@ pub(super) struct Decision {
     /// The address under which the state of the presentity is stored.
     pub main: PresentityKey,
     /// The rules of the presentity apply on top of it.
-    pub billing: Standing,
+    pub billing: SubscriptionState,
     /// No account has the address.
     pub is_unknown: bool,
 }
@@ -102,7 +102,7 @@ impl Lists {
         self.turns.open -= 1;
         if let Some(list) = self.lists.get_mut(&id).filter(|list| list.generation == generation) {
             list.rights.open -= 1;
-            match cx.gate.billing_standing(answer) {
+            match cx.gate.billing_state(answer) {
                 Some(billing) => {
                     list.rights.pauses = 0;
                     list.addresses.clone_from(&answer.addresses);
@@ -167,7 +167,8 @@ impl Lists {
         let Some(place) = place else { return };
         let (dialog, key) = (&list.subscription.dialog, &list.watches[usize::from(place)].entry.key);
         if !cx.gate.may_reach(dialog.watcher(), key.domain()) || !cx.config.serves(key.domain()) {
-            let decision = Decision { main: key.clone(), billing: Standing::Rejected, is_unknown: false };
+            let decision =
+                Decision { main: key.clone(), billing: SubscriptionState::Rejected, is_unknown: false };
             self.decide(id, place, decision);
             return self.record(cx, id);
         }

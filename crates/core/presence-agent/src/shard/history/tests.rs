@@ -69,7 +69,7 @@ fn describe(event: &SourceEvent) -> String {
 }
 
 fn summary(status: &str) -> Bytes {
-    v1::Said { status: status.into(), ..v1::Said::default() }.encode_to_vec().into()
+    v1::StatusSummary { status: status.into(), ..v1::StatusSummary::default() }.encode_to_vec().into()
 }
 
 fn source(number: u64, name: &str, status: &str) -> v1::SetSource {
@@ -78,7 +78,7 @@ fn source(number: u64, name: &str, status: &str) -> v1::SetSource {
         source: name.into(),
         document: status.to_owned().into(),
         repeat_key: repeat_key(number),
-        said: summary(status),
+        summary: summary(status),
         keep: DAY,
         ..v1::SetSource::default()
     }
@@ -97,7 +97,7 @@ fn publish(number: u64, if_match: &str, status: &str, expires: u32) -> v1::Publi
         document: status.to_owned().into(),
         expires,
         source: "192.0.2.7:5060".into(),
-        said: summary(status),
+        summary: summary(status),
         keep: DAY,
         ..v1::Publish::default()
     }

@@ -2,12 +2,12 @@
 
 use super::*;
 
-fn judge(epoch: u32, standing: v1::Standing) -> Kind {
-    Kind::Judge(v1::Judge { id: id(), epoch, standing: standing.into() })
+fn set_state(epoch: u32, state: v1::SubscriptionState) -> Kind {
+    Kind::SetSubscriptionState(v1::SetSubscriptionState { id: id(), epoch, state: state.into() })
 }
 
 fn pending() -> v1::Subscribe {
-    v1::Subscribe { standing: v1::Standing::Pending.into(), ..subscribe(1, 1, 600, 1) }
+    v1::Subscribe { state: v1::SubscriptionState::Pending.into(), ..subscribe(1, 1, 600, 1) }
 }
 
 #[test]
@@ -17,7 +17,7 @@ fn a_pending_watcher_gets_notifys_only_for_its_own_requests() {
     shard.apply(publish(1, "", "open", 600), at(2), Timestamp(0));
     let waiting = shard.due_position(only_subscription(&shard));
 
-    let approved = shard.apply(judge(1, v1::Standing::Active), at(3), Timestamp(0));
+    let approved = shard.apply(set_state(1, v1::SubscriptionState::Active), at(3), Timestamp(0));
 
     let held = only_subscription(&shard);
     assert_eq!((waiting, shard.due_position(held)), (at(1), at(3)));
@@ -30,7 +30,7 @@ fn a_rejected_subscription_gets_a_final_notify_without_the_state() {
     let mut shard = Shard::default();
     shard.apply(Kind::Subscribe(subscribe(1, 1, 600, 1)), at(1), Timestamp(0));
 
-    shard.apply(judge(1, v1::Standing::Rejected), at(2), Timestamp(0));
+    shard.apply(set_state(1, v1::SubscriptionState::Rejected), at(2), Timestamp(0));
     let refresh = shard.apply(Kind::Subscribe(subscribe(2, 2, 600, 1)), at(3), Timestamp(0));
 
     let held = only_subscription(&shard);
@@ -47,8 +47,8 @@ fn a_decision_on_an_older_epoch_or_without_a_change_has_no_effect() {
     shard.apply(Kind::Subscribe(subscribe(1, 1, 600, 1)), at(1), Timestamp(0));
     shard.apply(Kind::Subscribe(subscribe(2, 2, 600, 3)), at(2), Timestamp(0));
 
-    let late = shard.apply(judge(1, v1::Standing::Rejected), at(3), Timestamp(0));
-    let same = shard.apply(judge(2, v1::Standing::Active), at(4), Timestamp(0));
+    let late = shard.apply(set_state(1, v1::SubscriptionState::Rejected), at(3), Timestamp(0));
+    let same = shard.apply(set_state(2, v1::SubscriptionState::Active), at(4), Timestamp(0));
 
     assert_eq!((late.effects, same.effects), (vec![], vec![]));
     assert_eq!((only_subscription(&shard).ended, only_subscription(&shard).epoch), (None, 2));
@@ -61,7 +61,7 @@ fn a_refresh_keeps_the_state_of_the_authorisation_unless_it_brings_another() {
     shard.apply(Kind::Subscribe(subscribe(2, 2, 600, 1)), at(2), Timestamp(0));
     let kept = (only_subscription(&shard).is_pending(), only_subscription(&shard).epoch);
 
-    let active = v1::Subscribe { standing: v1::Standing::Active.into(), ..subscribe(3, 3, 600, 1) };
+    let active = v1::Subscribe { state: v1::SubscriptionState::Active.into(), ..subscribe(3, 3, 600, 1) };
     shard.apply(Kind::Subscribe(active), at(3), Timestamp(0));
 
     assert_eq!(kept, (true, 1));
@@ -98,10 +98,10 @@ fn at_its_limit_a_watcher_keeps_its_subscriptions_and_gets_no_new_one() {
 fn ended_expired_and_rejected_subscriptions_do_not_count() {
     // The second epoch, because another node has taken over.
     let tag = format!("{}-1", local_tag());
-    let (id, epoch, standing) = (SubscriptionId::of(&tag).unwrap().0, 2, v1::Standing::Rejected.into());
+    let (id, epoch, state) = (SubscriptionId::of(&tag).unwrap().0, 2, v1::SubscriptionState::Rejected.into());
     for end in [
         Kind::EndSubscription(v1::EndSubscription { id, epoch }),
-        Kind::Judge(v1::Judge { id, epoch, standing }),
+        Kind::SetSubscriptionState(v1::SetSubscriptionState { id, epoch, state }),
         Kind::Expire(v1::Expire { upto: 600_000, term: 0 }),
     ] {
         let mut shard = booted(&[1, 2]);
