@@ -3,8 +3,8 @@
 //! A backup is one file (`format`): the directory, and for each presence group a snapshot at a position of its log.
 //! Any manager writes it (`take`) from the same snapshots that it writes for itself, so a backup costs the service as
 //! much as a snapshot. It contains every change that was acknowledged before it was requested. The groups are at
-//! different positions; that is harmless, since no group depends on another, except while names move that the first
-//! release stored as they were typed.
+//! different positions; that is harmless, since no group depends on another, except while names move that level 1
+//! stored as they were typed.
 //!
 //! `restore` writes the data folder of one manager, the only founder of a new cluster: an identity, an initial
 //! directory with this member only, and the snapshots. At its start it completes the bootstrap like any founder; the

@@ -223,14 +223,14 @@ impl Batcher {
         Batcher { usual, waiting: None }
     }
 
-    /// Records that an entry with `commands` commands is applied, `took` after it was made, while `held` others wait.
+    /// Records that an entry with `commands` commands is applied, `took` after it was made, while `gathered` others wait.
     pub fn applied(&mut self, commands: usize, gathered: usize, took: Duration, now: Instant) {
         let enough = gathered + commands;
         let wait = (took * TIMES_LAST).min(EACH * enough as u32).min(LONGEST).max(self.usual);
         self.waiting = (commands > 1).then_some(Gathering { enough, until: now + wait });
     }
 
-    /// Returns until when an entry with `held` commands must wait; `None` if it need not.
+    /// Returns until when an entry with `gathered` commands must wait; `None` if it need not.
     pub fn until(&self, gathered: usize, now: Instant) -> Option<Instant> {
         let waiting = self.waiting.as_ref()?;
         (gathered < waiting.enough && now < waiting.until).then_some(waiting.until)

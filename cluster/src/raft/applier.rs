@@ -80,7 +80,7 @@ pub struct SnapshotBuilder {
     proposals: Arc<Proposals>,
     snapshots: Arc<Snapshots>,
     position: Position,
-    picture: oneshot::Receiver<SnapshotChunks>,
+    capture: oneshot::Receiver<SnapshotChunks>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -254,7 +254,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
 
     /// Requests the capture here, between two entries; the builder waits for it in parallel.
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        let (reply, picture) = events::capture();
+        let (reply, capture) = events::capture();
         self.since_snapshot = Tail::default();
         // If the consumer has ended, the reply is dropped with the event, and the builder fails.
         let _ = self.events.send(Event::Capture(reply)).await;
@@ -262,7 +262,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
             proposals: self.proposals.clone(),
             snapshots: self.snapshots.clone(),
             position: self.position.clone(),
-            picture,
+            capture,
         }
     }
 
@@ -333,7 +333,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
 impl SnapshotBuilder {
     async fn build(&mut self) -> Result<Snapshot, NotBuilt> {
-        let chunks = (&mut self.picture).await.map_err(|_| NotBuilt::NoSnapshot)?;
+        let chunks = (&mut self.capture).await.map_err(|_| NotBuilt::NoSnapshot)?;
         let (snapshots, header) = (self.snapshots.clone(), self.position.header(self.proposals.group.0));
         let (done, written) = oneshot::channel();
         let write = move || {

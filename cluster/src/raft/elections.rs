@@ -38,7 +38,7 @@ pub struct Elections {
     watch: watch::Receiver<RaftServerMetrics<u64, EmptyNode>>,
     agreed: mpsc::Receiver<(u64, NodeId)>,
     sender: mpsc::Sender<(u64, NodeId)>,
-    held_lease: bool,
+    had_lease: bool,
 }
 
 impl Elections {
@@ -59,7 +59,7 @@ impl Elections {
             answer_wait: timings.answer_wait(),
             agreed,
             sender,
-            held_lease: false,
+            had_lease: false,
         }
     }
 
@@ -128,10 +128,10 @@ impl Elections {
     /// Counts a lease that has ended. Returns when the present one will end.
     fn watch_lease(&mut self) -> Instant {
         let until = self.leader_state.lease_until(u64::MAX);
-        if self.held_lease && until.is_none() {
+        if self.had_lease && until.is_none() {
             self.metrics.leases_lost.increment(1);
         }
-        self.held_lease = until.is_some();
+        self.had_lease = until.is_some();
         until.unwrap_or_else(|| Instant::now() + self.answer_wait)
     }
 }

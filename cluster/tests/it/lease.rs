@@ -33,9 +33,9 @@ fn an_isolated_leader_has_no_lease_when_the_others_elect() {
         cluster.relays().cut(leader, other);
     }
     until("another leader", || others.iter().any(|at| cluster.group(*at, GROUP).is_leader()));
-    let (held, leads) = (holds_lease(leader), cluster.group(leader, GROUP).is_leader());
+    let (has_lease, leads) = (holds_lease(leader), cluster.group(leader, GROUP).is_leader());
 
-    assert!(!held, "two leaders could give the same thing away");
+    assert!(!has_lease, "two leaders could give the same thing away");
     assert!(leads, "it cannot know");
     until("the leases of the others", || others.iter().all(|at| holds_lease(*at)));
     for other in others {
@@ -89,11 +89,11 @@ fn a_resumed_node_gets_no_lease_from_old_messages_in_its_sockets() {
     // No other node runs that could send newer messages.
     cluster.propose(paused, GROUP, 0..1);
     let ledger = cluster.ledger(paused, GROUP);
-    let mut held = false;
+    let mut had_lease = false;
     until("a fate", || {
-        held |= holds_lease();
+        had_lease |= holds_lease();
         ledger.page().outcomes.contains_key(&0)
     });
-    assert!(!held);
+    assert!(!had_lease);
     drop(others);
 }

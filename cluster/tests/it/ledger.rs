@@ -19,11 +19,11 @@ pub struct Ledger {
     page: Mutex<Page>,
     changed: Condvar,
     /// The consumer reads no events while this is locked.
-    held: watch::Sender<()>,
+    pauses: watch::Sender<()>,
 }
 
 /// Stops a consumer until it is dropped.
-pub struct Held {
+pub struct Pause {
     _wait: watch::Receiver<()>,
 }
 
@@ -51,8 +51,8 @@ pub enum Outcome {
 }
 
 impl Ledger {
-    pub fn hold(&self) -> Held {
-        Held { _wait: self.held.subscribe() }
+    pub fn hold(&self) -> Pause {
+        Pause { _wait: self.pauses.subscribe() }
     }
 
     pub fn page(&self) -> Page {
@@ -87,7 +87,7 @@ impl Page {
 /// Records the events of a group until it stops.
 pub async fn record_events(group: Group, mut events: GroupEvents, ledger: Arc<Ledger>) {
     while let Some(event) = events.next().await {
-        ledger.held.closed().await;
+        ledger.pauses.closed().await;
         let mut page = ledger.page.lock();
         match event {
             Event::Committed(entry) => {

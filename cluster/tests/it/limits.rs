@@ -44,10 +44,10 @@ fn proposals_wait_for_a_leader() {
 fn a_command_larger_than_an_entry_fails_and_the_largest_one_is_committed() {
     let cluster = Cluster::start(1, patient());
     let group = cluster.group(0, GROUP);
-    let most = patient().entry_bytes;
+    let max = patient().entry_bytes;
 
-    group.propose(1, Bytes::from(vec![b'a'; most + 1])).unwrap();
-    group.propose(2, Bytes::from(vec![b'b'; most])).unwrap();
+    group.propose(1, Bytes::from(vec![b'a'; max + 1])).unwrap();
+    group.propose(2, Bytes::from(vec![b'b'; max])).unwrap();
 
     let page = cluster.ledger(0, GROUP).until_outcomes(1..3);
     assert_eq!((&page.outcomes[&1], &page.outcomes[&2]), (&vec![Outcome::Failed], &vec![Outcome::Committed]));

@@ -44,9 +44,9 @@ impl Relays {
             let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
             let address = listener.local_addr().unwrap();
             let (cut, watch) = watch::channel(false);
-            let (holds_answers, held) = watch::channel(false);
+            let (holds_answers, withholds) = watch::channel(false);
             let sent = Arc::<AtomicU64>::default();
-            runtime.spawn(relay(listener, places[to], watch, held, delay.clone(), sent.clone()));
+            runtime.spawn(relay(listener, places[to], watch, withholds, delay.clone(), sent.clone()));
             ((from, to), Relay { address, cut, holds_answers, sent })
         });
         Relays { relays: relays.collect(), delay, _runtime: runtime }

@@ -36,7 +36,7 @@ fn a_follower_without_room_is_not_sent_the_same_entries_again_and_again() {
     let cluster = Cluster::start_wired(1, each_its_entry);
     let leader = cluster.leader(GROUP);
     let (group, follower) = (cluster.group(leader, GROUP), (leader + 1) % 3);
-    let held = cluster.ledger(follower, GROUP).hold();
+    let pause = cluster.ledger(follower, GROUP).hold();
     let propose = |tickets: std::ops::Range<u64>| {
         for ticket in tickets.clone() {
             let command = Bytes::from(format!("{ticket:01000}"));
@@ -54,7 +54,7 @@ fn a_follower_without_room_is_not_sent_the_same_entries_again_and_again() {
 
     println!("{sent} bytes in {:?} for {} entries of 1 kB", started.elapsed(), lag());
     assert!(sent < 200_000, "{sent} bytes");
-    drop(held);
+    drop(pause);
     cluster.ledger(follower, GROUP).until("every command", |page| page.state.len() == 1_500);
 }
 

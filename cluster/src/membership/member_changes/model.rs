@@ -254,9 +254,9 @@ impl World {
     /// Elects a voter, which may lack what the last leader had not committed.
     fn elect(&mut self) {
         let group = self.draw(2) as usize;
-        let held = self.groups[group].clone();
-        let overruled = held.before.clone().filter(|_| self.random.one_in(2));
-        let (voters, learners) = overruled.clone().unwrap_or((held.voters, held.learners));
+        let current = self.groups[group].clone();
+        let overruled = current.before.clone().filter(|_| self.random.one_in(2));
+        let (voters, learners) = overruled.clone().unwrap_or((current.voters, current.learners));
         if !voters.iter().all(|set| self.is_majority(set)) {
             return;
         }

@@ -27,7 +27,7 @@ struct State {
     synced: DiskContent,
     fault: Fault,
     /// Writes whose sync a fault delays.
-    held: Vec<Write>,
+    delayed: Vec<Write>,
     /// The synced content after each batch, of this run and the one before.
     past: VecDeque<DiskContent>,
     batches: u64,
@@ -224,13 +224,13 @@ impl State {
             },
             Write::Remove(_) => self.fault != Fault::AcknowledgesBeforeSync,
         });
-        let held = match self.fault {
+        let delayed = match self.fault {
             Fault::LosesVotes => Vec::new(),
-            _ => std::mem::take(&mut self.held),
+            _ => std::mem::take(&mut self.delayed),
         };
-        perform(&mut self.synced, &held);
+        perform(&mut self.synced, &delayed);
         perform(&mut self.synced, &now);
-        self.held.extend(later);
+        self.delayed.extend(later);
         self.past.push_back(self.synced.clone());
         if self.past.len() > PAST {
             self.past.pop_front();

@@ -30,10 +30,10 @@ pub const GROUPS: usize = 3;
 
 pub struct NodeRun {
     rounds: WriterLoop,
-    groups: Vec<Held>,
+    groups: Vec<GroupRun>,
 }
 
-struct Held {
+struct GroupRun {
     log: GroupLog,
     ledger: Ledger,
     waiting: VecDeque<Waiting>,
@@ -99,7 +99,7 @@ impl NodeRun {
             ledger.check(&found)?;
             ledger.settle(found);
             log.sweep().now_or_never().expect("the queue has room").expect("the disk can be read");
-            groups.push(Held { log, ledger, waiting: VecDeque::new() });
+            groups.push(GroupRun { log, ledger, waiting: VecDeque::new() });
         }
         Ok(NodeRun { rounds, groups })
     }
@@ -107,9 +107,9 @@ impl NodeRun {
     pub fn run_steps(&mut self, steps: u64, random: &mut SeededRandom) -> End {
         for _ in 0..steps {
             let at = random.position(self.groups.len());
-            let held = &mut self.groups[at];
-            match held.waiting.back().is_none_or(|last| last.may_be_followed) && !random.one_in(3) {
-                true => held.ask(random),
+            let group = &mut self.groups[at];
+            match group.waiting.back().is_none_or(|last| last.may_be_followed) && !random.one_in(3) {
+                true => group.ask(random),
                 false => _ = self.rounds.run_round(None),
             }
             if self.listen() == End::StartRefusal {
@@ -121,37 +121,37 @@ impl NodeRun {
 
     /// Requests one more operation of each group. Returns how many succeeded.
     pub fn try_each(&mut self, random: &mut SeededRandom) -> usize {
-        for held in &mut self.groups {
-            held.waiting.clear();
-            held.ask(random);
+        for group in &mut self.groups {
+            group.waiting.clear();
+            group.ask(random);
         }
         _ = self.rounds.run_round(None);
-        let waiting = self.groups.iter_mut().flat_map(|held| held.waiting.iter_mut());
+        let waiting = self.groups.iter_mut().flat_map(|group| group.waiting.iter_mut());
         waiting.map(Waiting::poll).filter(|granted| *granted == Some(true)).count()
     }
 
     /// Returns what the next run is checked against.
     pub fn end(self) -> Vec<Ledger> {
-        self.groups.into_iter().map(|held| held.ledger).collect()
+        self.groups.into_iter().map(|group| group.ledger).collect()
     }
 
     fn listen(&mut self) -> End {
-        for held in &mut self.groups {
-            while let Some(first) = held.waiting.front_mut() {
+        for group in &mut self.groups {
+            while let Some(first) = group.waiting.front_mut() {
                 match first.poll() {
                     None => break,
                     Some(false) => return End::StartRefusal,
-                    Some(true) if first.promise => held.ledger.acknowledge(first.step),
+                    Some(true) if first.promise => group.ledger.acknowledge(first.step),
                     Some(true) => {}
                 }
-                held.waiting.pop_front();
+                group.waiting.pop_front();
             }
         }
         End::Steps
     }
 }
 
-impl Held {
+impl GroupRun {
     fn ask(&mut self, random: &mut SeededRandom) {
         let content = self.ledger.now();
         if random.one_in(4) {

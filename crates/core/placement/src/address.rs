@@ -258,18 +258,18 @@ const DOMAIN: Bytes = Bytes::alphanumeric_and(b"-._");
 
 impl Bytes {
     const fn alphanumeric_and(others: &[u8]) -> Bytes {
-        let mut held = [false; 256];
+        let mut members = [false; 256];
         let mut byte = 0;
         while byte < 256 {
-            held[byte] = (byte as u8).is_ascii_alphanumeric();
+            members[byte] = (byte as u8).is_ascii_alphanumeric();
             byte += 1;
         }
         let mut at = 0;
         while at < others.len() {
-            held[others[at] as usize] = true;
+            members[others[at] as usize] = true;
             at += 1;
         }
-        Bytes(held)
+        Bytes(members)
     }
 
     fn holds_all(&self, text: &str) -> bool {

@@ -4,7 +4,7 @@
 //! Only [`Directory::apply`] changes it. A change that the state does not allow is refused on every node.
 //!
 //! The level is the newest format that the logs of the cluster may contain. Members of two releases run at the level of
-//! the older one, so that a downgrade is possible until `LevelRaised`. The first release has another rule, which is applied
+//! the older one, so that a downgrade is possible until `LevelRaised`. Level 1 has another rule, which is applied
 //! here as well: the level is at least the lowest one in the records of the members. So a member's record contains the
 //! cluster's present level and not the level that its build supports.
 //!
@@ -293,22 +293,23 @@ impl Directory {
         Ok(())
     }
 
-    fn record_start(&mut self, node: NodeId, said: Member) -> Result<(), ChangeRefused> {
-        let held = self.members.get_mut(&node).ok_or(ChangeRefused::NoMember(node))?;
-        if held.name != said.name {
-            return Err(ChangeRefused::UsedName(held.name.clone()));
+    fn record_start(&mut self, node: NodeId, started: Member) -> Result<(), ChangeRefused> {
+        let known = self.members.get_mut(&node).ok_or(ChangeRefused::NoMember(node))?;
+        if known.name != started.name {
+            return Err(ChangeRefused::UsedName(known.name.clone()));
         }
-        if said.incarnation < held.incarnation {
+        if started.incarnation < known.incarnation {
             return Err(ChangeRefused::OldStart {
                 node,
-                known: held.incarnation,
-                reported: said.incarnation,
+                known: known.incarnation,
+                reported: started.incarnation,
             });
         }
-        if said.incarnation > held.incarnation && self.withdrawn.get(&node) == Some(&Withdrawal::Drained) {
+        if started.incarnation > known.incarnation && self.withdrawn.get(&node) == Some(&Withdrawal::Drained)
+        {
             self.withdrawn.remove(&node);
         }
-        *held = said;
+        *known = started;
         Ok(())
     }
 

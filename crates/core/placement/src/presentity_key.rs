@@ -71,7 +71,7 @@ impl PresentityKey {
         accounts
     }
 
-    /// Returns the present form of a key of the first release, which did not escape characters. `None` if they are equal.
+    /// Returns the present form of a key of level 1, which did not escape characters. `None` if they are equal.
     pub fn renamed(&self) -> Option<PresentityKey> {
         PresentityKey::renamed_text(&self.0)
     }
@@ -86,7 +86,7 @@ impl PresentityKey {
         (today.as_str() != key).then_some(today)
     }
 
-    /// Returns the keys that the first release used for this presentity when its name was sent without escapes: one for NFC
+    /// Returns the keys that level 1 used for this presentity when its name was sent without escapes: one for NFC
     /// and one for NFD. Empty if they equal this key.
     pub fn as_typed(&self) -> Vec<PresentityKey> {
         let Cow::Owned(user) = self.user() else { return Vec::new() };
@@ -125,7 +125,7 @@ impl PresentityKey {
         }
     }
 
-    /// Returns the domain; empty for a `tel:` number, which replicas of the first release may contain.
+    /// Returns the domain; empty for a `tel:` number, which replicas of level 1 may contain.
     pub fn domain(&self) -> &str {
         self.0.rsplit_once('@').map_or("", |(_, domain)| domain)
     }

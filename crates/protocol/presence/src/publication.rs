@@ -17,7 +17,7 @@ use crate::time::{Lifetime, Timestamp};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Publications {
     /// By entity-tag. There are few, mostly one.
-    held: Vec<(EntityTag, Publication)>,
+    by_tag: Vec<(EntityTag, Publication)>,
 }
 
 /// The document of one publisher, valid until `expires_at`.
@@ -141,51 +141,54 @@ impl Publications {
 
     /// Removes and returns the publications that have expired.
     pub fn expire(&mut self, now: Timestamp) -> Vec<(EntityTag, Publication)> {
-        self.held.extract_if(.., |(_, held)| held.expires_at <= now).collect()
+        self.by_tag.extract_if(.., |(_, publication)| publication.expires_at <= now).collect()
     }
 
     /// Returns the publication that this request has already created or changed.
     pub fn find_repeat(&self, request: &RequestId) -> Option<(&EntityTag, &Publication)> {
-        let is_of = |held: &Publication| {
-            [&held.changed_by, &held.made_by].iter().any(|id| id.is_repeated_by(request))
+        let is_of = |publication: &Publication| {
+            [&publication.changed_by, &publication.made_by].iter().any(|id| id.is_repeated_by(request))
         };
-        self.iter().find(|(_, held)| is_of(held))
+        self.iter().find(|(_, publication)| is_of(publication))
     }
 
     /// Returns whether `client` has sent a later request that changed a publication. Then this one is a delayed copy, and its
     /// document is outdated.
     pub fn is_overtaken(&self, client: Client, event: &str, now: Timestamp) -> bool {
-        let mut last = self.iter().filter_map(|(_, held)| Some((held, held.client?)));
-        last.any(|(held, last)| {
-            held.event == event
+        let mut last = self.iter().filter_map(|(_, publication)| Some((publication, publication.client?)));
+        last.any(|(publication, last)| {
+            publication.event == event
                 && last.call == client.call
                 && last.cseq > client.cseq
-                && now < held.changed_by.repeats_until(now)
+                && now < publication.changed_by.repeats_until(now)
         })
     }
 
     /// Removes the publication that was refreshed longest ago, to make room for another one.
     pub fn drop_stalest(&mut self) -> Vec<RequestId> {
-        let ages = self.held.iter().map(|(_, held)| (held.changed_by.applied_at(), held.documented_at));
+        let ages = self
+            .by_tag
+            .iter()
+            .map(|(_, publication)| (publication.changed_by.applied_at(), publication.documented_at));
         let stalest = ages.enumerate().min_by_key(|(_, age)| *age).map(|(at, _)| at);
-        let dropped = stalest.map(|at| self.held.remove(at).1);
+        let dropped = stalest.map(|at| self.by_tag.remove(at).1);
         dropped.map_or_else(Vec::new, |old| vec![old.made_by.superseded(), old.changed_by.superseded()])
     }
 
     pub fn get(&self, tag: &EntityTag) -> Option<&Publication> {
-        self.find(tag).ok().map(|at| &self.held[at].1)
+        self.find(tag).ok().map(|at| &self.by_tag[at].1)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&EntityTag, &Publication)> {
-        self.held.iter().map(|(tag, held)| (tag, held))
+        self.by_tag.iter().map(|(tag, publication)| (tag, publication))
     }
 
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.by_tag.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.by_tag.is_empty()
     }
 
     /// Removes the earlier publications of a client that sends an initial PUBLISH: it has lost the entity-tag, because it
@@ -193,10 +196,11 @@ impl Publications {
     fn drop_abandoned(&mut self, client: Option<Client>, event: &str) -> Vec<RequestId> {
         let Some(client) = client else { return Vec::new() };
         let mut dropped = Vec::new();
-        self.held.retain(|(_, held)| {
-            let is_orphan = held.event == event && held.client.is_some_and(|last| last.call == client.call);
+        self.by_tag.retain(|(_, publication)| {
+            let is_orphan =
+                publication.event == event && publication.client.is_some_and(|last| last.call == client.call);
             if is_orphan {
-                dropped.extend([held.made_by.superseded(), held.changed_by.superseded()]);
+                dropped.extend([publication.made_by.superseded(), publication.changed_by.superseded()]);
             }
             !is_orphan
         });
@@ -208,14 +212,13 @@ impl Publications {
     /// first publication would keep its outdated document. One that was refreshed or changed since is not removed. (Two phones
     /// of one user behind one proxy have the same address. If they published the same document, a change by one removes that of
     /// the other, which gets a 412 for its refresh.) Returns the requests that created them.
-    fn drop_duplicates(&mut self, said: &Publication) -> Vec<RequestId> {
+    fn drop_duplicates(&mut self, new: &Publication) -> Vec<RequestId> {
         let mut dropped = Vec::new();
-        self.held.retain(|(_, held)| {
-            let forgotten = held.made_by.key == held.changed_by.key && !held.source.is_empty();
-            let twin =
-                held.event == said.event && held.source == said.source && held.document == said.document;
+        self.by_tag.retain(|(_, old)| {
+            let forgotten = old.made_by.key == old.changed_by.key && !old.source.is_empty();
+            let twin = old.event == new.event && old.source == new.source && old.document == new.document;
             if forgotten && twin {
-                dropped.push(held.made_by);
+                dropped.push(old.made_by);
             }
             !(forgotten && twin)
         });
@@ -224,33 +227,33 @@ impl Publications {
 
     fn take(&mut self, tag: &EntityTag, event: &str, now: Timestamp) -> Result<Publication, TagUnmatched> {
         // An expired publication is refused here but removed only by `expire`, whose caller notifies the watchers.
-        let live = |held: &Publication| now < held.expires_at && held.event == event;
-        let found = self.find(tag).ok().filter(|at| live(&self.held[*at].1));
-        found.map(|at| self.held.remove(at).1).ok_or_else(|| TagUnmatched(tag.clone()))
+        let live = |publication: &Publication| now < publication.expires_at && publication.event == event;
+        let found = self.find(tag).ok().filter(|at| live(&self.by_tag[*at].1));
+        found.map(|at| self.by_tag.remove(at).1).ok_or_else(|| TagUnmatched(tag.clone()))
     }
 
     fn insert(&mut self, tag: EntityTag, publication: Publication) {
         match self.find(&tag) {
-            Ok(at) => self.held[at].1 = publication,
+            Ok(at) => self.by_tag[at].1 = publication,
             Err(at) => {
                 // Exact capacity, because there are many presentities with few publications.
-                self.held.reserve_exact(1);
-                self.held.insert(at, (tag, publication));
+                self.by_tag.reserve_exact(1);
+                self.by_tag.insert(at, (tag, publication));
             }
         }
     }
 
     /// Returns the index of a publication, or that at which it would be inserted.
     fn find(&self, tag: &EntityTag) -> Result<usize, usize> {
-        self.held.binary_search_by(|(held, _)| held.cmp(tag))
+        self.by_tag.binary_search_by(|(known, _)| known.cmp(tag))
     }
 }
 
 /// Restores the publications of a snapshot.
 impl FromIterator<(EntityTag, Publication)> for Publications {
-    fn from_iter<I: IntoIterator<Item = (EntityTag, Publication)>>(held: I) -> Publications {
+    fn from_iter<I: IntoIterator<Item = (EntityTag, Publication)>>(records: I) -> Publications {
         let mut publications = Publications::default();
-        held.into_iter().for_each(|(tag, publication)| publications.insert(tag, publication));
+        records.into_iter().for_each(|(tag, publication)| publications.insert(tag, publication));
         publications
     }
 }
@@ -283,9 +286,12 @@ mod tests {
         let refresh = publish(Request::Refresh { tag: "first".into() }, 2);
         let change = publications.apply(refresh, "second".into(), Position(2), Timestamp(30_000)).unwrap();
 
-        let held = publications.get(&"second".into()).unwrap();
+        let publication = publications.get(&"second".into()).unwrap();
         assert_eq!(change.change, Change::Refreshed);
-        assert_eq!((held.document.as_ref(), held.expires_at), (b"open".as_ref(), Timestamp(90_000)));
+        assert_eq!(
+            (publication.document.as_ref(), publication.expires_at),
+            (b"open".as_ref(), Timestamp(90_000))
+        );
         assert_eq!(publications.len(), 1);
     }
 
@@ -383,8 +389,8 @@ mod tests {
         let again = sent(2, Request::Initial { document: "closed".into() }, Timestamp(1));
         let accepted = publications.apply(again, "again".into(), Position(3), Timestamp(1)).unwrap();
 
-        let held: Vec<_> = publications.iter().map(|(tag, _)| tag.as_str()).collect();
-        assert_eq!(held, ["again", "first"], "another client's stays");
+        let tags: Vec<_> = publications.iter().map(|(tag, _)| tag.as_str()).collect();
+        assert_eq!(tags, ["again", "first"], "another client's stays");
         assert_eq!(accepted.forgotten[0].key, RepeatKey([1; 16]));
     }
 

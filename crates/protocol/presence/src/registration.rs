@@ -11,7 +11,7 @@ use crate::time::{Lifetime, Timestamp};
 /// The bindings of one address-of-record, oldest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Bindings {
-    held: Vec<Binding>,
+    bindings: Vec<Binding>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -87,48 +87,48 @@ impl Bindings {
     /// bindings that were refreshed longest ago are removed; Contacts are compared by RFC 3261 section 19.1.4. Below level 2 the
     /// CSeq is compared with the named contacts only, one binding too many is refused, and Contacts are compared as text.
     pub fn apply(&mut self, register: Register, now: Timestamp) -> Result<Registered, RegisterRefused> {
-        let mut held = self.held.clone();
+        let mut bindings = self.bindings.clone();
         let is_level_2 = register.id.has_branch();
         if is_level_2 {
-            let mut same_call = held.iter().filter(|binding| binding.call_id == register.call_id);
+            let mut same_call = bindings.iter().filter(|binding| binding.call_id == register.call_id);
             if same_call.any(|binding| binding.cseq >= register.cseq && now < binding.expires_at) {
                 return Err(RegisterRefused::OutOfOrder);
             }
         }
         match &register.request {
             RegisterRequest::RemoveAll => {
-                if held.iter().any(|binding| binding.is_newer_than(&register)) {
+                if bindings.iter().any(|binding| binding.is_newer_than(&register)) {
                     return Err(RegisterRefused::OutOfOrder);
                 }
-                held.clear();
+                bindings.clear();
             }
             RegisterRequest::Contacts(contacts) => {
                 for contact in contacts {
-                    replace(&mut held, contact, &register, now)?;
+                    replace(&mut bindings, contact, &register, now)?;
                 }
             }
         }
         // An expired binding is ignored here but removed only by `expire`.
-        let live = held.iter().filter(|binding| now < binding.expires_at).count();
+        let live = bindings.iter().filter(|binding| now < binding.expires_at).count();
         if live > Self::MAX && !is_level_2 {
             return Err(RegisterRefused::TooMany);
         }
         for _ in Self::MAX..live {
-            let ages = held.iter().enumerate().filter(|(_, binding)| now < binding.expires_at);
+            let ages = bindings.iter().enumerate().filter(|(_, binding)| now < binding.expires_at);
             let stalest = ages
                 .min_by_key(|(_, binding)| {
                     let is_new = binding.changed_by.key == register.id.key;
                     (is_new, !binding.is_of_browser(), binding.changed_by.applied_at())
                 })
                 .map(|(at, _)| at);
-            stalest.map(|at| held.remove(at));
+            stalest.map(|at| bindings.remove(at));
         }
-        for binding in held.iter_mut().filter(|binding| binding.call_id == register.call_id) {
+        for binding in bindings.iter_mut().filter(|binding| binding.call_id == register.call_id) {
             if binding.changed_by.key != register.id.key {
                 binding.changed_by = binding.changed_by.superseded();
             }
         }
-        let before = std::mem::replace(&mut self.held, held);
+        let before = std::mem::replace(&mut self.bindings, bindings);
         let requests = before.into_iter().map(|binding| binding.changed_by.superseded()).chain([register.id]);
         let forgotten = requests.filter(|request| !self.remembers(request)).collect();
         Ok(Registered { forgotten, gave_way: live > Self::MAX })
@@ -136,42 +136,42 @@ impl Bindings {
 
     /// Returns whether this request has been applied already.
     pub fn knows(&self, request: &RequestId) -> bool {
-        self.held.iter().any(|binding| binding.changed_by.is_repeated_by(request))
+        self.bindings.iter().any(|binding| binding.changed_by.is_repeated_by(request))
     }
 
     /// Returns whether a request with this key created or last changed one of the bindings.
     pub fn remembers(&self, request: &RequestId) -> bool {
-        self.held.iter().any(|binding| binding.changed_by.key == request.key)
+        self.bindings.iter().any(|binding| binding.changed_by.key == request.key)
     }
 
     /// Adds the bindings of the same user under another key, except for phones that have a binding here.
     pub fn adopt(&mut self, others: &Bindings) {
         for other in others.iter() {
-            let is_same = |held: &Binding| match other.instance.is_empty() {
-                true => are_equivalent(&held.contact, &other.contact),
-                false => (&held.instance, held.reg_id) == (&other.instance, other.reg_id),
+            let is_same = |known: &Binding| match other.instance.is_empty() {
+                true => are_equivalent(&known.contact, &other.contact),
+                false => (&known.instance, known.reg_id) == (&other.instance, other.reg_id),
             };
-            if !self.held.iter().any(is_same) {
-                self.held.push(other.clone());
+            if !self.bindings.iter().any(is_same) {
+                self.bindings.push(other.clone());
             }
         }
     }
 
     /// Removes expired bindings.
     pub fn expire(&mut self, now: Timestamp) {
-        self.held.retain(|binding| now < binding.expires_at);
+        self.bindings.retain(|binding| now < binding.expires_at);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Binding> {
-        self.held.iter()
+        self.bindings.iter()
     }
 
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.bindings.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.bindings.is_empty()
     }
 }
 
@@ -200,12 +200,12 @@ impl Binding {
 }
 
 fn replace(
-    held: &mut Vec<Binding>,
+    bindings: &mut Vec<Binding>,
     contact: &ContactRequest,
     register: &Register,
     now: Timestamp,
 ) -> Result<(), RegisterRefused> {
-    if held.iter().any(|binding| binding.is_of(contact, register) && binding.is_newer_than(register)) {
+    if bindings.iter().any(|binding| binding.is_of(contact, register) && binding.is_newer_than(register)) {
         return Err(RegisterRefused::OutOfOrder);
     }
     // A phone that moved may name its new address first, and then remove the old one of the same instance.
@@ -215,9 +215,9 @@ fn replace(
             && binding.changed_by.key == register.id.key
             && !are_equivalent(&contact.contact, &binding.contact)
     };
-    held.retain(|binding| !binding.is_of(contact, register) || is_new(binding));
+    bindings.retain(|binding| !binding.is_of(contact, register) || is_new(binding));
     if contact.lifetime > Lifetime::ZERO {
-        held.push(Binding {
+        bindings.push(Binding {
             contact: contact.contact.clone(),
             instance: contact.instance.clone(),
             reg_id: contact.reg_id,
@@ -234,8 +234,8 @@ fn replace(
 
 /// Restores the bindings of a snapshot.
 impl FromIterator<Binding> for Bindings {
-    fn from_iter<I: IntoIterator<Item = Binding>>(held: I) -> Bindings {
-        Bindings { held: held.into_iter().collect() }
+    fn from_iter<I: IntoIterator<Item = Binding>>(bindings: I) -> Bindings {
+        Bindings { bindings: bindings.into_iter().collect() }
     }
 }
 
@@ -322,10 +322,10 @@ mod tests {
 
     #[test]
     fn a_phone_may_write_its_address_in_another_spelling_when_it_logs_out() {
-        let (held, other) = ("sip:%61lice@Host.test;transport=TCP", "sip:alice@host.test;transport=tcp");
+        let (first_uri, other) = ("sip:%61lice@Host.test;transport=TCP", "sip:alice@host.test;transport=tcp");
         let (mut first, mut second) = (Bindings::default(), Bindings::default());
-        first.apply(register(1, vec![contact(held, 60)]), Timestamp(0)).unwrap();
-        second.apply(register_at(1, vec![contact(held, 60)], 0), Timestamp(0)).unwrap();
+        first.apply(register(1, vec![contact(first_uri, 60)]), Timestamp(0)).unwrap();
+        second.apply(register_at(1, vec![contact(first_uri, 60)], 0), Timestamp(0)).unwrap();
 
         first.apply(register(2, vec![contact(other, 0)]), Timestamp(1)).unwrap();
         second.apply(register_at(2, vec![contact(other, 0)], 1), Timestamp(1)).unwrap();
@@ -371,9 +371,13 @@ mod tests {
 
         let gone = bindings.apply(register_at(101, new, 101_000), Timestamp(101_000)).unwrap();
 
-        let held = uris(&bindings);
-        assert!(held.contains(&"sip:a@0") && held.contains(&"sip:a@new") && !held.contains(&"sip:a@1"));
-        assert_eq!((held.len(), gone.gave_way), (Bindings::MAX, true));
+        let contacts = uris(&bindings);
+        assert!(
+            contacts.contains(&"sip:a@0")
+                && contacts.contains(&"sip:a@new")
+                && !contacts.contains(&"sip:a@1")
+        );
+        assert_eq!((contacts.len(), gone.gave_way), (Bindings::MAX, true));
         assert_eq!(gone.forgotten[0].key, RepeatKey([1; 16]));
     }
 
@@ -389,8 +393,8 @@ mod tests {
             bindings.apply(reload, Timestamp(number * 1_000)).unwrap();
         }
 
-        let held = uris(&bindings);
-        assert!(held.contains(&"sip:a@desk") && !held[1].contains("x1@"), "{held:?}");
+        let contacts = uris(&bindings);
+        assert!(contacts.contains(&"sip:a@desk") && !contacts[1].contains("x1@"), "{contacts:?}");
     }
 
     #[test]

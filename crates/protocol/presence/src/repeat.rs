@@ -69,7 +69,7 @@ impl RequestId {
         RequestId { key: RepeatKey::from_bytes(bytes), branch: number(16), at: number(20) }
     }
 
-    /// Encodes the id for a command. Without a branch it is the key alone, as the first release expects.
+    /// Encodes the id for a command. Without a branch it is the key alone, as level 1 expects.
     pub fn asking(&self) -> Vec<u8> {
         let mut bytes = self.key.0.to_vec();
         if self.has_branch() {
@@ -185,6 +185,6 @@ mod tests {
             assert_eq!(RequestId::recorded(&id.record()), id);
         }
         assert_eq!(RequestId::asked(&known.asking(), Timestamp(100_000)), known);
-        assert_eq!(unknown.record().len(), 16, "as the first release writes it");
+        assert_eq!(unknown.record().len(), 16, "as level 1 writes it");
     }
 }

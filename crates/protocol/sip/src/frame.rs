@@ -273,17 +273,17 @@ mod tests {
     #[test]
     fn only_the_incomplete_message_takes_memory() {
         let mut framer = StreamFramer::new(LIMITS);
-        let mut held_after = |bytes: &[u8]| {
+        let mut buffered_after = |bytes: &[u8]| {
             framer.push(bytes);
             while framer.next().is_some() {}
             framer.partial_bytes()
         };
         let whole = "OPTIONS sip:a SIP/2.0\r\nContent-Length: 100\r\n\r\n".to_owned() + &"x".repeat(100);
 
-        assert!((whole.len() - 1..200).contains(&held_after(&whole.as_bytes()[..whole.len() - 1])));
-        assert!((1..20).contains(&held_after(b"xO")), "the rest only");
-        assert_eq!(held_after(b"PTIONS sip:a SIP/2.0\r\n\r\n"), 0);
-        assert_eq!(held_after(b"\r\n\r"), 0);
+        assert!((whole.len() - 1..200).contains(&buffered_after(&whole.as_bytes()[..whole.len() - 1])));
+        assert!((1..20).contains(&buffered_after(b"xO")), "the rest only");
+        assert_eq!(buffered_after(b"PTIONS sip:a SIP/2.0\r\n\r\n"), 0);
+        assert_eq!(buffered_after(b"\r\n\r"), 0);
     }
 
     #[test]

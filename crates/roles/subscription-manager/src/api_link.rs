@@ -80,7 +80,7 @@ pub struct Api {
     pub keeps_record: bool,
     pub connectors: KnownConnectors,
     /// The most connectors of one domain that come through the API.
-    pub most_connectors: usize,
+    pub max_connectors: usize,
     /// Encrypts the credentials that the cookie of a session carries.
     pub session_key: Secret,
 }
@@ -163,7 +163,7 @@ impl ApiLink {
         self.kept(key).await
     }
 
-    /// Returns the key and group that hold the state of a presentity. The first release stored a name like `jörg`
+    /// Returns the key and group that hold the state of a presentity. Level 1 stored a name like `jörg`
     /// under another key, where its state stays until it is moved (`presence_agent::shard`).
     pub(crate) async fn kept(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
         let demux = &self.api()?.demux;
@@ -199,8 +199,8 @@ impl ApiLink {
     ) -> Result<(Position, Bytes), Status> {
         for _ in 0..ATTEMPTS {
             self.catch_up(group).await?;
-            let (held, replaces) = self.document(group, key.clone(), fact).await?;
-            let document = change(&held, replaces)?;
+            let (stored, replaces) = self.document(group, key.clone(), fact).await?;
+            let document = change(&stored, replaces)?;
             let write = self.api()?.write(write, group);
             let request = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
             match self.call(group, ApiRequest::SetDocument(request)).await? {

@@ -84,14 +84,14 @@ pub fn call_decision(decision: Decision, domain: &str) -> v1::CallDecision {
 }
 
 pub fn explanation(explained: Explanation, directory: &Directory) -> v1::Explanation {
-    let subscription = |held: ExplainedSubscription| v1::ExplainedSubscription {
-        state: held.state.to_owned(),
-        owner: held.owner.0,
-        owner_name: directory.name_of(held.owner),
-        expires: held.seconds_left,
-        call_id: held.call_id,
-        last_notify: held.last_notify,
-        is_list: held.is_list,
+    let subscription = |subscription: ExplainedSubscription| v1::ExplainedSubscription {
+        state: subscription.state.to_owned(),
+        owner: subscription.owner.0,
+        owner_name: directory.name_of(subscription.owner),
+        expires: subscription.seconds_left,
+        call_id: subscription.call_id,
+        last_notify: subscription.last_notify,
+        is_list: subscription.is_list,
     };
     v1::Explanation {
         decided_by: explained.decided_by.to_owned(),

@@ -7,7 +7,7 @@ use presence_agent::api::PresentityState;
 use tokio::sync::watch;
 
 pub struct Followers {
-    held: BTreeMap<PresentityKey, Vec<Follower>>,
+    by_presentity: BTreeMap<PresentityKey, Vec<Follower>>,
     capacity: usize,
 }
 
@@ -22,7 +22,7 @@ pub struct TooMany;
 
 impl Followers {
     pub fn new(capacity: usize) -> Followers {
-        Followers { held: BTreeMap::new(), capacity }
+        Followers { by_presentity: BTreeMap::new(), capacity }
     }
 
     pub fn add(
@@ -38,44 +38,44 @@ impl Followers {
         }
         let key = state.presentity.clone();
         let (states, receiver) = watch::channel(state);
-        self.held.entry(key).or_default().push(Follower { program, states });
+        self.by_presentity.entry(key).or_default().push(Follower { program, states });
         Ok(receiver)
     }
 
     pub fn keys(&self) -> Vec<PresentityKey> {
-        self.held.keys().cloned().collect()
+        self.by_presentity.keys().cloned().collect()
     }
 
     pub fn is_followed(&self, key: &PresentityKey) -> bool {
-        self.held.contains_key(key)
+        self.by_presentity.contains_key(key)
     }
 
     /// Returns the programs that follow a presentity.
     pub fn of(&self, key: &PresentityKey) -> Vec<String> {
-        let held = self.held.get(key).into_iter().flatten();
-        held.filter(|follower| !follower.states.is_closed()).map(|each| each.program.clone()).collect()
+        let followers = self.by_presentity.get(key).into_iter().flatten();
+        followers.filter(|follower| !follower.states.is_closed()).map(|each| each.program.clone()).collect()
     }
 
     pub fn update(&mut self, state: PresentityState) {
-        let Some(followers) = self.held.get_mut(&state.presentity) else { return };
+        let Some(followers) = self.by_presentity.get_mut(&state.presentity) else { return };
         followers.retain(|follower| follower.states.send(state.clone()).is_ok());
         if followers.is_empty() {
-            self.held.remove(&state.presentity);
+            self.by_presentity.remove(&state.presentity);
         }
     }
 
     /// Ends the streams of a presentity.
     pub fn end(&mut self, key: &PresentityKey) {
-        self.held.remove(key);
+        self.by_presentity.remove(key);
     }
 
     pub fn len(&self) -> usize {
-        self.held.values().map(Vec::len).sum()
+        self.by_presentity.values().map(Vec::len).sum()
     }
 
     /// Drops followers whose program has disconnected, which otherwise is noticed only at the next change.
     pub fn drop_disconnected(&mut self) {
-        self.held.retain(|_, followers| {
+        self.by_presentity.retain(|_, followers| {
             followers.retain(|follower| !follower.states.is_closed());
             !followers.is_empty()
         });

@@ -193,7 +193,7 @@ impl ActiveManager {
             record: recorder.clone().map(RecordReader::new),
             keeps_record: self.config.record.keep_days > 0,
             connectors: connectors.clone(),
-            most_connectors: self.config.limits.connectors,
+            max_connectors: self.config.limits.connectors,
             session_key: self.config.secret.derive("session"),
         });
         let filling = recorder.clone().map(|recorder| {

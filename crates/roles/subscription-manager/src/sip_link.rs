@@ -344,7 +344,7 @@ impl Links {
 
     fn note_dispatcher(&self, link: LinkId, request: &Message, last: &mut LastSender) {
         let Ok(via) = request.via() else { return };
-        let listeners = stand_in::held(request);
+        let listeners = stand_in::reported_listeners(request);
         if listeners.is_none() && last.is(&via) {
             return;
         }

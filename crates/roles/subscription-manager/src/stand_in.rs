@@ -10,7 +10,7 @@ use bytes::Bytes;
 use sip::{Contacts, FlowToken, Limits, Message, Method, Name, NameAddr, Secret, Uri};
 
 /// Returns the UDP listeners of a dispatcher if this is its ping. An OPTIONS of a phone has a second Via.
-pub fn held(request: &Message) -> Option<Vec<SocketAddr>> {
+pub fn reported_listeners(request: &Message) -> Option<Vec<SocketAddr>> {
     if request.method() != Method::Options || request.vias().count() != 1 {
         return None;
     }
@@ -57,10 +57,10 @@ pub mod tests {
 
     #[test]
     fn a_ping_has_the_listeners_of_its_dispatcher() {
-        let held = held(&ping("Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKp\n"));
+        let reported = reported_listeners(&ping("Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKp\n"));
 
         let listeners = ["192.0.2.1:5060", "[2001:db8::1]:5060"].map(|text| text.parse().unwrap());
-        assert_eq!(held.as_deref(), Some(&listeners[..]));
+        assert_eq!(reported.as_deref(), Some(&listeners[..]));
     }
 
     #[test]
@@ -68,7 +68,7 @@ pub mod tests {
         let vias =
             "Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKd\nVia: SIP/2.0/UDP 192.0.2.7;branch=z9hG4bKp\n";
 
-        assert_eq!(held(&ping(vias)), None);
+        assert_eq!(reported_listeners(&ping(vias)), None);
     }
 
     #[test]

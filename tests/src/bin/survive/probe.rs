@@ -15,7 +15,7 @@ use crate::request::{Identity, Via, retry_after};
 
 /// The current entity-tag of a presentity; it changes with each refresh.
 #[derive(Clone, Debug)]
-pub struct Held {
+pub struct Publication {
     pub uri: String,
     pub tag: String,
 }
@@ -35,14 +35,14 @@ const TRIES: u32 = 10;
 /// Refreshes all entity-tags at all managers. A refused refresh keeps the old tag.
 pub fn refresh_everywhere(
     managers: &BTreeMap<Number, SocketAddr>,
-    held: &mut [Held],
+    publications: &mut [Publication],
 ) -> anyhow::Result<Vec<Refused>> {
     let mut refused = Vec::new();
     for (&manager, address) in managers {
         let mut connection = Connection::open(*address)?;
-        for held in &mut *held {
-            match connection.refresh(held)? {
-                Ok(tag) => held.tag = tag,
+        for publication in &mut *publications {
+            match connection.refresh(publication)? {
+                Ok(tag) => publication.tag = tag,
                 Err(status) => refused.push(Refused { manager, status }),
             }
         }
@@ -69,9 +69,9 @@ impl Connection {
     }
 
     /// Returns the new entity-tag, or the status of the refusal.
-    fn refresh(&mut self, held: &Held) -> anyhow::Result<Result<String, u16>> {
+    fn refresh(&mut self, publication: &Publication) -> anyhow::Result<Result<String, u16>> {
         for _ in 0..TRIES {
-            let answer = self.ask(held)?;
+            let answer = self.ask(publication)?;
             match answer.status().unwrap_or_default() {
                 200 => {
                     let tag = answer.text(Name::SipEtag).context("a 200 to PUBLISH has no SIP-ETag")?;
@@ -84,19 +84,20 @@ impl Connection {
         Ok(Err(503))
     }
 
-    fn ask(&mut self, held: &Held) -> anyhow::Result<Message> {
+    fn ask(&mut self, publication: &Publication) -> anyhow::Result<Message> {
         self.sent += 1;
         // Entity-tags are unique, so this branch is too, even if the system reuses the port.
-        let name = format!("probe-{}-{}", held.tag, self.sent);
+        let name = format!("probe-{}-{}", publication.tag, self.sent);
         let via = Via { transport: "TCP", me: self.me, branch: format!("z9hG4bK{name}") };
         let mut identity = Identity {
-            from: held.uri.clone(),
+            from: publication.uri.clone(),
             from_tag: "probe".to_owned(),
-            to: format!("<{}>", held.uri),
+            to: format!("<{}>", publication.uri),
             call_id: name,
             cseq: 0,
         };
-        let request = identity.next("PUBLISH", &held.uri, &via).header(Name::SipIfMatch, &held.tag);
+        let request =
+            identity.next("PUBLISH", &publication.uri, &via).header(Name::SipIfMatch, &publication.tag);
         self.stream.write_all(&request.finish())?;
         loop {
             let message = Message::parse(self.read()?, &Limits::default())?;

@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 
 use crate::cluster::{Cluster, Number};
 use crate::phones::{Phones, Population};
-use crate::probe::{self, Held};
+use crate::probe::{self, Publication};
 use crate::report::{self, Owner, Report};
 use crate::{Args, Fault};
 
@@ -204,21 +204,21 @@ impl Trial<'_> {
 
     fn refresh_tags(&mut self) -> anyhow::Result<()> {
         let known = self.phones.publishers.iter().enumerate();
-        let known =
-            known.filter_map(|(n, one)| Some((n, Held { uri: one.uri.clone(), tag: one.tag.clone()? })));
-        let (places, mut held): (Vec<_>, Vec<_>) = known.unzip();
+        let known = known
+            .filter_map(|(n, one)| Some((n, Publication { uri: one.uri.clone(), tag: one.tag.clone()? })));
+        let (places, mut publications): (Vec<_>, Vec<_>) = known.unzip();
         let managers = self.cluster.managers.clone();
-        let (held, refused) = self.phones.run_during(move || {
-            let refused = probe::refresh_everywhere(&managers, &mut held);
-            (held, refused)
+        let (publications, refused) = self.phones.run_during(move || {
+            let refused = probe::refresh_everywhere(&managers, &mut publications);
+            (publications, refused)
         });
         let refused = refused.context("cannot check the entity-tags")?;
-        self.report.good_tags += held.len() * self.cluster.managers.len() - refused.len();
+        self.report.good_tags += publications.len() * self.cluster.managers.len() - refused.len();
         for refused in refused {
             *self.report.bad_tags.entry(refused).or_default() += 1;
         }
-        for (place, held) in places.into_iter().zip(held) {
-            self.phones.publishers[place].tag = Some(held.tag);
+        for (place, publication) in places.into_iter().zip(publications) {
+            self.phones.publishers[place].tag = Some(publication.tag);
         }
         Ok(())
     }

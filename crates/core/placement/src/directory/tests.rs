@@ -200,14 +200,14 @@ fn a_raised_level_is_refused_if_the_directory_changed_since() {
     assert_eq!((directory.version, directory.level), (13, 2));
 }
 
-/// An upgrade from the first release with a downgrade in between.
+/// An upgrade from level 1 with a downgrade in between.
 #[test]
 fn restarts_of_both_releases_do_not_change_the_level() {
     let mut directory = bootstrapped(&[(1, "a"), (2, "b"), (3, "c")]);
     let mut position = 10;
     let mut start = |directory: &mut Directory, node, name, incarnation| {
         position += 1;
-        // The first release writes its own level, later ones that of the cluster.
+        // A build of level 1 writes its own level, later builds that of the cluster.
         let member = Member { incarnation, level: directory.level, ..member(name) };
         directory.apply(position, DirectoryChange::NodeUp { node: NodeId(node), member }).unwrap();
     };

@@ -1,4 +1,4 @@
-//! Migrates names that the first release stored as typed (see `shard/name_migration`), once the level allows it. The
+//! Migrates names that level 1 stored as typed (see `shard/name_migration`), once the level allows it. The
 //! leader scans all slots, a few at a time, and moves one name after the other.
 
 use placement::{PresentityKey, Slot};
@@ -64,12 +64,13 @@ pub(crate) fn retire(outbox: &mut Outbox, name: String, fingerprint: Option<u64>
     outbox.propose(Waiting::Job(JobCommand::Rename), Kind::RetireName(v1::RetireName { name, fingerprint }));
 }
 
-/// Finds a publication under the name as the first release stored it, so that its entity-tag stays valid before
+/// Finds a publication under the name as level 1 stored it, so that its entity-tag stays valid before
 /// and after the move.
 pub(crate) fn find_publication(shard: &Shard, publish: &mut PublishRequest) {
     let tag = publish.if_match.as_str().into();
-    let has_tag =
-        |key: &PresentityKey| shard.presentity(key).is_some_and(|held| held.publications.get(&tag).is_some());
+    let has_tag = |key: &PresentityKey| {
+        shard.presentity(key).is_some_and(|state| state.publications.get(&tag).is_some())
+    };
     if publish.if_match.is_empty() || has_tag(&publish.presentity) {
         return;
     }

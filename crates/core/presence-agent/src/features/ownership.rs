@@ -90,9 +90,9 @@ impl Ownership {
     }
 
     /// Returns the manager to which a subscription belongs; `None` if no manager is live.
-    fn assigned_manager(&self, held: &Subscription) -> Option<NodeId> {
+    fn assigned_manager(&self, subscription: &Subscription) -> Option<NodeId> {
         let best = |ranks: &mut dyn Iterator<Item = NodeId>| {
-            let ranked = rendezvous::order(held.dialog.call_id().as_bytes(), ranks);
+            let ranked = rendezvous::order(subscription.dialog.call_id().as_bytes(), ranks);
             ranked.first().map(|rank| self.present[rank].node)
         };
         let mut managers = self.present.values();
@@ -101,7 +101,7 @@ impl Ownership {
         if managers.all(|other| other.reached == first.reached) {
             return best(&mut self.present.keys().copied());
         }
-        let next_hop = NextHop::of(&held.dialog)?.address;
+        let next_hop = NextHop::of(&subscription.dialog)?.address;
         let reaching = self.present.iter().filter(|(_, manager)| manager.reached.contains(&next_hop));
         best(&mut reaching.map(|(rank, _)| *rank)).or_else(|| best(&mut self.present.keys().copied()))
     }
@@ -160,19 +160,22 @@ impl Ownership {
     /// Returns the next subscriptions to move, by their new manager. `after` is `None` at the end of a pass.
     fn misplaced(&mut self, cx: &mut Context<'_>) -> BTreeMap<NodeId, Vec<SubscriptionId>> {
         let (mut moves, mut found, mut after, mut skipped) = (BTreeMap::new(), 0, None, self.skipped);
-        for (checked, (id, held, presentity)) in cx.shard.subscriptions_after(self.after).enumerate() {
+        for (checked, (id, subscription, presentity)) in cx.shard.subscriptions_after(self.after).enumerate()
+        {
             if checked == CHECKED_PER_STEP || found == MOVED_PER_STEP {
                 (self.after, self.skipped) = (after, skipped);
                 return moves;
             }
             after = Some(id);
-            let home = self.assigned_manager(held).filter(|home| *home != held.owner && held.ended.is_none());
+            let home = self
+                .assigned_manager(subscription)
+                .filter(|home| *home != subscription.owner && subscription.ended.is_none());
             let Some(home) = home else { continue };
             // The new owner would not know whether the watcher has the newest state, and would notify it again.
-            let due = cx.shard.due_position_with(held, presentity);
-            let owner = cx.shard.node(held.owner);
+            let due = cx.shard.due_position_with(subscription, presentity);
+            let owner = cx.shard.node(subscription.owner);
             let is_reached = owner.is_some_and(|owner| {
-                NextHop::of(&held.dialog).is_none_or(|hop| owner.dispatchers.contains(&hop.address))
+                NextHop::of(&subscription.dialog).is_none_or(|hop| owner.dispatchers.contains(&hop.address))
             });
             if is_reached && self.passes < PASSES && owner.is_some_and(|owner| owner.may_be_due(id, due)) {
                 skipped = true;

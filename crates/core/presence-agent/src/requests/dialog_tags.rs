@@ -16,10 +16,10 @@ use crate::shard::Level;
 
 #[derive(Clone, Debug)]
 pub struct DialogTags {
-    /// For tags of the first level.
+    /// For tags of level 1.
     old_seal: Secret,
     seal: Secret,
-    /// For repeat keys of the first level.
+    /// For repeat keys of level 1.
     repeats: Secret,
     /// For repeat keys from level 2 on. Independent of the secret, so that a repeat is recognised after the secret
     /// was replaced.
@@ -44,7 +44,7 @@ impl DialogTags {
         RequestId::new(RepeatKey(self.requests.key(request, checked)), branch)
     }
 
-    /// Returns the repeat key by the rules of the first level, which ignore Via.
+    /// Returns the repeat key by the rules of level 1, which ignore Via.
     fn repeat_key(&self, request: &Message, checked: Option<&Checked<'_>>) -> RepeatKey {
         let number = checked.map_or(0, |checked| checked.cseq.number).to_be_bytes();
         let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
@@ -76,7 +76,7 @@ impl DialogTags {
         tag
     }
 
-    /// Returns whether this cluster made `tag` for this dialog. DialogTags of the first level are valid while their
+    /// Returns whether this cluster made `tag` for this dialog. Tags of level 1 are valid while their
     /// secret is accepted. For a dialog in the log no check is needed.
     pub fn verify(&self, tag: &str, call_id: &str, from_tag: &str) -> bool {
         let Some((name, seal)) = tag.rsplit_once('-') else { return false };

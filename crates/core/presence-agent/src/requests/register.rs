@@ -85,7 +85,7 @@ impl RegisterRequest {
             bindings: match &self.action {
                 RegisterAction::Bind(bindings) => {
                     let routed =
-                        |held: &v1::Binding| v1::Binding { route: self.route.clone(), ..held.clone() };
+                        |binding: &v1::Binding| v1::Binding { route: self.route.clone(), ..binding.clone() };
                     bindings.iter().map(routed).collect()
                 }
                 RegisterAction::Query | RegisterAction::RemoveAll => Vec::new(),

@@ -143,14 +143,14 @@ impl Dialog {
         requested: &'a Dialog,
         is_authorised: bool,
     ) -> Option<(DialogFields<'a>, Arc<Routes>, Arc<SharedHeaders>)> {
-        let (held, new) = (self.fields(), requested.fields());
+        let (old, new) = (self.fields(), requested.fields());
         let SharedValues { content_type, event, .. } = new.shared;
-        let mut shared = SharedValues { content_type, event, ..held.shared };
+        let mut shared = SharedValues { content_type, event, ..old.shared };
         if self.shared.extensions.is_some() && self.is_list_of_linphone() != requested.is_list_of_linphone() {
             // A replica that lacked the dialog did not know its form.
-            shared.event = held.shared.event;
+            shared.event = old.shared.event;
         }
-        let mut route_set = held.route_set.clone();
+        let mut route_set = old.route_set.clone();
         // Without a route of ours, the request does not show how to reach the watcher.
         if !new.route_set.is_empty() {
             shared.contact = new.shared.contact;
@@ -158,14 +158,14 @@ impl Dialog {
             if requested.numbers.request.has_branch() {
                 // From level 2 on the proxies of the first request stay (RFC 3261 section 12.2).
                 route_set.truncate(Self::OWN_ROUTES);
-                route_set.extend(held.route_set.iter().copied().skip(Self::OWN_ROUTES));
+                route_set.extend(old.route_set.iter().copied().skip(Self::OWN_ROUTES));
             }
         }
         if is_authorised {
             shared.tenant = new.shared.tenant;
         }
-        let entries = if new.entries.is_empty() { held.entries } else { new.entries };
-        let made = DialogFields { remote_target: new.remote_target, route_set, shared, entries, ..held };
+        let entries = if new.entries.is_empty() { old.entries } else { new.entries };
+        let made = DialogFields { remote_target: new.remote_target, route_set, shared, entries, ..old };
         if made == new {
             return None;
         }
@@ -441,7 +441,7 @@ mod tests {
 
     #[test]
     fn a_refresh_changes_only_the_values_that_it_contains() {
-        let held = dialog(&requested());
+        let old = dialog(&requested());
         let shared = SharedValues {
             contact: "sip:192.0.2.2:5060",
             content_type: "application/other",
@@ -464,17 +464,17 @@ mod tests {
             }
             let new = v1::Subscribe { cseq: 4, state: state.into(), ..request(&new) };
             let expected = v1::Subscribe { cseq: 4, state: kept.into(), ..request(&expected) };
-            let refreshed = held.refreshed(Dialog::of(&new).unwrap()).unwrap();
+            let refreshed = old.refreshed(Dialog::of(&new).unwrap()).unwrap();
             assert_eq!(refreshed.record(Level::SECOND), expected, "routed {routed}, judged {judged}");
         }
     }
 
     #[test]
     fn an_identical_refresh_leaves_the_same_text() {
-        let held = dialog(&requested());
+        let old = dialog(&requested());
         let new = v1::Subscribe { cseq: 4, ..request(&requested()) };
 
-        assert_eq!(held.refreshed(Dialog::of(&new).unwrap()).unwrap().record(Level::SECOND), new);
+        assert_eq!(old.refreshed(Dialog::of(&new).unwrap()).unwrap().record(Level::SECOND), new);
     }
 
     #[test]

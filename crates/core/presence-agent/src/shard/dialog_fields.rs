@@ -111,7 +111,7 @@ impl<'a> DialogFields<'a> {
         Some(fields)
     }
 
-    /// Returns the encoding of the first level.
+    /// Returns the encoding of level 1.
     pub fn lines(&self) -> String {
         let mut text = String::with_capacity(512);
         for value in self.texts().iter().chain(&self.route_set) {

@@ -50,8 +50,8 @@ impl Shard {
 
     /// Returns the presentities whose history was deleted, with the positions of that. Reads all presentities.
     pub fn deleted_histories(&self) -> Vec<(PresentityKey, Position)> {
-        let deleted = |(key, held): (&PresentityKey, &Presentity)| {
-            Some((key.clone(), held.documents.get(Fact::HistoryDeleted)?.changed_at))
+        let deleted = |(key, presentity): (&PresentityKey, &Presentity)| {
+            Some((key.clone(), presentity.documents.get(Fact::HistoryDeleted)?.changed_at))
         };
         self.presentities().filter_map(deleted).collect()
     }

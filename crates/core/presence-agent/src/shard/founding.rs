@@ -62,8 +62,8 @@ impl Founding {
             Kind::Slot(slot) => {
                 for presentity in &mut slot.presentities {
                     presentity.position = Position::last_of(self.index).0;
-                    for held in &mut presentity.positions {
-                        held.position = presentity.position;
+                    for package in &mut presentity.positions {
+                        package.position = presentity.position;
                     }
                 }
                 for subscription in &mut slot.subscriptions {
@@ -75,12 +75,12 @@ impl Founding {
         Ok(chunk.encode_to_vec().into())
     }
 
-    /// Returns an epoch above all that may have followed `held`.
-    fn epoch(&self, held: u32) -> u32 {
+    /// Returns an epoch above all that may have followed `backed_up`.
+    fn epoch(&self, backed_up: u32) -> u32 {
         let ticks = |time: Duration| (time.as_millis() / TICK.as_millis()) as u64;
         let since = u32::try_from(ticks(self.since_backup)).unwrap_or(u32::MAX);
         let clock = ticks(self.at) % CLOCK;
-        held.saturating_add(AT_ONCE).saturating_add(since).max(clock as u32)
+        backed_up.saturating_add(AT_ONCE).saturating_add(since).max(clock as u32)
     }
 }
 

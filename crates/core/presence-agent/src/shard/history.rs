@@ -107,7 +107,7 @@ impl History {
     pub(super) fn merge(&mut self, other: History) {
         self.keep = self.keep.max(other.keep);
         let is_known = |change: &HistoryEntry| {
-            self.changes.iter().any(|held| (held.at, &held.event) == (change.at, &change.event))
+            self.changes.iter().any(|known| (known.at, &known.event) == (change.at, &change.event))
         };
         let new = other.changes.into_iter().filter(|change| !is_known(change));
         let new: Vec<_> = new.collect();

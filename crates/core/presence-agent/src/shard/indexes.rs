@@ -63,10 +63,15 @@ impl Indexes {
         before: Option<&Subscription>,
         after: Option<&Subscription>,
     ) {
-        let deadline = |held: &Subscription| held.expires_at;
-        let ended = |held: Option<&Subscription>| usize::from(held.is_some_and(|held| held.ended.is_some()));
+        let deadline = |subscription: &Subscription| subscription.expires_at;
+        let ended = |subscription: Option<&Subscription>| {
+            usize::from(subscription.is_some_and(|subscription| subscription.ended.is_some()))
+        };
         self.deadlines.subscriptions.replace(id, before.map(deadline), after.map(deadline));
-        self.owners.replace(before.map(|held| held.owner), after.map(|held| held.owner));
+        self.owners.replace(
+            before.map(|subscription| subscription.owner),
+            after.map(|subscription| subscription.owner),
+        );
         self.watchers.replace(id, [before, after], |subscription| subscription.ended.is_none());
         self.waiting.replace(id, [before, after], Subscription::is_kept_waiting);
         self.ended = self.ended + ended(after) - ended(before);
@@ -84,27 +89,27 @@ impl Indexes {
         before: Option<&Subscription>,
         after: Option<&Subscription>,
     ) {
-        let is_live = |held: &&Subscription| held.ended.is_none();
+        let is_live = |subscription: &&Subscription| subscription.ended.is_none();
         let (was, is) = (before.filter(is_live), after.filter(is_live));
-        let state = |held: &Subscription| held.is_pending();
+        let state = |subscription: &Subscription| subscription.is_pending();
         if was.map(state) == is.map(state) {
             return;
         }
-        let Some(held) = is.or(was) else { return };
-        if held.dialog.is_list() {
+        let Some(subscription) = is.or(was) else { return };
+        if subscription.dialog.is_list() {
             match is {
                 Some(_) => self.lists.insert(id),
                 None => self.lists.remove(&id),
             };
         }
-        let reports = |held: &&Subscription| {
-            package::find(held.dialog.event()).is_some_and(|package| package.reports_on.is_some())
+        let reports = |subscription: &&Subscription| {
+            package::find(subscription.dialog.event()).is_some_and(|package| package.reports_on.is_some())
         };
-        if reports(&held) {
-            let key = |held: &Subscription| held.presentity();
+        if reports(&subscription) {
+            let key = |subscription: &Subscription| subscription.presentity();
             self.told_of_watchers.replace(was.map(key), is.map(key));
         } else if !self.told_of_watchers.0.is_empty() {
-            self.changed_watchers.push(held.clone());
+            self.changed_watchers.push(subscription.clone());
         }
     }
 
@@ -155,9 +160,9 @@ impl Indexes {
         self.records.message_bytes as usize
     }
 
-    /// Returns whether the watcher has at least `most` live subscriptions.
-    pub fn has_subscriptions(&self, watcher: &str, most: usize) -> bool {
-        self.watchers.of(watcher).take(most).count() == most
+    /// Returns whether the watcher has at least `count` live subscriptions.
+    pub fn has_subscriptions(&self, watcher: &str, count: usize) -> bool {
+        self.watchers.of(watcher).take(count).count() == count
     }
 }
 
@@ -188,8 +193,8 @@ impl Domains {
 }
 
 /// Returns the first route of a live subscription.
-fn first_route(held: &Subscription) -> Option<&str> {
-    held.dialog.route_set().next().filter(|_| held.ended.is_none())
+fn first_route(subscription: &Subscription) -> Option<&str> {
+    subscription.dialog.route_set().next().filter(|_| subscription.ended.is_none())
 }
 
 /// Returns the source network of the flow in a route. The signature was checked when the request arrived, and
@@ -255,8 +260,8 @@ impl Watchers {
 
     fn of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
         let account = account_hash(watcher);
-        let held = self.0.range((account, SubscriptionId(0))..=(account, SubscriptionId(u64::MAX)));
-        held.map(|(_, id)| *id)
+        let entries = self.0.range((account, SubscriptionId(0))..=(account, SubscriptionId(u64::MAX)));
+        entries.map(|(_, id)| *id)
     }
 }
 
@@ -393,7 +398,9 @@ impl Shard {
 
     /// Returns the live subscriptions of a watcher at all owners.
     pub fn subscriptions_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
-        let held = self.indexes.watchers.of(watcher);
-        held.filter(move |id| self.subscription(*id).is_some_and(|held| held.dialog.watcher() == watcher))
+        let ids = self.indexes.watchers.of(watcher);
+        ids.filter(move |id| {
+            self.subscription(*id).is_some_and(|subscription| subscription.dialog.watcher() == watcher)
+        })
     }
 }

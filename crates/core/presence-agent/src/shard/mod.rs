@@ -297,13 +297,13 @@ impl Shard {
     /// Returns whether the request with this key changed the presentity, or did so recently.
     pub fn has_applied(&self, key: &PresentityKey, request: RepeatKey) -> bool {
         let Some(slot) = self.slots.get(Slot::of(key)) else { return false };
-        let is_held = |held: &Presentity| {
-            held.publications
-                .iter()
-                .any(|(_, held)| [held.made_by.key, held.changed_by.key].contains(&request))
-                || held.bindings.iter().any(|binding| binding.changed_by.key == request)
+        let has_record = |presentity: &Presentity| {
+            presentity.publications.iter().any(|(_, publication)| {
+                [publication.made_by.key, publication.changed_by.key].contains(&request)
+            }) || presentity.bindings.iter().any(|binding| binding.changed_by.key == request)
         };
-        slot.tombstones.contains_key(&request) || slot.presentities.get(key).is_some_and(|held| is_held(held))
+        slot.tombstones.contains_key(&request)
+            || slot.presentities.get(key).is_some_and(|presentity| has_record(presentity))
     }
 
     pub fn subscription(&self, id: SubscriptionId) -> Option<&Arc<Subscription>> {
@@ -312,23 +312,23 @@ impl Shard {
 
     /// Returns the subscription of the dialog with this local tag.
     pub fn subscription_of(&self, local_tag: &str) -> Option<&Arc<Subscription>> {
-        let held = self.subscription(SubscriptionId::of(local_tag)?)?;
-        (held.dialog.local_tag() == local_tag).then_some(held)
+        let subscription = self.subscription(SubscriptionId::of(local_tag)?)?;
+        (subscription.dialog.local_tag() == local_tag).then_some(subscription)
     }
 
     pub fn subscriptions(&self) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
-        let held = self.slots.values().flat_map(|slot| slot.subscriptions.iter());
-        held.map(|(id, subscription)| (*id, subscription.as_ref()))
+        let subscriptions = self.slots.values().flat_map(|slot| slot.subscriptions.iter());
+        subscriptions.map(|(id, subscription)| (*id, subscription.as_ref()))
     }
 
     pub fn presentities(&self) -> impl Iterator<Item = (&PresentityKey, &Presentity)> {
-        let held = self.slots.values().flat_map(|slot| slot.presentities.iter());
-        held.map(|(key, presentity)| (key, presentity.as_ref()))
+        let presentities = self.slots.values().flat_map(|slot| slot.presentities.iter());
+        presentities.map(|(key, presentity)| (key, presentity.as_ref()))
     }
 
     pub fn presentities_in(&self, slot: Slot) -> impl Iterator<Item = (&PresentityKey, &Presentity)> {
-        let held = self.slots.get(slot).into_iter().flat_map(|slot| &slot.presentities);
-        held.map(|(key, presentity)| (key, presentity.as_ref()))
+        let presentities = self.slots.get(slot).into_iter().flat_map(|slot| &slot.presentities);
+        presentities.map(|(key, presentity)| (key, presentity.as_ref()))
     }
 
     pub fn node(&self, node: NodeId) -> Option<&NodeState> {
@@ -343,8 +343,8 @@ impl Shard {
     /// Returns a subscription and its presentity, if that has any state.
     pub fn watch(&self, id: SubscriptionId) -> Option<(&Arc<Subscription>, Option<&Presentity>)> {
         let slot = self.slots.get(id.slot())?;
-        let held = slot.subscriptions.get(&id)?;
-        Some((held, slot.presentities.get(held.dialog.presentity()).map(Arc::as_ref)))
+        let subscription = slot.subscriptions.get(&id)?;
+        Some((subscription, slot.presentities.get(subscription.dialog.presentity()).map(Arc::as_ref)))
     }
 
     /// Returns the position that the next NOTIFY of the subscription must cover.
@@ -470,13 +470,13 @@ impl Shard {
     /// Marks the presentities whose watchers changed, if they subscribe to that (RFC 3857).
     fn report_watchers(&mut self, at: Position) -> Vec<Effect> {
         let mut changed = BTreeSet::new();
-        for held in self.indexes.take_changed_watchers() {
-            let Some(report) = package::reporting_on(held.dialog.event()) else { continue };
-            let watched = match held.dialog.is_list() {
-                false => vec![held.presentity()],
+        for subscription in self.indexes.take_changed_watchers() {
+            let Some(report) = package::reporting_on(subscription.dialog.event()) else { continue };
+            let watched = match subscription.dialog.is_list() {
+                false => vec![subscription.presentity()],
                 // Each agent follows the recorded watches, also those of other groups.
                 true if self.level.has(Capability::Watches) => continue,
-                true => self.entries_at_level_2(&held.dialog),
+                true => self.entries_at_level_2(&subscription.dialog),
             };
             changed.extend(watched.into_iter().map(|key| (key, report.name)));
         }

@@ -1,4 +1,4 @@
-//! Moves presentities from names stored as typed by the first release to the keys used today.
+//! Moves presentities from names stored as typed by level 1 to the keys used today.
 //!
 //! Within a group one command moves a presentity. Between groups the other group first commits a copy; then the old
 //! name is retired, unless it has changed meanwhile. Each command may be applied more than once. Watchers cannot be
@@ -30,15 +30,22 @@ impl Shard {
     /// Returns the first old name in a slot.
     pub fn old_name_in(&self, slot: Slot) -> Option<OldName> {
         let state = self.slots.get(slot)?;
-        let is_live = |held: &Subscription| held.ended.is_none();
-        let is_watched = |id: &SubscriptionId| state.subscriptions.get(id).is_some_and(|held| is_live(held));
-        let presentity = state.presentities.iter().find_map(|(from, held)| {
+        let is_live = |subscription: &Subscription| subscription.ended.is_none();
+        let is_watched = |id: &SubscriptionId| {
+            state.subscriptions.get(id).is_some_and(|subscription| is_live(subscription))
+        };
+        let presentity = state.presentities.iter().find_map(|(from, presentity)| {
             let to = from.renamed()?;
-            let is_used = held.has_state() || held.watchers.iter().any(is_watched);
+            let is_used = presentity.has_state() || presentity.watchers.iter().any(is_watched);
             is_used.then(|| OldName::Presentity { from: from.clone(), to })
         });
-        let watchers =
-            || state.subscriptions.values().filter(|held| is_live(held)).map(|held| held.dialog.watcher());
+        let watchers = || {
+            state
+                .subscriptions
+                .values()
+                .filter(|subscription| is_live(subscription))
+                .map(|subscription| subscription.dialog.watcher())
+        };
         presentity.or_else(|| {
             let old = watchers().find(|watcher| PresentityKey::renamed_text(watcher).is_some())?;
             Some(OldName::Watcher(old.to_owned()))
@@ -47,7 +54,8 @@ impl Shard {
 
     /// Returns the state of `from` for another group, and the fingerprint with which to retire it here.
     pub fn copied(&self, from: &PresentityKey, to: &PresentityKey) -> (v1::MovePresentity, u64) {
-        let record = self.presentity(from).map(|held| presentity_record(from, held)).unwrap_or_default();
+        let record =
+            self.presentity(from).map(|presentity| presentity_record(from, presentity)).unwrap_or_default();
         let fingerprint = fingerprint(&record);
         (v1::MovePresentity { from: from.to_string(), to: to.to_string(), record: Some(record) }, fingerprint)
     }
@@ -88,7 +96,7 @@ impl Shard {
                 self.deactivate(ids, moment)
             }
             Some(copied) => match self.presentity(&name) {
-                Some(held) if fingerprint(&presentity_record(&name, held)) == copied => {
+                Some(presentity) if fingerprint(&presentity_record(&name, presentity)) == copied => {
                     self.retire(&name, moment)
                 }
                 _ => Vec::new(),
@@ -100,12 +108,12 @@ impl Shard {
     /// Removes the state of a presentity and ends the subscriptions to it.
     fn retire(&mut self, name: &PresentityKey, moment: Moment) -> Vec<Effect> {
         let state = self.slots.get_mut(Slot::of(name));
-        let Some(held) = state.presentities.get_mut(name).map(Arc::make_mut) else { return Vec::new() };
-        let had_state = held.has_state();
+        let Some(presentity) = state.presentities.get_mut(name).map(Arc::make_mut) else { return Vec::new() };
+        let had_state = presentity.has_state();
         if had_state {
-            held.clear(moment);
+            presentity.clear(moment);
         }
-        let ids = held.watchers.iter().copied().collect();
+        let ids = presentity.watchers.iter().copied().collect();
         self.update_indexes(name);
         let mut effects = self.deactivate(ids, moment);
         effects.extend(had_state.then(|| Effect::PresentityChanged(name.clone())));
@@ -115,8 +123,8 @@ impl Shard {
     fn deactivate(&mut self, ids: Vec<SubscriptionId>, moment: Moment) -> Vec<Effect> {
         let mut effects = Vec::new();
         for id in ids {
-            if self.subscription(id).is_some_and(|held| held.ended.is_none()) {
-                self.change_subscription(id, |held| held.end(Ended::Deactivated, moment));
+            if self.subscription(id).is_some_and(|subscription| subscription.ended.is_none()) {
+                self.change_subscription(id, |subscription| subscription.end(Ended::Deactivated, moment));
                 effects.push(Effect::NotifyDue(id));
             }
         }

@@ -124,15 +124,15 @@ impl Shard {
         applied
     }
 
-    /// Returns the end of the next slots from `from` on that have about `most` subscriptions of this node, or many of others.
-    pub fn slots_of(&self, node: NodeId, from: u16, most: usize) -> u16 {
+    /// Returns the end of the next slots from `from` on that have about `count` subscriptions of this node, or many of others.
+    pub fn slots_of(&self, node: NodeId, from: u16, count: usize) -> u16 {
         let (mut owned, mut checked) = (0, 0);
         let mut slots = (from..).map_while(Slot::new);
         let last = slots.find(|slot| {
             let Some(slot) = self.slots.get(*slot) else { return false };
             owned += slot.subscriptions.values().filter(|subscription| subscription.owner == node).count();
             checked += slot.subscriptions.len();
-            owned >= most || checked >= CHECKED * most
+            owned >= count || checked >= CHECKED * count
         });
         last.map_or(Slot::COUNT, |last| last.number() + 1)
     }
@@ -155,17 +155,19 @@ impl Shard {
         }
         let mut applied = Applied::done();
         for id in moves.ids.into_iter().map(SubscriptionId) {
-            let Some((held, presentity)) = self.watch(id).filter(|(held, _)| held.owner != new_owner) else {
+            let Some((subscription, presentity)) =
+                self.watch(id).filter(|(subscription, _)| subscription.owner != new_owner)
+            else {
                 continue;
             };
-            let (owner, due) = (held.owner, self.due_position_with(held, presentity));
+            let (owner, due) = (subscription.owner, self.due_position_with(subscription, presentity));
             let may_be_due = self.nodes.get_mut(&owner).is_none_or(|from| {
                 let may_be_due = from.may_be_due(id, due);
                 from.pending.remove(&id);
                 may_be_due
             });
-            if let Some(held) = self.slots.get_mut(id.slot()).subscriptions.get_mut(&id) {
-                Arc::make_mut(held).set_owner(new_owner);
+            if let Some(subscription) = self.slots.get_mut(id.slot()).subscriptions.get_mut(&id) {
+                Arc::make_mut(subscription).set_owner(new_owner);
             }
             self.indexes.owners.replace(Some(owner), Some(new_owner));
             if may_be_due {
@@ -185,8 +187,12 @@ impl Shard {
         let slots = (first..).map_while(Slot::new).filter_map(|slot| self.slots.get(slot));
         slots.flat_map(move |slot| {
             let behind = after.map_or(Bound::Unbounded, Bound::Excluded);
-            slot.subscriptions.range((behind, Bound::Unbounded)).map(|(id, held)| {
-                (*id, held.as_ref(), slot.presentities.get(held.dialog.presentity()).map(Arc::as_ref))
+            slot.subscriptions.range((behind, Bound::Unbounded)).map(|(id, subscription)| {
+                (
+                    *id,
+                    subscription.as_ref(),
+                    slot.presentities.get(subscription.dialog.presentity()).map(Arc::as_ref),
+                )
             })
         })
     }

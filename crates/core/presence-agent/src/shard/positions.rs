@@ -11,7 +11,7 @@ pub struct Positions(Option<Box<BTreeMap<String, Position>>>);
 
 impl Positions {
     pub fn get(&self, event: &str) -> Position {
-        self.0.as_ref().and_then(|held| held.get(event)).copied().unwrap_or_default()
+        self.0.as_ref().and_then(|positions| positions.get(event)).copied().unwrap_or_default()
     }
 
     pub fn set(&mut self, event: &str, position: Position) {
@@ -19,10 +19,13 @@ impl Positions {
     }
 
     pub fn set_all(&mut self, position: Position) {
-        self.0.iter_mut().flat_map(|held| held.values_mut()).for_each(|held| *held = position);
+        self.0.iter_mut().flat_map(|positions| positions.values_mut()).for_each(|known| *known = position);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, Position)> {
-        self.0.iter().flat_map(|held| held.iter()).map(|(event, position)| (event.as_str(), *position))
+        self.0
+            .iter()
+            .flat_map(|positions| positions.iter())
+            .map(|(event, position)| (event.as_str(), *position))
     }
 }

@@ -134,17 +134,17 @@ impl Presentity {
         moment: Moment,
     ) -> Result<Changed, CommandRefusal> {
         let changed_by = RequestId::asked(&source.repeat_key, moment.now);
-        let held = self.sources.get(&source.source).map(|held| held.changed_by);
-        if held.is_some_and(|held| held.is_repeated_by(&changed_by)) {
+        let previous = self.sources.get(&source.source).map(|known| known.changed_by);
+        if previous.is_some_and(|previous| previous.is_repeated_by(&changed_by)) {
             return Ok(Changed::default());
         }
         // A late copy of the replaced change must not undo this one.
-        let forgotten: Vec<_> = held.into_iter().collect();
+        let forgotten: Vec<_> = previous.into_iter().collect();
         let (keep, change) = (source.keep, SourceEvent::of_source(&source));
         if source.document.is_empty() {
             let removed = self.sources.remove(&source.source);
             // A program that removes its source does not name the package.
-            let event = removed.as_ref().map_or(source.event, |held| held.event.clone());
+            let event = removed.as_ref().map_or(source.event, |known| known.event.clone());
             let removed = removed.is_some();
             let recorded = match is_recorded(&event) {
                 true => self.history.note(keep, removed.then_some(change), moment),
@@ -154,7 +154,7 @@ impl Presentity {
             let visibly = self.changed(&event, removed, moment);
             return Ok(Changed { visibly, forgotten, full: None, recorded });
         }
-        let of_package = self.sources.values().filter(|held| held.event == source.event).count();
+        let of_package = self.sources.values().filter(|known| known.event == source.event).count();
         if of_package >= Self::MAX_SOURCES && !self.sources.contains_key(&source.source) {
             return Err(CommandRefusal::TooMany(Self::MAX_SOURCES, Bound::Sources));
         }
@@ -197,9 +197,9 @@ impl Presentity {
         // The packages whose watchers see a difference.
         let mut events = BTreeSet::new();
         let mut forgotten = Vec::new();
-        for (tag, held) in self.publications.expire(now) {
-            events.insert(held.event);
-            forgotten.extend([held.made_by, held.changed_by].map(|key| (key, tag.clone())));
+        for (tag, publication) in self.publications.expire(now) {
+            events.insert(publication.event);
+            forgotten.extend([publication.made_by, publication.changed_by].map(|key| (key, tag.clone())));
         }
         let keys = self.sources.values().map(|source| (source.expires_at, source.changed_by));
         let keys = keys.chain(self.bindings.iter().map(|binding| (binding.expires_at, binding.changed_by)));
@@ -230,9 +230,12 @@ impl Presentity {
         self.history.forget(moment.now);
         let is_due = |expires_at: Timestamp| expires_at <= moment.now;
         let is_gone = |event: &str, expires_at| is_recorded(event) && is_due(expires_at);
-        let publications = self.publications.iter().filter(|(_, held)| is_gone(&held.event, held.expires_at));
-        let sources = self.sources.iter().filter(|(_, held)| is_gone(&held.event, held.expires_at));
-        let phones = publications.map(|(_, held)| phone(&held.source));
+        let publications = self
+            .publications
+            .iter()
+            .filter(|(_, publication)| is_gone(&publication.event, publication.expires_at));
+        let sources = self.sources.iter().filter(|(_, source)| is_gone(&source.event, source.expires_at));
+        let phones = publications.map(|(_, publication)| phone(&publication.source));
         let expired = phones.chain(sources.map(|(name, _)| name.as_str().into()));
         let expired = expired.map(|source| SourceEvent { source, kind: SourceEventKind::Expired });
         expired.filter_map(|event| self.history.record(event, moment)).collect()
@@ -245,24 +248,30 @@ impl Presentity {
     /// Keeps only the records whose request satisfies `counts`.
     pub(super) fn retain(&mut self, counts: impl Fn(&RequestId) -> bool) {
         let publications = std::mem::take(&mut self.publications);
-        let publications = publications.iter().filter(|(_, held)| counts(&held.made_by));
-        self.publications = publications.map(|(tag, held)| (tag.clone(), held.clone())).collect();
+        let publications = publications.iter().filter(|(_, publication)| counts(&publication.made_by));
+        self.publications =
+            publications.map(|(tag, publication)| (tag.clone(), publication.clone())).collect();
         self.sources.retain(|_, source| counts(&source.changed_by));
         let bindings = std::mem::take(&mut self.bindings);
-        self.bindings = bindings.iter().filter(|held| counts(&held.changed_by)).cloned().collect();
+        self.bindings = bindings.iter().filter(|binding| counts(&binding.changed_by)).cloned().collect();
     }
 
     /// Replaces positions of another group's log by their ranks, which are lower than any position in this log.
     pub(super) fn renumber(&mut self) {
-        let documents = self.publications.iter().map(|(_, held)| held.documented_at);
+        let documents = self.publications.iter().map(|(_, publication)| publication.documented_at);
         let documents = documents.chain(self.sources.values().map(|source| source.documented_at));
         let positions = documents.chain(self.history.changes().iter().map(|change| change.position));
         let positions: BTreeSet<_> = positions.collect();
         let rank = |at: Position| Position(positions.range(..=at).count() as u64);
-        let renumbered =
-            |held: &Publication| Publication { documented_at: rank(held.documented_at), ..held.clone() };
-        self.publications =
-            self.publications.iter().map(|(tag, held)| (tag.clone(), renumbered(held))).collect();
+        let renumbered = |publication: &Publication| Publication {
+            documented_at: rank(publication.documented_at),
+            ..publication.clone()
+        };
+        self.publications = self
+            .publications
+            .iter()
+            .map(|(tag, publication)| (tag.clone(), renumbered(publication)))
+            .collect();
         self.sources.values_mut().for_each(|source| source.documented_at = rank(source.documented_at));
         self.history.renumber(rank);
     }
@@ -271,10 +280,10 @@ impl Presentity {
     /// valid. Limits are applied at the next refresh.
     pub(super) fn merge(&mut self, other: Presentity, moment: Moment) -> Changed {
         let mut publications: Vec<_> =
-            self.publications.iter().map(|(tag, held)| (tag.clone(), held.clone())).collect();
-        for (tag, held) in other.publications.iter() {
-            if publications.iter().all(|(_, known)| known.made_by.key != held.made_by.key) {
-                publications.push((tag.clone(), held.clone()));
+            self.publications.iter().map(|(tag, publication)| (tag.clone(), publication.clone())).collect();
+        for (tag, publication) in other.publications.iter() {
+            if publications.iter().all(|(_, known)| known.made_by.key != publication.made_by.key) {
+                publications.push((tag.clone(), publication.clone()));
             }
         }
         self.publications = publications.into_iter().collect();

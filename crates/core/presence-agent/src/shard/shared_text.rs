@@ -99,7 +99,7 @@ pub(super) struct SharedText {
 #[derive(Clone, Debug)]
 pub(super) struct SharedSet<T> {
     /// By the hash of the text. Of two values with the same hash only one is shared.
-    held: BTreeMap<u64, Arc<T>>,
+    values: BTreeMap<u64, Arc<T>>,
     /// Where the search for unused values continues.
     next: u64,
 }
@@ -114,31 +114,31 @@ impl<T: AsRef<str> + PartialEq> SharedSet<T> {
         let mut hasher = DefaultHasher::new();
         hasher.write((*value).as_ref().as_bytes());
         let hash = hasher.finish();
-        match self.held.get(&hash) {
+        match self.values.get(&hash) {
             Some(known) if *known == value => known.clone(),
             Some(_) => value,
             None => {
                 self.remove_unused();
-                self.held.insert(hash, value.clone());
+                self.values.insert(hash, value.clone());
                 value
             }
         }
     }
 
     fn remove_unused(&mut self) {
-        let checked = self.held.range(self.next..).take(CHECKED);
+        let checked = self.values.range(self.next..).take(CHECKED);
         let checked: Vec<_> = checked.map(|(hash, value)| (*hash, Arc::strong_count(value) == 1)).collect();
         self.next =
             checked.last().filter(|_| checked.len() == CHECKED).map_or(0, |(hash, _)| hash.wrapping_add(1));
         for (hash, _) in checked.into_iter().filter(|(_, is_unused)| *is_unused) {
-            self.held.remove(&hash);
+            self.values.remove(&hash);
         }
     }
 }
 
 impl<T> Default for SharedSet<T> {
     fn default() -> SharedSet<T> {
-        SharedSet { held: BTreeMap::new(), next: 0 }
+        SharedSet { values: BTreeMap::new(), next: 0 }
     }
 }
 
@@ -166,7 +166,7 @@ mod tests {
 
         (100..10_000).for_each(|phone| drop(set.share(routes(phone))));
 
-        assert!(set.held.len() < 2 * used.len(), "{}", set.held.len());
+        assert!(set.values.len() < 2 * used.len(), "{}", set.values.len());
         assert!(used.iter().all(|routes| Arc::ptr_eq(&set.share(routes.clone()), routes)));
     }
 }

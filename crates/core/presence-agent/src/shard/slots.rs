@@ -41,7 +41,9 @@ impl SlotState {
     /// Returns the tombstone's entity-tag if a copy of this request was applied before and its record was removed.
     pub fn find_tombstone(&self, request: &RequestId) -> Option<&EntityTag> {
         let tombstone = self.tombstones.get(&request.key);
-        tombstone.filter(|held| held.request.is_repeated_by(request)).map(|held| &held.tag)
+        tombstone
+            .filter(|tombstone| tombstone.request.is_repeated_by(request))
+            .map(|tombstone| &tombstone.tag)
     }
 
     /// Adds a tombstone. Returns its previous and its new expiry for the deadline index.
@@ -51,15 +53,15 @@ impl SlotState {
         tag: EntityTag,
         now: Timestamp,
     ) -> (Option<Timestamp>, Option<Timestamp>) {
-        let held = self.tombstones.get(&request.key).map(|held| held.expires_at);
+        let previous = self.tombstones.get(&request.key).map(|tombstone| tombstone.expires_at);
         let expires_at = request.repeats_until(now);
         // No copies can arrive any more, or there is a tombstone of a newer request with this key.
-        let is_needless = expires_at <= now || held.is_some_and(|held| held > expires_at);
+        let is_needless = expires_at <= now || previous.is_some_and(|previous| previous > expires_at);
         if is_needless || broken(Mutant::NoTombstones) {
-            return (held, held);
+            return (previous, previous);
         }
         self.tombstones.insert(request.key, Tombstone { request, tag, expires_at });
-        (held, Some(expires_at))
+        (previous, Some(expires_at))
     }
 
     /// `has_all`: the watcher has reached its number of subscriptions.
@@ -75,23 +77,23 @@ impl SlotState {
         let (asked, lifetime, owner) =
             (dialog.numbers.request, dialog.numbers.lifetime, NodeId(request.owner));
         // A phone that repeats its request through another dispatcher must be notified through that one.
-        let is_on_its_way = |held: &Subscription| {
-            !asked.has_branch() || held.ended.is_some() || held.dialog.has_flow_of(&dialog)
+        let is_on_its_way = |known: &Subscription| {
+            !asked.has_branch() || known.ended.is_some() || known.dialog.has_flow_of(&dialog)
         };
         match self.subscriptions.get_mut(&id) {
-            Some(held) if held.dialog.numbers.request.is_repeated_by(&asked) && is_on_its_way(held) => {
-                return Applied::outcome(subscribed(held.dialog.numbers.lifetime));
+            Some(known) if known.dialog.numbers.request.is_repeated_by(&asked) && is_on_its_way(known) => {
+                return Applied::outcome(subscribed(known.dialog.numbers.lifetime));
             }
             // From level 2 on: the phone has restarted and repeats its earlier request.
-            Some(held) if !request.in_dialog && asked.has_branch() => {
-                let is_counted = held.ended.is_none() && held.dialog.watcher() == dialog.watcher();
+            Some(known) if !request.in_dialog && asked.has_branch() => {
+                let is_counted = known.ended.is_none() && known.dialog.watcher() == dialog.watcher();
                 if has_all && !is_counted {
                     return Applied::refused(CommandRefusal::QuotaUsedUp(request.max_subscriptions));
                 }
-                *held = Arc::new(held.restarted(dialog, owner, moment));
+                *known = Arc::new(known.restarted(dialog, owner, moment));
             }
-            Some(held) => match held.refreshed(dialog, owner, request.is_informed, moment) {
-                Ok(refreshed) => *held = Arc::new(refreshed),
+            Some(known) => match known.refreshed(dialog, owner, request.is_informed, moment) {
+                Ok(refreshed) => *known = Arc::new(refreshed),
                 Err(refusal) => return Applied::refused(refusal),
             },
             None if request.in_dialog => return Applied::refused(CommandRefusal::UnknownSubscription),
@@ -123,7 +125,8 @@ impl SlotState {
     }
 
     pub fn raise_epochs_of(&mut self, node: NodeId) {
-        for subscription in self.subscriptions.values_mut().filter(|held| held.owner == node) {
+        for subscription in self.subscriptions.values_mut().filter(|subscription| subscription.owner == node)
+        {
             Arc::make_mut(subscription).epoch += 1;
         }
     }
@@ -145,8 +148,8 @@ impl Slots {
 
     /// Returns the slots with a state in order, releasing each after use.
     pub fn into_states(self) -> impl Iterator<Item = (Slot, Arc<SlotState>)> {
-        let held = (0..).map_while(Slot::new).zip(self.0);
-        held.filter_map(|(slot, state)| Some((slot, state?)))
+        let numbered = (0..).map_while(Slot::new).zip(self.0);
+        numbered.filter_map(|(slot, state)| Some((slot, state?)))
     }
 
     pub fn values(&self) -> impl Iterator<Item = &SlotState> {

@@ -213,18 +213,18 @@ fn encoded(kind: Kind) -> Bytes {
 }
 
 pub(super) fn presentity_record(key: &PresentityKey, presentity: &Presentity) -> v1::PresentityRecord {
-    let publications = presentity.publications.iter().map(|(tag, held)| v1::PublicationRecord {
-        event: held.event.clone(),
+    let publications = presentity.publications.iter().map(|(tag, publication)| v1::PublicationRecord {
+        event: publication.event.clone(),
         etag: tag.to_string(),
-        document: held.document.clone(),
-        expires_at: held.expires_at.0,
-        expires: held.lifetime.0,
-        position: held.documented_at.0,
-        made_by: held.made_by.record().into(),
-        changed_by: held.changed_by.record().into(),
-        source: held.source.clone(),
-        call: held.client.map_or(0, |client| client.call),
-        cseq: held.client.map_or(0, |client| client.cseq),
+        document: publication.document.clone(),
+        expires_at: publication.expires_at.0,
+        expires: publication.lifetime.0,
+        position: publication.documented_at.0,
+        made_by: publication.made_by.record().into(),
+        changed_by: publication.changed_by.record().into(),
+        source: publication.source.clone(),
+        call: publication.client.map_or(0, |client| client.call),
+        cseq: publication.client.map_or(0, |client| client.cseq),
     });
     let sources = presentity.sources.iter().map(|(name, source)| v1::SourceRecord {
         name: name.clone(),
@@ -238,10 +238,10 @@ pub(super) fn presentity_record(key: &PresentityKey, presentity: &Presentity) ->
         .positions
         .iter()
         .map(|(event, position)| v1::PackagePosition { event: event.to_owned(), position: position.0 });
-    let documents = presentity.documents.iter().map(|(name, held)| v1::DocumentRecord {
+    let documents = presentity.documents.iter().map(|(name, stored)| v1::DocumentRecord {
         name: name.to_owned(),
-        document: held.document.clone(),
-        position: held.changed_at.0,
+        document: stored.document.clone(),
+        position: stored.changed_at.0,
     });
     let mut record = v1::PresentityRecord {
         key: key.to_string(),
@@ -274,11 +274,11 @@ fn binding_record(binding: &Binding) -> v1::Binding {
 
 pub(super) fn restore_presentity(presentity: &mut Presentity, record: v1::PresentityRecord) {
     presentity.position = Position(record.position);
-    for held in record.positions {
-        presentity.positions.set(&held.event, Position(held.position));
+    for package in record.positions {
+        presentity.positions.set(&package.event, Position(package.position));
     }
-    for held in record.documents {
-        presentity.documents.restore(held.name, &held.document, Position(held.position));
+    for stored in record.documents {
+        presentity.documents.restore(stored.name, &stored.document, Position(stored.position));
     }
     presentity.publications = record.publications.into_iter().map(publication).collect();
     presentity.history = History::read(record.keep, record.history, record.actions);

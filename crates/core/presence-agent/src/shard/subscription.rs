@@ -12,7 +12,7 @@ use super::{CommandRefusal, Dialog, Moment};
 use crate::mutants::{Mutant, broken};
 
 /// Identifies a subscription by the local tag of its dialog: the slot of the presentity in the highest bits, and a
-/// hash of the tag below. DialogTags are signed, so clients cannot choose an id. If two tags have the same id, the later
+/// hash of the tag below. Tags are signed, so clients cannot choose an id. If two tags have the same id, the later
 /// dialog is refused as unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SubscriptionId(pub u64);
@@ -149,19 +149,19 @@ impl Subscription {
         is_informed: bool,
         moment: Moment,
     ) -> Result<Subscription, CommandRefusal> {
-        let held = &self.dialog;
-        if !held.is_same_usage(&requested) || self.ended.is_some() || self.expires_at <= moment.now {
+        let old = &self.dialog;
+        if !old.is_same_usage(&requested) || self.ended.is_some() || self.expires_at <= moment.now {
             return Err(CommandRefusal::UnknownSubscription);
         }
         // The last request may arrive again through another dispatcher.
-        let is_last = held.numbers.request.is_repeated_by(&requested.numbers.request);
-        if requested.numbers.cseq <= held.numbers.cseq && !is_last {
+        let is_last = old.numbers.request.is_repeated_by(&requested.numbers.request);
+        if requested.numbers.cseq <= old.numbers.cseq && !is_last {
             return Err(CommandRefusal::OutOfOrder);
         }
-        let dialog = held.refreshed(requested).ok_or(Self::TOO_LONG)?;
-        let moved = !held.is_reached_like(&dialog);
+        let dialog = old.refreshed(requested).ok_or(Self::TOO_LONG)?;
+        let moved = !old.is_reached_like(&dialog);
         let expires_at = moment.now + dialog.numbers.lifetime;
-        let is_same = dialog.numbers.state == held.numbers.state;
+        let is_same = dialog.numbers.state == old.numbers.state;
         let asked_at = if is_informed && is_same { self.asked_at } else { moment.at };
         let mut new =
             Subscription { dialog, expires_at, asked_at, owner: self.owner, epoch: self.epoch, ended: None };

@@ -33,21 +33,22 @@ impl Shard {
         };
         let mut dialog = dialog.sharing(&mut self.shared_text);
         dialog.numbers.request = dialog.numbers.request.applied(moment.now);
-        let most = subscribe.max_subscriptions as usize;
+        let max = subscribe.max_subscriptions as usize;
         let has_all =
-            !subscribe.in_dialog && most > 0 && self.indexes.has_subscriptions(dialog.watcher(), most);
+            !subscribe.in_dialog && max > 0 && self.indexes.has_subscriptions(dialog.watcher(), max);
         let asked = dialog.numbers.request;
         let has_outdated_id = self.has_outdated_id(&asked);
         let state = self.slots.get_mut(id.slot());
         let before = state.subscriptions.get(&id).cloned();
-        if has_outdated_id && before.as_ref().is_none_or(|held| held.dialog.numbers.request.key != asked.key)
+        if has_outdated_id
+            && before.as_ref().is_none_or(|known| known.dialog.numbers.request.key != asked.key)
         {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
-        if let Some(held) = &before
+        if let Some(known) = &before
             && state.find_tombstone(&asked).is_some()
         {
-            let lifetime = held.dialog.numbers.lifetime;
+            let lifetime = known.dialog.numbers.lifetime;
             return Applied::outcome(Outcome::Subscribed { id, lifetime });
         }
         // The record of a fetch whose watcher waits for approval. Its NOTIFY has been sent.
@@ -76,11 +77,12 @@ impl Shard {
 
     pub(super) fn end_subscription(&mut self, id: SubscriptionId, epoch: u32, moment: Moment) -> Applied {
         // In a later epoch another node owns the subscription and decides itself.
-        let counts = |held: &Subscription| held.epoch == epoch || broken(Mutant::LateEndCounts);
-        if !self.subscription(id).is_some_and(|held| counts(held)) {
+        let counts =
+            |subscription: &Subscription| subscription.epoch == epoch || broken(Mutant::LateEndCounts);
+        if !self.subscription(id).is_some_and(|subscription| counts(subscription)) {
             return Applied::done();
         }
-        self.change_subscription(id, |held| held.end_without_notify(moment));
+        self.change_subscription(id, |subscription| subscription.end_without_notify(moment));
         for node in self.nodes.values_mut() {
             node.pending.remove(&id);
         }
@@ -95,10 +97,11 @@ impl Shard {
         moment: Moment,
     ) -> Applied {
         let id = SubscriptionId(command.id);
-        if self.subscription(id).is_none_or(|held| held.epoch != command.epoch) {
+        if self.subscription(id).is_none_or(|subscription| subscription.epoch != command.epoch) {
             return Applied::done();
         }
-        let changed = self.change_subscription(id, |held| held.set_state(command.state(), moment));
+        let changed =
+            self.change_subscription(id, |subscription| subscription.set_state(command.state(), moment));
         Applied::done().with((changed == Some(true)).then_some(Effect::SubscriptionStateSet(id)))
     }
 
@@ -121,7 +124,7 @@ impl Shard {
             }
             return Some(Effect::SubscriptionEnded(id));
         }
-        self.change_subscription(id, |held| held.end(Ended::Timeout, moment));
+        self.change_subscription(id, |subscription| subscription.end(Ended::Timeout, moment));
         Some(Effect::NotifyDue(id))
     }
 
@@ -192,10 +195,11 @@ impl Shard {
             register.bindings.iter().find(|new| new.expires > 0).filter(|_| !bindings.knows(request))?;
         // The order of further routes is that of the proxies' choice.
         let present = flow_of(&new.route).filter(|_| !new.route.contains(','))?;
-        let is_of_phone = |held: &&Binding| held.call_id == register.call_id && held.reg_id == new.reg_id;
+        let is_of_phone =
+            |binding: &&Binding| binding.call_id == register.call_id && binding.reg_id == new.reg_id;
         let flows = |of_phone| {
-            let held = bindings.iter().filter(move |held| is_of_phone(held) == of_phone);
-            held.filter_map(|held| flow_of(&held.route))
+            let bindings = bindings.iter().filter(move |binding| is_of_phone(binding) == of_phone);
+            bindings.filter_map(|binding| flow_of(&binding.route))
         };
         let used: Vec<_> = flows(false).chain([present]).collect();
         let old: Vec<_> = flows(true).filter(|flow| !used.contains(flow)).collect();
@@ -214,12 +218,12 @@ impl Shard {
         let listener = format!("<sip:{};lr>", present.listener);
         let mut moved = Vec::new();
         for id in self.subscriptions_of(user.as_str()).collect::<Vec<_>>() {
-            let dialog = self.subscription(id).map(|held| &held.dialog);
+            let dialog = self.subscription(id).map(|subscription| &subscription.dialog);
             let flow = |dialog: &Dialog| dialog.route_set().next().and_then(flow_of);
             let dialog = dialog.filter(|dialog| flow(dialog).is_some_and(|flow| old.contains(&flow)));
             let Some(dialog) = dialog.and_then(|dialog| dialog.through([route, &listener])) else { continue };
             let dialog = dialog.sharing(&mut self.shared_text);
-            self.change_subscription(id, |held| held.move_to(dialog));
+            self.change_subscription(id, |subscription| subscription.move_to(dialog));
             moved.push(Effect::NotifyDue(id));
         }
         moved

@@ -208,8 +208,8 @@ fn a_refresh_taken_by_another_node_moves_the_subscription_there_in_a_new_epoch()
 
     shard.apply(Kind::Subscribe(subscribe(2, 2, 600, 3)), at(2), Timestamp(1_000));
 
-    let held = only_subscription(&shard);
-    assert_eq!((held.owner, held.epoch, held.asked_at), (NodeId(3), 2, at(2)));
+    let subscription = only_subscription(&shard);
+    assert_eq!((subscription.owner, subscription.epoch, subscription.asked_at), (NodeId(3), 2, at(2)));
 }
 
 #[test]
@@ -241,10 +241,10 @@ fn an_expired_subscription_requires_a_final_notify_and_is_then_removed() {
     shard.apply(Kind::Subscribe(subscribe(1, 1, 60, 1)), at(1), Timestamp(0));
 
     shard.apply(Kind::Expire(v1::Expire { upto: 60_000, term: 0 }), at(2), Timestamp(60_000));
-    let held = only_subscription(&shard).clone();
+    let subscription = only_subscription(&shard).clone();
     shard.apply(Kind::Expire(v1::Expire { upto: 124_000, term: 0 }), at(3), Timestamp(124_000));
 
-    assert_eq!((held.ended, shard.due_position(&held)), (Some(Ended::Timeout), at(2)));
+    assert_eq!((subscription.ended, shard.due_position(&subscription)), (Some(Ended::Timeout), at(2)));
     assert_eq!((shard.subscriptions().count(), shard.presentities().count()), (0, 0));
 }
 
@@ -305,10 +305,10 @@ fn a_dialog_whose_tag_has_the_id_of_another_one_is_unknown() {
 
     let fields = Dialog::of(&other).unwrap();
     let moment = Moment { at: at(2), now: Timestamp(0) };
-    let held = only_subscription(&shard).clone();
-    let refused = held.refreshed(fields, NodeId(1), false, moment);
+    let subscription = only_subscription(&shard).clone();
+    let refused = subscription.refreshed(fields, NodeId(1), false, moment);
     let id = SubscriptionId::of("3da-other").unwrap();
-    shard.slots.get_mut(id.slot()).subscriptions.insert(id, held.into());
+    shard.slots.get_mut(id.slot()).subscriptions.insert(id, subscription.into());
 
     assert_eq!(refused, Err(CommandRefusal::UnknownSubscription));
     assert!(shard.subscription(id).is_some() && shard.subscription_of("3da-other").is_none());
@@ -349,9 +349,9 @@ fn a_late_copy_of_the_first_request_does_not_create_an_ended_dialog_again() {
     let late = v1::Subscribe { in_dialog: false, ..subscribe(1, 1, 600, 2) };
     let applied = shard.apply(Kind::Subscribe(late), at(4), Timestamp(0));
 
-    let held = only_subscription(&shard);
+    let subscription = only_subscription(&shard);
     assert_eq!(applied.outcome, Outcome::Refused(CommandRefusal::UnknownSubscription));
-    assert_eq!((shard.subscription_count(), shard.due_position(held)), (0, Position(0)));
+    assert_eq!((shard.subscription_count(), shard.due_position(subscription)), (0, Position(0)));
 }
 
 #[test]
@@ -395,11 +395,11 @@ fn a_snapshot_restores_the_same_state() {
 fn a_snapshot_does_not_change_with_the_state() {
     let mut shard = Shard::default();
     shard.apply(publish(1, "", "open", 60), at(1), Timestamp(0));
-    let picture = shard.snapshot();
+    let snapshot = shard.snapshot();
 
     shard.apply(publish(2, "", "closed", 60), at(2), Timestamp(0));
 
-    let restored = Shard::restore(picture.chunks(), 1).unwrap();
+    let restored = Shard::restore(snapshot.chunks(), 1).unwrap();
     assert_eq!(alice(&restored).publications.len(), 1);
 }
 

@@ -443,7 +443,7 @@ fn the_rules_of_oma_follow_lists_and_show_everything_without_transformations() {
 
 #[test]
 fn the_document_of_a_client_remains_one_when_its_rules_are_changed() {
-    // As the release ff99d2f stores `ctl policy alice@lab.test block eve`.
+    // As level 2 stores `ctl policy alice@lab.test block eve`.
     let of_release = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<cr:ruleset \
         xmlns:cr=\"urn:ietf:params:xml:ns:common-policy\" xmlns:pr=\"urn:ietf:params:xml:ns:pres-rules\">\n\
         <cr:rule id=\"for_eve_at_lab.test\"><cr:conditions><cr:identity><cr:one id=\"sip:eve@lab.test\"/></cr:identity>\

@@ -12,7 +12,7 @@ pub struct AltContact {
 /// Why a contact is refused. Each message is one line and names the accepted values.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadContact {
-    #[error("{0} contacts are too many; at most {most} are kept", most = AltContact::MOST)]
+    #[error("{0} contacts are too many; at most {max} are kept", max = AltContact::MAX)]
     TooMany(usize),
     #[error("a contact has {0} bytes; at most {longest} are kept", longest = AltContact::LONGEST)]
     TooLong(usize),
@@ -27,7 +27,7 @@ const SCHEMES: [&str; 9] = ["sip", "sips", "tel", "pres", "im", "mailto", "sms",
 
 impl AltContact {
     /// The maximum number of contacts.
-    pub const MOST: usize = 8;
+    pub const MAX: usize = 8;
     /// The longest address, in bytes.
     pub const LONGEST: usize = 256;
 
@@ -36,7 +36,7 @@ impl AltContact {
         contacts: impl ExactSizeIterator<Item = (&'u str, u32)>,
     ) -> Result<Vec<AltContact>, BadContact> {
         match contacts.len() {
-            many if many > AltContact::MOST => Err(BadContact::TooMany(many)),
+            many if many > AltContact::MAX => Err(BadContact::TooMany(many)),
             _ => contacts.map(|(uri, priority)| AltContact::new(uri, priority)).collect(),
         }
     }

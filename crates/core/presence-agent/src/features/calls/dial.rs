@@ -108,8 +108,7 @@ pub(crate) fn dialled(
     if status != Status::Available {
         return Status::document(Some(status), &uri, note, &[]).into();
     }
-    let held = shard.presentity(presentity);
-    let mut names = held.into_iter().flat_map(|held| held.sources.keys());
+    let mut names = shard.presentity(presentity).into_iter().flat_map(|state| state.sources.keys());
     match names.any(|name| name != SOURCE && Origin::of_source(name).ends_with_available()) {
         true => Status::lifted(&uri).into(),
         false => Bytes::new(),

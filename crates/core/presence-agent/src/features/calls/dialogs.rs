@@ -13,7 +13,7 @@ use sip::{Addressing, DialogId, Instant, Message, RequestWriter, Uri, route_set}
 
 pub(crate) struct Calls {
     capacity: usize,
-    held: BTreeMap<DialogId, Call>,
+    calls: BTreeMap<DialogId, Call>,
     /// When each call ends without an ACK.
     ends: BTreeSet<(Instant, DialogId)>,
     byes: ClientTransactions<SocketAddr>,
@@ -39,14 +39,14 @@ impl Calls {
     pub fn new(capacity: usize) -> Calls {
         Calls {
             capacity,
-            held: BTreeMap::new(),
+            calls: BTreeMap::new(),
             ends: BTreeSet::new(),
             byes: ClientTransactions::new(capacity),
         }
     }
 
     pub fn is_full(&self) -> bool {
-        self.held.len() >= self.capacity
+        self.calls.len() >= self.capacity
     }
 
     /// Adds a call whose INVITE was answered 200 with `local_tag`. `reliable` is about the phone's own hop.
@@ -69,7 +69,7 @@ impl Calls {
         // A repeated INVITE whose transaction has expired is the same call.
         self.remove(&id);
         self.ends.insert((call.ends_at, id.clone()));
-        self.held.insert(id, call);
+        self.calls.insert(id, call);
     }
 
     /// Returns the BYE that follows the ACK of a call.
@@ -126,7 +126,7 @@ impl Calls {
     }
 
     fn remove(&mut self, id: &DialogId) -> Option<Call> {
-        let call = self.held.remove(id)?;
+        let call = self.calls.remove(id)?;
         self.ends.remove(&(call.ends_at, id.clone()));
         Some(call)
     }

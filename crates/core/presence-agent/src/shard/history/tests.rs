@@ -253,9 +253,10 @@ fn equal_states_share_their_memory() {
     (0..8).for_each(|n| drop(log.source("portal", ["away", "busy"][n % 2])));
 
     for shard in [restored(&log), log.shard] {
-        let held: Vec<_> = shard.presentities().flat_map(|(_, held)| held.history.changes()).collect();
+        let entries: Vec<_> = shard.presentities().flat_map(|(_, state)| state.history.changes()).collect();
         assert!(
-            held.len() == 8 && held.iter().skip(2).zip(&held).all(|(a, b)| Arc::ptr_eq(&a.event, &b.event))
+            entries.len() == 8
+                && entries.iter().skip(2).zip(&entries).all(|(a, b)| Arc::ptr_eq(&a.event, &b.event))
         );
     }
 }

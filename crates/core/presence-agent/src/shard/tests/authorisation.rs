@@ -19,9 +19,9 @@ fn a_pending_watcher_gets_notifys_only_for_its_own_requests() {
 
     let approved = shard.apply(set_state(1, v1::SubscriptionState::Active), at(3), Timestamp(0));
 
-    let held = only_subscription(&shard);
-    assert_eq!((waiting, shard.due_position(held)), (at(1), at(3)));
-    assert_eq!((held.may_see_state(), held.epoch), (true, 2));
+    let subscription = only_subscription(&shard);
+    assert_eq!((waiting, shard.due_position(subscription)), (at(1), at(3)));
+    assert_eq!((subscription.may_see_state(), subscription.epoch), (true, 2));
     assert_eq!(approved.effects, [Effect::SubscriptionStateSet(SubscriptionId(id()))]);
 }
 
@@ -33,9 +33,9 @@ fn a_rejected_subscription_gets_a_final_notify_without_the_state() {
     shard.apply(set_state(1, v1::SubscriptionState::Rejected), at(2), Timestamp(0));
     let refresh = shard.apply(Kind::Subscribe(subscribe(2, 2, 600, 1)), at(3), Timestamp(0));
 
-    let held = only_subscription(&shard);
+    let subscription = only_subscription(&shard);
     assert_eq!(
-        (held.ended, shard.due_position(held), held.may_see_state()),
+        (subscription.ended, shard.due_position(subscription), subscription.may_see_state()),
         (Some(Ended::Rejected), at(2), false)
     );
     assert_eq!(refresh.outcome, Outcome::Refused(CommandRefusal::UnknownSubscription));

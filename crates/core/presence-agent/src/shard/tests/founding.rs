@@ -18,10 +18,10 @@ fn a_watcher_keeps_its_dialog_and_gets_the_state_of_the_new_cluster() {
     let mut new = founded(&lost);
     new.apply(boot(9, 1), at(INDEX + 1), FOUNDED);
 
-    let held = only_subscription(&new);
-    assert_eq!(held.owner, NodeId(9));
-    assert!(held.epoch > only_subscription(&lost).epoch + 900, "{}", held.epoch);
-    assert!(new.node(NodeId(9)).unwrap().may_be_due(SubscriptionId(id()), new.due_position(held)));
+    let subscription = only_subscription(&new);
+    assert_eq!(subscription.owner, NodeId(9));
+    assert!(subscription.epoch > only_subscription(&lost).epoch + 900, "{}", subscription.epoch);
+    assert!(new.node(NodeId(9)).unwrap().may_be_due(SubscriptionId(id()), new.due_position(subscription)));
     let refreshed = new.apply(Kind::Subscribe(subscribe(3, 2, 600, 9)), at(INDEX + 2), FOUNDED);
     assert!(matches!(refreshed.outcome, Outcome::Subscribed { .. }), "{refreshed:?}");
     let published = new.apply(publish(4, &tag, "closed", 600), at(INDEX + 3), FOUNDED);

@@ -34,8 +34,8 @@ fn a_snapshot_of_the_first_level_has_the_bytes_of_the_first_release() {
     assert_eq!(header.level, 0);
     let slot = v1::SnapshotChunk::decode(chunks[1].clone()).unwrap();
     let Some(v1::snapshot_chunk::Kind::Slot(slot)) = slot.kind else { panic!("no slot") };
-    let held = &slot.presentities[0].publications[0];
-    assert_eq!((held.made_by.len(), held.changed_by.len(), held.call), (16, 16, 0));
+    let publication = &slot.presentities[0].publications[0];
+    assert_eq!((publication.made_by.len(), publication.changed_by.len(), publication.call), (16, 16, 0));
 }
 
 #[test]
@@ -96,6 +96,9 @@ fn a_subscribe_repeated_through_another_dispatcher_is_notified_through_that() {
     let elsewhere = shard.apply(through("<sip:two@10.0.0.2:7060;lr>"), at(4), Timestamp(2_000));
 
     assert_eq!((copy.effects.len(), elsewhere.effects.len()), (0, 1));
-    let held = only_subscription(&shard);
-    assert_eq!((held.dialog.route_set().next(), held.epoch), (Some("<sip:two@10.0.0.2:7060;lr>"), epoch + 1));
+    let subscription = only_subscription(&shard);
+    assert_eq!(
+        (subscription.dialog.route_set().next(), subscription.epoch),
+        (Some("<sip:two@10.0.0.2:7060;lr>"), epoch + 1)
+    );
 }

@@ -1,4 +1,4 @@
-//! Migration of names that the first release stored as typed.
+//! Migration of names that level 1 stored as typed.
 
 use super::*;
 
@@ -77,18 +77,21 @@ fn moves(record: Option<v1::PresentityRecord>) -> Kind {
 }
 
 fn documents(shard: &Shard, presentity: &str) -> Vec<(String, String)> {
-    let held = shard.presentity(&key(presentity)).map(|held| &held.sources);
+    let sources = shard.presentity(&key(presentity)).map(|state| &state.sources);
     let text = |source: &Source| String::from_utf8_lossy(&source.document).into_owned();
-    held.into_iter().flatten().map(|(name, source)| (name.clone(), text(source))).collect()
+    sources.into_iter().flatten().map(|(name, source)| (name.clone(), text(source))).collect()
 }
 
 fn endings(shard: &Shard) -> Vec<(String, Option<Ended>)> {
-    shard.subscriptions().map(|(_, held)| (held.dialog.watcher().to_owned(), held.ended)).collect()
+    shard
+        .subscriptions()
+        .map(|(_, subscription)| (subscription.dialog.watcher().to_owned(), subscription.ended))
+        .collect()
 }
 
 fn all_is_there(shard: &mut Shard, tag: &str) {
-    let held = shard.presentity(&key(TODAY)).expect("it has the new name");
-    assert_eq!((held.publications.len(), held.bindings.len(), held.history.changes().len()), (1, 1, 2));
+    let state = shard.presentity(&key(TODAY)).expect("it has the new name");
+    assert_eq!((state.publications.len(), state.bindings.len(), state.history.changes().len()), (1, 1, 2));
     let sources =
         [("calendar", "away"), ("portal", "busy")].map(|(name, text)| (name.to_owned(), text.to_owned()));
     assert_eq!(documents(shard, TODAY), sources);
@@ -154,7 +157,7 @@ fn a_presentity_changed_after_its_copy_is_not_retired() {
 
     apply(&mut shard, vec![published(TYPED, 7, &tag), Kind::RetireName(retired)]);
 
-    assert_eq!(shard.presentity(&key(TYPED)).map(|held| held.publications.len()), Some(1));
+    assert_eq!(shard.presentity(&key(TYPED)).map(|state| state.publications.len()), Some(1));
     assert_eq!(endings(&shard), [("bob@lab.test".to_owned(), None)]);
 }
 

@@ -21,9 +21,9 @@ fn the_subscriptions_of_a_silent_node_go_to_a_survivor_in_a_new_epoch() {
 
     let taken = shard.apply(take_over(2, 1, &[3]), at(3), Timestamp(0));
 
-    let (id, held) = shard.subscriptions().next().unwrap();
+    let (id, subscription) = shard.subscriptions().next().unwrap();
     let moved = Effect::SubscriptionMoved { id, from: NodeId(2), to: NodeId(3) };
-    assert_eq!((held.owner, held.epoch, taken.effects), (NodeId(3), 2, vec![moved]));
+    assert_eq!((subscription.owner, subscription.epoch, taken.effects), (NodeId(3), 2, vec![moved]));
     assert_eq!(shard.owners().collect::<Vec<_>>(), [NodeId(3)]);
 }
 
@@ -43,7 +43,8 @@ fn the_new_owners_do_not_depend_on_the_order_of_the_survivors() {
     one.apply(take_over(2, 1, &[1, 3]), at(60), Timestamp(0));
     other.apply(take_over(2, 1, &[3, 2, 1, 3]), at(60), Timestamp(0));
 
-    let owners = |shard: &Shard| shard.subscriptions().map(|(_, held)| held.owner).collect::<Vec<_>>();
+    let owners =
+        |shard: &Shard| shard.subscriptions().map(|(_, subscription)| subscription.owner).collect::<Vec<_>>();
     assert_eq!(owners(&one), owners(&other));
     assert_eq!(one.owners().collect::<Vec<_>>(), [NodeId(1), NodeId(3)]);
 }
@@ -73,9 +74,9 @@ fn what_a_lost_node_may_not_have_delivered_is_pending_at_the_new_owner() {
 
         shard.apply(take_over(2, 1, &[1]), at(11), Timestamp(0));
 
-        let (id, held) = shard.subscriptions().next().unwrap();
+        let (id, subscription) = shard.subscriptions().next().unwrap();
         let new_owner = shard.node(NodeId(1)).unwrap();
-        assert_eq!(new_owner.may_be_due(id, shard.due_position(held)), pending, "claimed {claimed}");
+        assert_eq!(new_owner.may_be_due(id, shard.due_position(subscription)), pending, "claimed {claimed}");
         assert!(shard.node(NodeId(2)).unwrap().pending.is_empty());
     }
 }
@@ -137,6 +138,6 @@ fn the_epochs_of_many_subscriptions_rise_in_several_commands_before_the_manager_
         }
     }
 
-    assert!(shard.subscriptions().all(|(_, held)| held.epoch == 2), "{commands} commands");
+    assert!(shard.subscriptions().all(|(_, subscription)| subscription.epoch == 2), "{commands} commands");
     assert!(commands > 1);
 }
