@@ -4,6 +4,7 @@
 //! are stored by the managers, `xcap` has the rules.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -24,6 +25,8 @@ use crate::error::ApiError;
 use crate::service::Service;
 
 const ROOT: &str = "/xcap-root";
+const OWN_LISTS_ATTEMPTS: usize = 60;
+const OWN_LISTS_PAUSE: Duration = Duration::from_secs(1);
 
 pub fn router(service: Arc<Service>) -> Router {
     Router::new().route(&format!("{ROOT}/{{*path}}"), any(handle)).with_state(service)
@@ -57,7 +60,7 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
         };
         let owner = service.user(user)?;
         let caller = identify(&service, guest?, &owner, &method, &headers).await?;
-        let (service, caller, owner, target, headers) = (&*service, &caller, &owner, &target, &headers);
+        let (service, caller, owner, target, headers) = (&service, &caller, &owner, &target, &headers);
         let request = Exchange { service, caller, owner, fact, target, headers };
         match method {
             _ if is_read => request.read().await,
@@ -106,7 +109,7 @@ async fn identify(
 
 /// One request for a document of a user.
 struct Exchange<'r> {
-    service: &'r Service,
+    service: &'r Arc<Service>,
     caller: &'r Caller,
     owner: &'r PresentityKey,
     fact: Fact,
@@ -126,7 +129,12 @@ impl Exchange<'_> {
 
     /// Performs a PUT of `body`, or a DELETE without one.
     async fn change(&self, body: Option<&[u8]>) -> Result<Response, Failure> {
-        let lists = self.lists().await?;
+        let lists = match self.target.usage {
+            Usage::ResourceLists | Usage::RlsServices => {
+                Some(lists(self.service, self.caller, self.owner).await?)
+            }
+            _ => None,
+        };
         let change = |present: &v1::Document| {
             let (document, status) = self.changed(present, body)?;
             let stored = Stored { document: &document, name: Some(self.target.document.clone()) };
@@ -139,7 +147,11 @@ impl Exchange<'_> {
         };
         let (stored, status) =
             self.service.change_document(self.caller, self.owner, self.fact.name(), change).await?;
-        self.update_own_lists().await?;
+        if lists.is_some() {
+            // The task outlives a request that times out, because the document is stored already.
+            let task = finish_own_lists(self.service.clone(), self.caller.clone(), self.owner.clone());
+            tokio::spawn(task).await.map_err(|_| ApiError::timed_out())??;
+        }
         Ok(tagged(status.into_response(), &entity_tag(&stored)))
     }
 
@@ -174,37 +186,49 @@ impl Exchange<'_> {
         lists[usize::from(self.fact == Fact::ResourceLists)] = document.clone();
         check(Fact::OwnLists, facts::lists::own(&lists[0], &lists[1], self.owner)?.complete.into())
     }
+}
 
-    /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
-    async fn update_own_lists(&self) -> Result<(), Failure> {
-        let store = async |document: String| {
-            self.service
-                .overwrite_document(self.caller, self.owner, Fact::OwnLists.name(), document.into())
-                .await
-        };
-        while let Some(lists) = self.lists().await? {
-            let own = facts::lists::own(&lists[0], &lists[1], self.owner)?;
-            match store(own.complete).await {
-                // Below level 3 the managers refuse display names.
-                Err(error) if error.status().is_client_error() => store(own.addresses_only).await?,
-                stored => stored?,
-            };
-            // Another client may have changed one of the documents meanwhile.
-            if self.lists().await? == Some(lists) {
-                break;
+/// Repeats [`update_own_lists`] while the managers fail. Never answers 503, which would mean that nothing was stored.
+async fn finish_own_lists(
+    service: Arc<Service>,
+    caller: Caller,
+    owner: PresentityKey,
+) -> Result<(), Failure> {
+    for _ in 0..OWN_LISTS_ATTEMPTS {
+        match update_own_lists(&service, &caller, &owner).await {
+            Err(Failure::Api(error)) if error.status().is_server_error() => {
+                tokio::time::sleep(OWN_LISTS_PAUSE).await
             }
+            result => return result,
         }
-        Ok(())
     }
+    Err(ApiError::timed_out().into())
+}
 
-    /// Returns the documents about lists, if the request concerns one of them.
-    async fn lists(&self) -> Result<Option<Lists>, Failure> {
-        if !matches!(self.target.usage, Usage::ResourceLists | Usage::RlsServices) {
-            return Ok(None);
+/// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
+async fn update_own_lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Result<(), Failure> {
+    let store = async |document: String| {
+        service.overwrite_document(caller, owner, Fact::OwnLists.name(), document.into()).await
+    };
+    let mut used = lists(service, caller, owner).await?;
+    loop {
+        let own = facts::lists::own(&used[0], &used[1], owner)?;
+        match store(own.complete).await {
+            // Below level 3 the managers refuse display names.
+            Err(error) if error.status().is_client_error() => store(own.addresses_only).await?,
+            stored => stored?,
+        };
+        // Another client may have changed one of the documents meanwhile.
+        let present = lists(service, caller, owner).await?;
+        if std::mem::replace(&mut used, present) == used {
+            return Ok(());
         }
-        let read = async |fact: Fact| self.service.document(self.caller, self.owner, fact.name()).await;
-        Ok(Some([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document]))
     }
+}
+
+async fn lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Result<Lists, ApiError> {
+    let read = async |fact: Fact| service.document(caller, owner, fact.name()).await;
+    Ok([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document])
 }
 
 /// Answers a GET for a document with this entity-tag (RFC 9110 section 13.2.2).

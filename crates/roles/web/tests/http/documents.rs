@@ -132,6 +132,23 @@ async fn the_lists_to_which_a_user_can_subscribe_are_made_from_its_documents() {
 }
 
 #[tokio::test]
+async fn a_stored_document_is_not_answered_503_when_the_lists_made_from_it_fail_at_first() {
+    let (manager, api) = Api::with_manager().await;
+    let services = "<rls-services xmlns='urn:ietf:params:xml:ns:rls-services' xmlns:rl='urn:ietf:params:xml:ns:resource-lists'>\
+        <service uri='sip:buddies@vedette.test'><list><rl:entry uri='sip:bob@vedette.test'/></list></service></rls-services>";
+    manager.fail_once("own-lists");
+
+    let path = format!("{ROOT}/rls-services/users/sip:alice@vedette.test/index");
+    let made = xcap(&api, Method::PUT, &path, "application/rls-services+xml", services).await;
+
+    assert_eq!(made.status(), StatusCode::CREATED);
+    assert_eq!(
+        manager.document("sip:alice@vedette.test", "own-lists"),
+        "buddies@vedette.test bob@vedette.test"
+    );
+}
+
+#[tokio::test]
 async fn a_request_for_another_name_neither_reads_nor_changes_the_document() {
     let (_manager, api) = Api::with_manager().await;
     let own = LISTS.replace("index", "contacts.xml");

@@ -124,6 +124,11 @@ impl FakeManager {
         *self.fake.refusal.lock().unwrap() = Some(refusal);
     }
 
+    /// Refuses the next SetDocument of this name with UNAVAILABLE.
+    pub fn fail_once(&self, name: &str) {
+        *self.fake.failing.lock().unwrap() = Some(name.to_owned());
+    }
+
     pub fn store(&self, presentity: &str, name: &str, document: String) {
         self.fake.documents.lock().unwrap().insert((presentity.into(), name.into()), (document.into(), 1));
     }
@@ -173,6 +178,7 @@ struct Fake {
     people: Arc<Mutex<People>>,
     metadata: Arc<Mutex<Vec<MetadataMap>>>,
     refusal: Arc<Mutex<Option<Status>>>,
+    failing: Arc<Mutex<Option<String>>>,
     stop: CancellationToken,
 }
 
@@ -290,6 +296,9 @@ impl Presence for Fake {
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Result<Response<Document>, Status> {
         self.begin_write(request.metadata())?;
         let SetDocumentRequest { presentity, name, document, replaces } = request.into_inner();
+        if self.failing.lock().unwrap().take_if(|failing| *failing == name).is_some() {
+            return Err(Status::unavailable("no leader"));
+        }
         let mut documents = self.documents.lock().unwrap();
         let stored = documents.entry((presentity, name)).or_default();
         if replaces != format!("{}.0", stored.1) {
