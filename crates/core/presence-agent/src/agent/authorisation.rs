@@ -453,7 +453,11 @@ impl Agent {
                     _ if authorisation.unknown_presentity => return Err(Refusal::UnknownPresentity),
                     // For other senders the user is offline, so their messages are kept.
                     Some(SubscriptionState::Active) => {
-                        message.sees_recipient = cx.gate.shows_anything(account, message.presentity.as_str());
+                        message.sees_recipient = cx.gate.shows_anything(
+                            account,
+                            &authorisation.addresses,
+                            message.presentity.as_str(),
+                        );
                         if let Some(reason) = decision::visible_refusal(
                             cx,
                             &message.presentity,

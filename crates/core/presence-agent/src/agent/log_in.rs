@@ -11,7 +11,7 @@ use crate::requests::responses::Refusal;
 
 impl Agent {
     /// Replies with the main address of the account with these credentials, or with challenges.
-    pub fn log_in(&mut self, ticket: ApiTicket, request: LogIn, now: Now) {
+    pub(super) fn log_in(&mut self, ticket: ApiTicket, request: LogIn, now: Now) {
         if let Err(refusal) = self.admit_api() {
             return self.reply(ticket, refusal);
         }

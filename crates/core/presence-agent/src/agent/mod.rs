@@ -27,6 +27,7 @@ mod requests;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod tracing;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -188,8 +189,7 @@ pub enum Output {
         next_hop: SocketAddr,
         bytes: Bytes,
     },
-    /// Passes a request to the agent of the group with this presentity, which the request names by another address; see
-    /// [`Agent::handle_request_for`].
+    /// Passes a request to the agent of the group with this presentity, which the request names by another address.
     Forward {
         link: LinkId,
         request: Message,
@@ -208,8 +208,7 @@ pub enum Output {
         ticket: ApiTicket,
         reply: ApiReply,
     },
-    /// Moves the state of a presentity to the key of its current name. Within a group use [`Agent::move_within`],
-    /// otherwise copy it ([`Agent::export_presentity`], [`Agent::import_presentity`], [`Agent::handle_export_result`]).
+    /// Moves the state of a presentity to the key of its current name, in this group or another.
     Move {
         from: PresentityKey,
         to: PresentityKey,
@@ -352,7 +351,7 @@ impl Agent {
     }
 
     /// Handles the result of an [`Output::Job`].
-    pub fn handle_job(&mut self, input: JobInput, now: Now) {
+    pub(crate) fn handle_job(&mut self, input: JobInput, now: Now) {
         self.jobs.handle_input(&mut context!(self, now), input);
         self.finish_input(now);
     }

@@ -12,16 +12,16 @@ use crate::jobs::JobCommand;
 use crate::notifier::lists::GroupMessage;
 
 impl Agent {
-    pub fn has_message_for(&self, group: GroupId) -> bool {
+    pub(crate) fn has_message_for(&self, group: GroupId) -> bool {
         self.notifier.lists().has_message_for(group)
     }
 
     /// Returns all that this agent has for the agent of another group. Call it when that agent can take the message.
-    pub fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
+    pub(crate) fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
         self.notifier.lists_mut().take_message_for(group)
     }
 
-    pub fn handle_group_message(&mut self, message: GroupMessage, now: Now) {
+    pub(crate) fn handle_group_message(&mut self, message: GroupMessage, now: Now) {
         self.notifier.lists_mut().handle_group_message(&mut context!(self, now), message);
         self.finish_input(now);
     }
@@ -33,12 +33,16 @@ impl Agent {
     }
 
     /// Returns the command for the other group, and the fingerprint to pass to [`Self::handle_export_result`].
-    pub fn export_presentity(&self, from: &PresentityKey, to: &PresentityKey) -> (v1::MovePresentity, u64) {
+    pub(crate) fn export_presentity(
+        &self,
+        from: &PresentityKey,
+        to: &PresentityKey,
+    ) -> (v1::MovePresentity, u64) {
         self.shard.copied(from, to)
     }
 
     /// Handles the reply of the other group: the fingerprint of the copy it committed, or `None`.
-    pub fn handle_export_result(&mut self, from: &PresentityKey, copied: Option<u64>) {
+    pub(crate) fn handle_export_result(&mut self, from: &PresentityKey, copied: Option<u64>) {
         match copied {
             Some(_) => name_migration::retire(&mut self.outbox, from.to_string(), copied),
             None => self.jobs.move_failed(),

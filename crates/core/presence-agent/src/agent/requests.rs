@@ -39,7 +39,7 @@ impl Agent {
 
     /// Handles a request that the agent of another group has passed on, because the main address of the presentity belongs to
     /// this group. That agent has checked the identity of the sender.
-    pub fn handle_request_for(
+    pub(crate) fn handle_request_for(
         &mut self,
         link: LinkId,
         request: Message,

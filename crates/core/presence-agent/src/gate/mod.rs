@@ -13,7 +13,8 @@ use std::sync::Arc;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
-use presence::package::Package;
+use presence::format::dialog_info::{self, Selector};
+use presence::package::{self, Package};
 use presence::policy::Handling;
 use presence::time::Timestamp;
 use proto::v1::SubscriptionState;
@@ -137,13 +138,13 @@ impl Gate<'_> {
     }
 
     /// Returns whether the rules let the watcher see more than a presentity that is offline.
-    pub fn shows_anything(&mut self, watcher: &str, presentity: &str) -> bool {
-        rules::sight(self.permit(watcher, &[], presentity).as_ref()) != Sight::Nothing
+    pub fn shows_anything(&mut self, watcher: &str, addresses: &[PresentityKey], presentity: &str) -> bool {
+        rules::sight(self.permit(watcher, addresses, presentity).as_ref()) != Sight::Nothing
     }
 
     /// Returns whether the rules let the watcher see the status of the presentity beyond its availability.
-    pub fn shows_activities(&mut self, watcher: &str, presentity: &str) -> bool {
-        match rules::sight(self.permit(watcher, &[], presentity).as_ref()) {
+    pub fn shows_activities(&mut self, watcher: &str, addresses: &[PresentityKey], presentity: &str) -> bool {
+        match rules::sight(self.permit(watcher, addresses, presentity).as_ref()) {
             Sight::Everything => true,
             Sight::Part(part) => part.shows_activities(),
             Sight::Nothing => false,
@@ -205,6 +206,20 @@ impl Gate<'_> {
             }
             _ => self.show(Reader::User(watcher), presentity, package),
         }
+    }
+
+    /// Narrows a lamp that the gate has shown to the dialog that the watcher has named (RFC 4235 section 3.2).
+    pub fn narrow(&self, presentity: &str, selector: Selector<'_>, lamp: &Composed) -> Option<Composed> {
+        let state = self.shard.presentity_of(presentity)?;
+        let published =
+            state.publications.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
+        let observed = state.sources.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
+        let mut reports: Vec<_> =
+            published.chain(observed).filter(|(event, ..)| *event == package::DIALOG).collect();
+        reports.sort_by_key(|(_, at, _)| std::cmp::Reverse(*at));
+        let (document, version_at) =
+            dialog_info::select(&lamp.document, reports.iter().map(|(.., document)| *document), selector)?;
+        Some(Composed { version_at: Some(version_at), ..Composed::of(document) })
     }
 
     pub fn explain(&mut self, watcher: &str, presentity: &str) -> Reason {

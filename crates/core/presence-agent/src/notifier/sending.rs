@@ -241,7 +241,7 @@ impl Notifier {
     fn document(&self, cx: &mut Context<'_>, dialog: &Dialog) -> Arc<Composed> {
         match dialog.package().reports_on {
             Some(_) => watch::hashed(self.watcher_info(cx, dialog)),
-            None => watch::document(cx, dialog, dialog.presentity()),
+            None => watch::document(cx, dialog, &[], dialog.presentity()),
         }
     }
 

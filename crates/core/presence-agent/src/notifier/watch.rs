@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use presence::compositor::Composed;
-use presence::format::dialog_info::{self, Selector};
-use presence::package;
+
 use proto::v1::SubscriptionState;
 
 use crate::auth::{Authorisation, Decision};
 use crate::context::Context;
-use crate::gate::Reader;
+
 use crate::shard::Dialog;
 
 #[derive(Clone, Debug)]
@@ -37,18 +36,23 @@ pub(super) fn state(
     };
     let billing = Authorisation { decision, addresses: addresses.to_vec(), ..Authorisation::default() };
     match cx.gate.admit(dialog.watcher(), presentity, dialog.package(), &billing) {
-        Some(SubscriptionState::Active) => WatchState::Active(document(cx, dialog, presentity)),
+        Some(SubscriptionState::Active) => WatchState::Active(document(cx, dialog, addresses, presentity)),
         Some(SubscriptionState::Pending) => WatchState::Pending,
         _ => WatchState::Terminated("rejected"),
     }
 }
 
 /// Returns the document of an active watch, in the form that the dialog has negotiated.
-pub(super) fn document(cx: &mut Context<'_>, dialog: &Dialog, presentity: &str) -> Arc<Composed> {
+pub(super) fn document(
+    cx: &mut Context<'_>,
+    dialog: &Dialog,
+    addresses: &[PresentityKey],
+    presentity: &str,
+) -> Arc<Composed> {
     let package = dialog.package();
-    let shown = cx.gate.show(Reader::User(dialog.watcher()), presentity, package);
+    let shown = cx.gate.show_with(dialog.watcher(), addresses, presentity, package);
     if let Some(selector) = dialog.selector() {
-        return selected(cx, presentity, selector, &shown).map_or(shown, hashed);
+        return cx.gate.narrow(presentity, selector, &shown).map_or(shown, hashed);
     }
     match package.render(dialog.accept(), || PresentityKey::restored(presentity).uri(), &shown) {
         Some(rendered) => hashed(Composed { basic: shown.basic, ..rendered }),
@@ -59,18 +63,4 @@ pub(super) fn document(cx: &mut Context<'_>, dialog: &Dialog, presentity: &str) 
 /// Sets the hash, which is the entity-tag of the document.
 pub(super) fn hashed(composed: Composed) -> Arc<Composed> {
     Arc::new(Composed { hash: placement::hash(&composed.document), ..composed })
-}
-
-/// Narrows the lamp that the gate shows to the dialog that the watcher has named (RFC 4235 section 3.2).
-fn selected(cx: &Context<'_>, presentity: &str, selector: Selector<'_>, lamp: &Composed) -> Option<Composed> {
-    let state = cx.shard.presentity_of(presentity)?;
-    let published =
-        state.publications.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
-    let observed = state.sources.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
-    let mut reports: Vec<_> =
-        published.chain(observed).filter(|(event, ..)| *event == package::DIALOG).collect();
-    reports.sort_by_key(|(_, at, _)| std::cmp::Reverse(*at));
-    let (document, version_at) =
-        dialog_info::select(&lamp.document, reports.iter().map(|(.., document)| *document), selector)?;
-    Some(Composed { version_at: Some(version_at), ..Composed::of(document) })
 }

@@ -15,7 +15,8 @@ use presence::position::Position;
 use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1::SubscriptionState;
-use sip::{Instant, Message, ResponseWriter};
+use sip::control::{Answer, CallDecision};
+use sip::{Instant, Message};
 
 use super::rules;
 use crate::agent::pending::AuthorisationPurpose;
@@ -132,7 +133,7 @@ impl Question {
         cx.outbox.push(match asker {
             Asker::Api(ticket) => Output::Reply { ticket, reply: ApiReply::Decided(decision) },
             Asker::Dispatcher { link, request, to_tag } if is_blocked => {
-                Output::Respond { link, bytes: ResponseWriter::new(&request, 403).to_tag(&to_tag).finish() }
+                Output::Respond { link, bytes: Answer::Forbidden.response(&request, &to_tag) }
             }
             Asker::Dispatcher { link, request, to_tag } => {
                 Output::Respond { link, bytes: response(&request, &called, decision, &to_tag) }
@@ -182,7 +183,7 @@ fn decide(
     let is_visible = match status {
         Status::DoNotDisturb => view.as_ref().is_some_and(|view| view.status == status),
         // Hours that refuse calls in every status have begun, and the status follows in a moment.
-        _ => watcher.is_some_and(|(watcher, _)| cx.gate.shows_activities(watcher, user)),
+        _ => watcher.is_some_and(|(watcher, addresses)| cx.gate.shows_activities(watcher, addresses, user)),
     };
     let note = view.as_ref().and_then(|view| view.notes.first()).map(String::as_str);
     let now = Timestamp(cx.now.unix.saturating_mul(1_000));
@@ -208,30 +209,18 @@ fn user_of(caller: &str, called: &PresentityKey) -> Option<PresentityKey> {
     PresentityKey::of_uri_in(caller, called.domain()).or_else(read).filter(|key| !key.is_domain())
 }
 
-/// Writes the answer to the OPTIONS of a dispatcher, as the call would be answered (RFC 3261 section 11.2).
+/// Writes the answer to the OPTIONS of a dispatcher.
 fn response(request: &Message, called: &PresentityKey, decision: Decision, to_tag: &str) -> Bytes {
     let uri = |target: &Target| target.uri(called.domain());
-    match decision {
-        Decision::Refuse { reason } => {
-            ResponseWriter::new(request, 480).to_tag(to_tag).reason(&reason).finish()
-        }
-        Decision::Forward(target) => {
-            let contact = format!("<{}>", uri(&target));
-            ResponseWriter::new(request, 302).to_tag(to_tag).header("Contact", contact).finish()
-        }
-        // The reasons of RFC 5806 section 4.2.
-        Decision::Ring { if_busy, if_unanswered } => {
-            let mut response = ResponseWriter::new(request, 200).to_tag(to_tag);
-            if let Some(target) = if_busy {
-                response = response.header("Contact", format_args!("<{}>;reason=user-busy", uri(&target)));
-            }
-            if let Some((target, seconds)) = if_unanswered {
-                let contact = format!("<{}>;reason=no-answer;after={seconds}", uri(&target));
-                response = response.header("Contact", contact);
-            }
-            response.finish()
-        }
-    }
+    let decision = match decision {
+        Decision::Refuse { reason } => CallDecision::Answer(Answer::Refused { reason }),
+        Decision::Forward(target) => CallDecision::Answer(Answer::Elsewhere { target: uri(&target) }),
+        Decision::Ring { if_busy, if_unanswered } => CallDecision::Ring {
+            if_busy: if_busy.as_ref().map(uri),
+            if_unanswered: if_unanswered.map(|(target, seconds)| (uri(&target), seconds.into())),
+        },
+    };
+    decision.response(request, to_tag)
 }
 
 #[cfg(test)]
