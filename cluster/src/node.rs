@@ -20,15 +20,12 @@ use crate::leadership::leader_state::LeaderState;
 use crate::leadership::log_clock::SharedClock;
 use crate::membership::local_node::LocalNode;
 use crate::membership::members::Members;
-pub use crate::membership::startup::StartError;
 use crate::membership::startup::{Startup, blocking};
 use crate::membership::upgrade::{self, Upgrade};
 use crate::peers::Peers;
 use crate::propose::Proposals;
-use crate::propose::forwarder::Forwarder;
-use crate::propose::forwarder::ProposalClient;
-use crate::propose::leader_queue::LeaderQueue;
-use crate::propose::leader_queue::Proposer;
+use crate::propose::forwarder::{Forwarder, ProposalClient};
+use crate::propose::leader_queue::{LeaderQueue, Proposer};
 use crate::raft::applier::Applier;
 use crate::raft::group::RaftGroup;
 use crate::raft::group_log::GroupLog;
@@ -39,6 +36,8 @@ use crate::raft::network::{CONNECTION_WINDOW, Network, STREAM_WINDOW};
 use crate::snapshots::Snapshots;
 use crate::store::Store;
 use crate::supervisor;
+
+pub use crate::membership::startup::StartError;
 
 pub struct Node {
     local: LocalNode,

@@ -15,10 +15,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tracing::{debug, info};
 
-use super::LogId;
 use super::group::{CALLS_AT_ONCE, RaftGroup};
 use super::network::Network;
-use super::wire;
+use super::{LogId, wire};
 use crate::config::Timings;
 use crate::leadership::election_timer::ElectionStep;
 use crate::leadership::leader_state::LeaderState;

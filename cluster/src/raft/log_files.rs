@@ -8,12 +8,11 @@
 //! been written; `recovery` detects that. It refuses some, and panics on others: panics are caught in this file.
 
 use std::fs::{self, File};
-use std::io;
 use std::ops::{Bound, RangeInclusive};
 use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use metrics::Histogram;
 use parking_lot::RwLock;

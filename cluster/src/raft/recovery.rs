@@ -1,7 +1,6 @@
 //! Reads a group's log from the disk and refuses a damaged one.
 
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use openraft::EntryPayload;
 use placement::GroupId;

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use placement::directory::DirectoryChange;
-use placement::directory::MembersVersion;
+use placement::directory::{DirectoryChange, MembersVersion};
 
 use super::tests::{answer_of, declared, no_answer};
 use super::*;

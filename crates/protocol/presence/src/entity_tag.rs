@@ -3,8 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::position::Position;
 use sip::digits::push_hex;
+
+use crate::position::Position;
 
 /// A token (RFC 3261 section 25.1), unique because it contains the slot of the presentity and the log position of its PUBLISH.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

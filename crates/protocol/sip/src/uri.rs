@@ -140,17 +140,6 @@ impl Scheme {
         let known = KNOWN.iter().find(|(name, _)| text.eq_ignore_ascii_case(name));
         known.map_or(Scheme::Other, |(_, scheme)| *scheme)
     }
-
-    /// Returns the scheme in lower case; empty for `Other`.
-    pub fn as_str(&self) -> &'static str {
-        match self {
-            Scheme::Sip => "sip",
-            Scheme::Sips => "sips",
-            Scheme::Tel => "tel",
-            Scheme::Pres => "pres",
-            Scheme::Other => "",
-        }
-    }
 }
 
 /// Decodes escapes: `%41` becomes `A`. Text whose escapes are not UTF-8 is returned unchanged, so that replacement

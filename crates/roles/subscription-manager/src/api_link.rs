@@ -6,15 +6,16 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use cluster::{Backups, Group, Members, Upgrade};
-
+use facts::Fact;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, future};
 use placement::{Directory, GroupId, PresentityKey};
 use presence::package;
 use presence::position::Position;
-use presence_agent::api::{self, ApiReply, ApiRequest, Cause, SetDocument, SetSource};
+use presence::repeat::RepeatKey;
+use presence::time::Timestamp;
+use presence_agent::api::{self, ApiReply, ApiRequest, Cause, Owner, SetDocument, SetSource, Write};
 use presence_agent::shard::CommandRefusal;
-
 use proto::v1::call_policy_server::CallPolicy;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
@@ -23,22 +24,17 @@ use proto::v1::{
     PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest, SourcesRequest,
     SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
 };
+use sip::Secret;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::wrappers::WatchStream;
-use tonic::{Request, Response, Status};
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Request, Response, Status};
 
 use crate::codec;
 use crate::demux::Demux;
 use crate::driver::Input;
 use crate::known_connectors::KnownConnectors;
 use crate::record_reader::RecordReader;
-use facts::Fact;
-use presence::repeat::RepeatKey;
-use presence::time::Timestamp;
-use presence_agent::api::{Owner, Write};
-use sip::Secret;
-use tonic::Code;
-use tonic::metadata::MetadataValue;
 
 /// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
 macro_rules! call {
@@ -281,14 +277,8 @@ pub fn failure(reply: ApiReply) -> Status {
                 "this needs level {}, and the upgrade of the cluster is not finished",
                 capability.level().number()
             );
-            with_cause(
-                codec::refused(
-                    Code::FailedPrecondition,
-                    error,
-                    "finish the upgrade with `vedette ctl upgrade finish`",
-                ),
-                "level",
-            )
+            let hint = "finish the upgrade with `vedette ctl upgrade finish`";
+            with_cause(codec::refused(Code::FailedPrecondition, error, hint), "level")
         }
         ApiReply::Short(bound) => Status::resource_exhausted(format!(
             "this manager is short of {bound}: it stores no new state, but existing state can be changed and removed"

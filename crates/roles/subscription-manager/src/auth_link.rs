@@ -198,14 +198,11 @@ impl AuthLink {
                 Ok(None) => return (None, open.is_some()),
                 Err(status) => return (Some(status), open.is_some()),
             };
-            let missed = match open {
-                Some(_) => None,
-                None => {
-                    let (stream, missed) = OpenStream::new(self.streams.clone());
-                    open = Some(stream);
-                    Some(missed)
-                }
-            };
+            let missed = open.is_none().then(|| {
+                let (stream, missed) = OpenStream::new(self.streams.clone());
+                open = Some(stream);
+                missed
+            });
             for named in missed.into_iter().chain(billing_codec::invalidated(message)) {
                 counter!(INVALIDATED).increment(match &named {
                     Invalidated::Accounts(accounts) => accounts.len() as u64,

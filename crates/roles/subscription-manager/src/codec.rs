@@ -153,28 +153,15 @@ pub fn dial(
         return Err(format!("the note is longer than {MAX_NOTE} bytes"));
     }
     let state = Some(SourceState { status: Some(status), note, ..SourceState::default() });
-    Ok((
-        status,
-        SetSource {
-            presentity,
-            source: SOURCE.to_owned(),
-            state,
-            credentials: None,
-            write: Write::default(),
-        },
-    ))
+    let source = SOURCE.to_owned();
+    Ok((status, SetSource { presentity, source, state, credentials: None, write: Write::default() }))
 }
 
 pub fn remove_source(request: v1::RemoveRequest, domains: &[String]) -> Result<SetSource, Invalid> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
-    Ok(SetSource {
-        presentity,
-        source: source(request.source)?,
-        state: None,
-        credentials,
-        write: Write::default(),
-    })
+    let source = source(request.source)?;
+    Ok(SetSource { presentity, source, state: None, credentials, write: Write::default() })
 }
 
 fn credentials(credentials: Option<v1::Credentials>) -> Result<Option<ProgramCredentials>, Invalid> {

@@ -44,7 +44,7 @@ impl Connectors for ApiLink {
             return Err(refused(Code::FailedPrecondition, error, "choose another name, or remove it there"));
         }
         let _turn = api.connectors.changes.lock().await;
-        self.change_connector(&name, write, |stored, _| {
+        let replace = |stored: &Bytes, _| {
             let before = StoredConnector::read(stored);
             if !stored.is_empty() && !before.as_ref().is_some_and(|before| opens(&rights, before)) {
                 let error = format!("the name {name:?} is taken");
@@ -52,13 +52,11 @@ impl Connectors for ApiLink {
             }
             let stored = checked(&name, &settings, before.as_ref(), &rights, api)?;
             Ok(stored.document().into())
-        })
-        .await
-        .and_then(|document| {
-            let settings = StoredConnector::read(&document).and_then(|stored| stored.settings().ok());
-            let settings = settings.ok_or_else(|| Status::internal("the connector cannot be read"))?;
-            Ok(Response::new(shown(&settings, false, String::new(), None)))
-        })
+        };
+        let document = self.change_connector(&name, write, replace).await?;
+        let settings = StoredConnector::read(&document).and_then(|stored| stored.settings().ok());
+        let settings = settings.ok_or_else(|| Status::internal("the connector cannot be read"))?;
+        Ok(Response::new(shown(&settings, false, String::new(), None)))
     }
 
     async fn remove(

@@ -10,17 +10,14 @@ use std::time::Duration;
 use anyhow::bail;
 use bytes::Bytes;
 use cluster::{CaptureReply, Event, Group, GroupEvents};
-
 use history::Recorder;
 use metrics::counter;
-use placement::{Directory, GroupId, NodeId, PresentityKey, rendezvous};
+use placement::{Directory, GroupId, PresentityKey, rendezvous};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState};
 use presence_agent::driver::{self, Shell};
-
 use presence_agent::shard::Shard;
 use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
-
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -34,7 +31,6 @@ use crate::job_link::{Delivered, JobLink};
 use crate::known_connectors::KnownConnectors;
 use crate::metrics::{FULL, Gauges, Meters};
 use crate::record_writer::RecordWriter;
-
 use crate::sip_link::Links;
 use crate::spans::Tracer;
 
@@ -77,13 +73,6 @@ pub struct Neighbours {
     pub demux: Demux,
     pub connectors: KnownConnectors,
     pub recorder: Option<Recorder>,
-}
-
-/// Owns the values of a [`Leading`].
-struct Leadership {
-    term: u64,
-    silences: Vec<Silence>,
-    withdrawn: Vec<NodeId>,
 }
 
 /// The longest time that a snapshot waits for the record.
@@ -178,13 +167,7 @@ impl Driver {
             }
             let now = self.now();
             if now.monotonic >= self.agent.poll_timeout() {
-                let leadership = self.leadership();
-                let leading = leadership.as_ref().map(|Leadership { term, silences, withdrawn }| Leading {
-                    term: *term,
-                    silences,
-                    withdrawn,
-                });
-                self.agent.handle_timeout(now, leading);
+                self.handle_timeout(now);
             }
         }
     }
@@ -200,32 +183,28 @@ impl Driver {
         self.agent.set_level(directory.level);
     }
 
-    /// Returns `None` unless this node leads the group.
-    fn leadership(&self) -> Option<Leadership> {
-        let (leading, directory) = (self.shell.group.leading()?, self.directory.borrow());
+    fn handle_timeout(&mut self, now: Now) {
+        let Some(leading) = self.shell.group.leading() else { return self.agent.handle_timeout(now, None) };
+        let directory = self.directory.borrow().clone();
         let silence = |(node, lasted)| {
             let member = directory.members.get(&node);
             let incarnation = member.map_or(0, |member| member.incarnation);
             let rank = member.map_or(node, |member| rendezvous::rank_of(&member.name));
             Silence { node, lasted, incarnation, rank }
         };
-        Some(Leadership {
-            term: leading.term,
-            silences: leading.silences.into_iter().map(silence).collect(),
-            withdrawn: directory.withdrawn.keys().copied().collect(),
-        })
+        let silences: Vec<_> = leading.silences.into_iter().map(silence).collect();
+        let withdrawn: Vec<_> = directory.withdrawn.keys().copied().collect();
+        let leading = Leading { term: leading.term, silences: &silences, withdrawn: &withdrawn };
+        self.agent.handle_timeout(now, Some(leading));
     }
 
     async fn take_events(&mut self, first: Event) {
-        let mut next = Some(first);
-        for _ in 0..BATCH {
+        let mut first = Some(first);
+        for _ in 0..=BATCH {
+            let next = first.take().or_else(|| self.events.try_next());
             // A stopped agent must not be asked for a snapshot: it would lack the commands that the agent could not
             // apply.
             let Some(event) = next.filter(|_| !self.agent.is_stopped()) else { return };
-            self.take_event(event).await;
-            next = self.events.try_next();
-        }
-        if let Some(event) = next.filter(|_| !self.agent.is_stopped()) {
             self.take_event(event).await;
         }
     }
@@ -304,13 +283,9 @@ impl Driver {
     /// Handles a batch of inputs with one reading of the clocks, because no entry is applied between them.
     fn take_inputs(&mut self, first: Input) {
         let now = self.now();
-        let mut next = Some(first);
+        self.take_input(first, now);
         for _ in 0..BATCH {
-            let Some(input) = next else { return };
-            self.take_input(input, now);
-            next = self.inputs.try_recv().ok();
-        }
-        if let Some(input) = next {
+            let Ok(input) = self.inputs.try_recv() else { return };
             self.take_input(input, now);
         }
     }
@@ -325,9 +300,8 @@ impl Driver {
             }
             Input::Follow(key, program, reply) if self.agent.is_serving() => {
                 let followed = self.shell.followers.add(self.agent.presentity(&key), program);
-                drop(
-                    reply.send(followed.inspect_err(|_| counter!(FULL, "bound" => "followers").increment(1))),
-                );
+                let followed = followed.inspect_err(|_| counter!(FULL, "bound" => "followers").increment(1));
+                drop(reply.send(followed));
             }
             Input::Follow(..) => {}
             Input::Followers(key, reply) => drop(reply.send(self.shell.followers.of(&key))),

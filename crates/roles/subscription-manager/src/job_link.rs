@@ -175,12 +175,8 @@ impl Running {
         let (descriptions, description) = watch::channel(Description::default());
         let (stop, connections) = (CancellationToken::new(), connector.connections());
         let has_lease = move || group.leads_with_lease(term);
-        tokio::spawn(connectors::run(
-            connector.with_descriptions(descriptions),
-            received,
-            has_lease,
-            stop.clone(),
-        ));
+        let connector = connector.with_descriptions(descriptions);
+        tokio::spawn(connectors::run(connector, received, has_lease, stop.clone()));
         Running {
             document,
             connections,
@@ -212,13 +208,8 @@ async fn read_calendar(
         counter!(CALENDARS_FAILED).increment(1);
         warn!(%user, reason, "The calendar of a user cannot be read; its known meetings count");
     });
-    let _ = driver
-        .send(Input::Agent(presence_agent::driver::Input::Job(JobInput::CalendarRead {
-            user,
-            url,
-            meetings: meetings.ok(),
-        })))
-        .await;
+    let read = JobInput::CalendarRead { user, url, meetings: meetings.ok() };
+    let _ = driver.send(Input::Agent(presence_agent::driver::Input::Job(read))).await;
 }
 
 async fn fetch(client: Option<Client>, calendar: Box<UserCalendar>) -> Result<Vec<Meeting>, String> {

@@ -10,11 +10,12 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Context;
 use cluster::{DiskSpace, Group, GroupEvents, Members, Node, Startup};
 use history::Recorder;
-use placement::{GroupId, rendezvous};
+use placement::{Directory, rendezvous};
 use proto::v1::admin_server::AdminServer;
 use proto::v1::call_policy_server::CallPolicyServer;
 use proto::v1::connectors_server::ConnectorsServer;
 use proto::v1::presence_server::PresenceServer;
+use proto::v1::readers_server::ReadersServer;
 use proto::v1::record_server::RecordServer;
 use tls::{Incoming, Protocol};
 use tokio::net::{TcpListener, TcpSocket};
@@ -28,15 +29,12 @@ use crate::api_link::{Api, ApiLink};
 use crate::auth_link::AuthLink;
 use crate::config::{Auth, Config};
 use crate::demux::Demux;
-use crate::driver::Neighbours;
-use crate::driver::{Driver, Input};
+use crate::driver::{Driver, Neighbours};
 use crate::known_connectors::KnownConnectors;
 use crate::record_gaps::GapFiller;
 use crate::record_reader::RecordReader;
 use crate::shortage;
 use crate::sip_link::Links;
-use placement::Directory;
-use proto::v1::readers_server::ReadersServer;
 
 /// A manager whose ports are bound and whose data folder is locked.
 pub struct Manager {
@@ -171,7 +169,11 @@ impl ActiveManager {
         connections: &CancellationToken,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
-        let (senders, receivers) = queues(&groups, self.config.limits.inputs);
+        let queues = groups.iter().map(|(group, _)| {
+            let (sender, receiver) = mpsc::channel(self.config.limits.inputs);
+            ((group.id(), sender), receiver)
+        });
+        let (senders, receivers): (HashMap<_, _>, Vec<_>) = queues.unzip();
         let recorder = self.open_record().await;
         let internal_tls = self.config.node.internal_tls.clone();
         let flow_key = self.config.secret.derive("flow");
@@ -320,19 +322,6 @@ fn agent_config(config: &Config, directory: &Directory, group: &Group) -> presen
         settings: config.agent.clone(),
         limits: config.agent_limits,
     }
-}
-
-fn queues(
-    groups: &[(Group, GroupEvents)],
-    capacity: usize,
-) -> (HashMap<GroupId, mpsc::Sender<Input>>, Vec<mpsc::Receiver<Input>>) {
-    let (mut senders, mut receivers) = (HashMap::new(), Vec::new());
-    for (group, _) in groups {
-        let (sender, receiver) = mpsc::channel(capacity);
-        senders.insert(group.id(), sender);
-        receivers.push(receiver);
-    }
-    (senders, receivers)
 }
 
 fn bind(address: SocketAddr) -> std::io::Result<TcpSocket> {

@@ -181,11 +181,8 @@ fn seal(secret: &Secret, mut text: Vec<u8>) -> Bytes {
 fn unseal(secret: &Secret, sealed: &[u8]) -> Option<Vec<u8>> {
     let (nonce, text) = sealed.split_first_chunk::<NONCE_LEN>()?;
     keys(secret).find_map(|key| {
-        Some(
-            key.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut text.to_vec())
-                .ok()?
-                .to_vec(),
-        )
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        key.open_in_place(nonce, Aad::empty(), &mut text.to_vec()).ok().map(|plain| plain.to_vec())
     })
 }
 

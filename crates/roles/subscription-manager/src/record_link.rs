@@ -5,6 +5,7 @@ use facts::Fact;
 use futures_util::stream::BoxStream;
 use history::{Query, Who};
 use placement::GroupId;
+use presence_agent::api::ApiRequest;
 use proto::v1::record_server::Record;
 use proto::v1::{
     DeleteHistoryRequest, DeleteHistoryResponse, ExportPiece, ExportRequest, FillPiece, HistoryRequest,
@@ -18,7 +19,6 @@ use crate::codec::{self, refused};
 use crate::driver::Input;
 use crate::record_reader::{MAX_CHANGES, RecordReader};
 use crate::record_writer::change;
-use presence_agent::api::ApiRequest;
 
 /// The changes of an answer without a limit.
 const LATEST: usize = 32;

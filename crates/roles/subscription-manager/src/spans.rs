@@ -45,7 +45,7 @@ impl Tracer {
     }
 
     pub fn note(&mut self, Traced { request, step }: Traced) {
-        let now = SystemTime::now();
+        let (now, root) = (SystemTime::now(), SpanId::root(&request.0));
         match step {
             TraceStep::Received(method) => self.open(request, method, now),
             TraceStep::AuthorisationRequested => self.change(request, |open| open.asked = now),
@@ -61,35 +61,15 @@ impl Tracer {
                 let at = ("vedette.log.index", AttributeValue::Number(index.try_into().unwrap_or(i64::MAX)));
                 let own = self.open.get(&request).filter(|_| is_own).map(|open| (open.id, open.proposed));
                 if let Some((parent, proposed)) = own {
-                    self.record(
-                        request,
-                        "commit",
-                        SpanKind::Internal,
-                        parent,
-                        (proposed, begin),
-                        [at.clone()],
-                    );
+                    let times = (proposed, begin);
+                    self.record(request, "commit", SpanKind::Internal, parent, times, [at.clone()]);
                 }
-                self.record(
-                    request,
-                    "apply",
-                    SpanKind::Internal,
-                    SpanId::root(&request.0),
-                    (begin, end),
-                    [at],
-                );
+                self.record(request, "apply", SpanKind::Internal, root, (begin, end), [at]);
             }
             TraceStep::Answered(status) => self.close(request, status, now),
             TraceStep::Notified { after } => {
                 let begin = now.checked_sub(Duration::from_millis(after)).unwrap_or(now);
-                self.record(
-                    request,
-                    "NOTIFY",
-                    SpanKind::Producer,
-                    SpanId::root(&request.0),
-                    (begin, now),
-                    [],
-                );
+                self.record(request, "NOTIFY", SpanKind::Producer, root, (begin, now), []);
             }
         }
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::package;
-
 use sip::digest::{self, Algorithm, Credentials};
 
 use crate::requests::responses::Refusal;
@@ -162,12 +161,7 @@ impl AuthorisationRequest {
 
     /// The question for the present owner of an address: whether its account may watch itself.
     pub(crate) fn of_address(address: &PresentityKey) -> AuthorisationRequest {
-        AuthorisationRequest::of_subscription(
-            address.as_str(),
-            package::PRESENCE,
-            address.as_str(),
-            address.domain(),
-        )
+        Self::of_subscription(address.as_str(), package::PRESENCE, address.as_str(), address.domain())
     }
 
     /// An existing subscription of `watcher`, or one in a list.

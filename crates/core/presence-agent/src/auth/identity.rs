@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::repeat::RepeatKey;
-
 use sip::digest::{self, Algorithm, Credentials, NonceCounts, NonceState, Nonces};
 use sip::header::NameAddr;
 use sip::{Message, Name, Scheme};

@@ -39,7 +39,7 @@ impl Addresses {
     /// Asks for the owners of the addresses that new rules name and the stored rules do not. Billing need not name the further
     /// addresses of a watcher.
     pub fn note_rules(&mut self, cx: &Context<'_>, owner: &PresentityKey, rules: &[u8]) {
-        let stored = cx.shard.presentity(owner).and_then(|state| state.documents.get(Fact::Rules));
+        let stored = cx.shard.document(owner, Fact::Rules);
         let [old, new] = [stored.map_or(&[][..], |stored| &stored.document), rules]
             .map(|rules| Ruleset::parse(rules).unwrap_or_default());
         let known: BTreeSet<_> = old.named_watchers().collect();
@@ -124,15 +124,12 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
     if copied.as_str() == main || !cx.shard.level().has(Capability::StoredDocuments) {
         return;
     }
-    let stored = cx.shard.presentity(address).and_then(|state| state.documents.get(Fact::AddressOf));
+    let stored = cx.shard.document(address, Fact::AddressOf);
+    let document = if main == address.as_str() { "" } else { main };
     let set = v1::SetDocument {
         presentity: address.to_string(),
         name: Fact::AddressOf.name().to_owned(),
-        document: if main == address.as_str() {
-            Bytes::new()
-        } else {
-            Bytes::copy_from_slice(main.as_bytes())
-        },
+        document: Bytes::copy_from_slice(document.as_bytes()),
         replaces: stored.map_or(0, |stored| stored.changed_at.0),
         ..v1::SetDocument::default()
     };

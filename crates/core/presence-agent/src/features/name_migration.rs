@@ -7,13 +7,10 @@ use proto::v1::command::Kind;
 
 use crate::agent::Output;
 use crate::agent::pending::Waiting;
-use crate::context::Context;
-use crate::context::Outbox;
+use crate::context::{Context, Outbox};
 use crate::jobs::JobCommand;
 use crate::requests::publish::PublishRequest;
-use crate::shard::Capability;
-use crate::shard::OldName;
-use crate::shard::Shard;
+use crate::shard::{Capability, OldName, Shard};
 
 #[derive(Debug, Default)]
 pub(crate) struct NameMigration {

@@ -19,8 +19,7 @@ use crate::agent::{Leading, LinkId, Silence};
 use crate::config::Config;
 use crate::context::Context;
 use crate::notifier::next_hop::NextHop;
-use crate::shard::Capability;
-use crate::shard::{Subscription, SubscriptionId};
+use crate::shard::{Capability, Subscription, SubscriptionId};
 
 #[derive(Debug, Default)]
 pub(crate) struct Ownership {
@@ -169,7 +168,7 @@ impl Ownership {
             after = Some(id);
             let home = self
                 .assigned_manager(subscription)
-                .filter(|home| *home != subscription.owner && subscription.ended.is_none());
+                .filter(|home| *home != subscription.owner && subscription.is_live());
             let Some(home) = home else { continue };
             // The new owner would not know whether the watcher has the newest state, and would notify it again.
             let due = cx.shard.due_position_with(subscription, presentity);

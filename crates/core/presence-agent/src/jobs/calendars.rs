@@ -20,6 +20,7 @@ use sip::Instant;
 use super::{Job, JobOutput, Next};
 use crate::agent::Output;
 use crate::context::Context;
+use crate::features::{host_time, new_repeat_key};
 use crate::shard::Presentity;
 
 #[derive(Debug, Default)]
@@ -131,7 +132,7 @@ impl Calendars {
 impl User {
     /// Parses the stored calendar if it has changed.
     fn load(&mut self, key: &PresentityKey, is_new: bool, cx: &mut Context<'_>) {
-        let stored = cx.shard.presentity(key).and_then(|state| state.documents.get(Fact::Calendar));
+        let stored = cx.shard.document(key, Fact::Calendar);
         let stored_at = stored.map(|stored| stored.changed_at);
         if std::mem::replace(&mut self.stored_at, stored_at) == stored_at {
             return;
@@ -179,7 +180,7 @@ impl User {
                 (Bytes::new(), 0)
             }
         };
-        let repeat_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&cx.outbox.next_branch()).0);
+        let repeat_key = new_repeat_key(cx);
         let (presentity, source) = (key.to_string(), SOURCE.to_owned());
         Some(v1::SetSource { presentity, source, document, expires, repeat_key, ..v1::SetSource::default() })
     }
@@ -191,8 +192,4 @@ impl User {
         let borders = borders.filter(|at| *at > now).map(|at| Duration::from_millis(at.0 - now.0));
         borders.chain(self.read_at.map(|at| at - cx.now.monotonic)).fold(MAX_WAIT, Duration::min)
     }
-}
-
-fn host_time(cx: &Context<'_>) -> Timestamp {
-    Timestamp(cx.now.unix.saturating_mul(1_000))
 }

@@ -102,7 +102,7 @@ impl Job for Reports {
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
         let (presentity, now) = (cx.shard.presentity(key), cx.now.monotonic);
-        let mark = presentity.and_then(|presentity| presentity.documents.get(Fact::Reported));
+        let mark = cx.shard.document(key, Fact::Reported);
         let is_needed = presentity.is_some_and(|presentity| self.needs_mark(key, presentity));
         let removal = self.removals.remove(key).unwrap_or(now + RECENT);
         let (document, replaces) = match (mark, is_needed) {

@@ -1,7 +1,7 @@
 //! Checks that all methods share.
 
 use placement::PresentityKey;
-use sip::{Checked, Message, Name, Scheme, Transport, Uri, Via};
+use sip::{Checked, FlowToken, Message, Name, Scheme, Transport, Uri, Via};
 
 use crate::config::{Config, Expires};
 use crate::requests::responses::Refusal;
@@ -78,6 +78,12 @@ pub(crate) fn route_uri(value: &[u8]) -> Option<&str> {
 pub(crate) fn route_user(uri: &str) -> Option<&str> {
     let (_, rest) = uri.split_once(':')?;
     rest.split_once('@').map(|(user, _)| user)
+}
+
+/// Returns the flow in a recorded route. Its signature was checked when the request arrived, and replicas may not
+/// have its key.
+pub(crate) fn route_flow(route: &str) -> Option<FlowToken> {
+    FlowToken::read(route_user(route_uri(route.as_bytes())?)?)
 }
 
 /// Returns the Via of the phone's own hop: the second one, below the dispatcher's.

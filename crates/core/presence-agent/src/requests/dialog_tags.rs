@@ -11,8 +11,7 @@ use placement::{ClusterId, Slot};
 use presence::repeat::{RepeatKey, RequestId};
 use sip::{Checked, Message, Name, RequestKeys, Secret, hex};
 
-use crate::shard::Capability;
-use crate::shard::Level;
+use crate::shard::{Capability, Level};
 
 #[derive(Clone, Debug)]
 pub struct DialogTags {

@@ -60,10 +60,9 @@ pub(crate) fn read(request: &Message, watcher: &str, cx: &Context<'_>) -> Result
         known.insert(if has_extensions { entry.uri.clone() } else { key.to_string() })
     };
     let (keys, mut entries): (Vec<_>, Vec<_>) = users.filter(is_new).unzip();
-    let (count, max) = (
-        entries.len(),
-        cx.config.limits.list_entries.min(if has_extensions { MAX_ENTRIES } else { MAX_ENTRIES_AS_TEXT }),
-    );
+    let count = entries.len();
+    let max =
+        cx.config.limits.list_entries.min(if has_extensions { MAX_ENTRIES } else { MAX_ENTRIES_AS_TEXT });
     if count == 0 {
         return Err(Refusal::BadBody("the list has no address of a user".to_owned()));
     }

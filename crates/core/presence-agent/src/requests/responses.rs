@@ -159,43 +159,37 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
     if let Some(reason) = reason {
         response = response.reason(reason);
     }
-    match refusal {
+    let response = match refusal {
         Refusal::Challenge(challenges) => {
-            for challenge in challenges {
-                response = response.header("WWW-Authenticate", challenge);
-            }
+            challenges.iter().fold(response, |response, value| response.header("WWW-Authenticate", value))
         }
-        Refusal::UnknownMethod => response = response.header("Allow", ALLOW),
-        Refusal::UnknownExtension(names) => response = response.header("Unsupported", names),
-        Refusal::NeedsExtension(name) => response = response.header("Require", name),
-        Refusal::UnknownEvent => {
-            response = response.header("Allow-Events", presence::package::allow_events())
-        }
-        Refusal::TooBrief { min } => response = response.header("Min-Expires", min),
+        Refusal::UnknownMethod => response.header("Allow", ALLOW),
+        Refusal::UnknownExtension(names) => response.header("Unsupported", names),
+        Refusal::NeedsExtension(name) => response.header("Require", name),
+        Refusal::UnknownEvent => response.header("Allow-Events", presence::package::allow_events()),
+        Refusal::TooBrief { min } => response.header("Min-Expires", min),
         Refusal::NotAcceptable(accept) | Refusal::UnsupportedBody(accept) => {
-            response = response.header("Accept", accept);
+            response.header("Accept", accept)
         }
-        Refusal::UnsupportedEncoding => response = response.header("Accept-Encoding", "identity"),
-        Refusal::BadBody(why) | Refusal::IntricateBody(why) => {
-            response = response.header("Warning", warning(why))
-        }
+        Refusal::UnsupportedEncoding => response.header("Accept-Encoding", "identity"),
+        Refusal::BadBody(why) | Refusal::IntricateBody(why) => response.header("Warning", warning(why)),
         Refusal::ListTooLong { count, max } => {
             let why = format!("the list has {count} entries; this server accepts {max}");
-            response = response.header("Warning", warning(&why));
+            response.header("Warning", warning(&why))
         }
-        Refusal::BadAddress(bad) => response = response.header("Warning", warning(&bad.to_string())),
+        Refusal::BadAddress(bad) => response.header("Warning", warning(&bad.to_string())),
         Refusal::Unavailable | Refusal::UnknownSecret | Refusal::NotServing(_) => {
-            response = response.header("Retry-After", RETRY_AFTER)
+            response.header("Retry-After", RETRY_AFTER)
         }
         Refusal::Command(
             CommandRefusal::TooMany(..)
             | CommandRefusal::QuotaUsedUp(_)
             | CommandRefusal::Register(RegisterRefused::TooMany),
-        ) => response = response.header("Retry-After", RETRY_AFTER_LIMIT),
-        Refusal::Short(_) => response = response.header("Retry-After", RETRY_AFTER_SHORTAGE),
-        Refusal::TooMuch { after, .. } => response = response.header("Retry-After", after),
-        _ => {}
-    }
+        ) => response.header("Retry-After", RETRY_AFTER_LIMIT),
+        Refusal::Short(_) => response.header("Retry-After", RETRY_AFTER_SHORTAGE),
+        Refusal::TooMuch { after, .. } => response.header("Retry-After", after),
+        _ => response,
+    };
     response.finish()
 }
 

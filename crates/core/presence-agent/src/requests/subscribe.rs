@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::format::feature_event::FeatureChange;
-
 use presence::package::{self, Package};
 use presence::position::Position;
 use presence::repeat::RequestId;
@@ -23,8 +22,7 @@ use crate::requests::common::{
 use crate::requests::dialog_tags::DialogTags;
 use crate::requests::list_body::{self, BODY_LISTS};
 use crate::requests::responses::Refusal;
-use crate::shard::Capability;
-use crate::shard::{Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues};
+use crate::shard::{Capability, Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues};
 
 #[derive(Debug)]
 pub(crate) struct SubscribeRequest {
@@ -157,13 +155,8 @@ impl SubscribeRequest {
             return Err(Refusal::bad("Dialog Is Not For A List"));
         }
         let condition = request.text(Name::SuppressIfMatch).and_then(Condition::parse);
-        let selects = |name| {
-            event
-                .params
-                .unquoted(name)
-                .filter(|_| package.name == package::DIALOG)
-                .map(|value| value.to_string())
-        };
+        let selects =
+            |name| event.params.unquoted(name).filter(|_| package.name == package::DIALOG).map(String::from);
         let (call_id, selected_tag) = selects("call-id").zip(selects("to-tag")).unwrap_or_default();
         let extensions = v1::DialogExtensions {
             is_dormant: condition == Some(Condition::Always),
@@ -217,7 +210,6 @@ impl SubscribeRequest {
             return Err(Refusal::NeedsExtension("eventlist"));
         }
         STORED.clone_into(&mut self.entries);
-
         Ok(())
     }
 

@@ -9,10 +9,9 @@ use presence::repeat::RequestId;
 use presence::time::Lifetime;
 use proto::v1::{self, SubscriptionState};
 
-use super::Level;
-use super::dialog_extensions;
 use super::dialog_fields::DialogFields;
 use super::shared_text::{Routes, SharedHeaders, SharedText, SharedValues};
+use super::{Level, dialog_extensions};
 
 /// The fields of a subscription's requests that are stored.
 #[derive(Clone, Debug, PartialEq)]

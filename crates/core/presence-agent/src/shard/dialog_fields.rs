@@ -6,9 +6,8 @@ use std::borrow::Cow;
 use proto::v1;
 use smallvec::SmallVec;
 
-use super::Capability;
-use super::Level;
 use super::shared_text::SharedValues;
+use super::{Capability, Level};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DialogFields<'a> {

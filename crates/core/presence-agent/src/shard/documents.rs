@@ -15,7 +15,8 @@ use proto::v1;
 
 use super::presentity::Changed;
 use super::{
-    Applied, Capability, CommandRefusal, Effect, Moment, Outcome, Presentity, Shard, StoredDocuments,
+    Applied, Capability, CommandRefusal, Effect, Moment, Outcome, Presentity, Shard, StoredDocument,
+    StoredDocuments,
 };
 use crate::bound::Bound;
 
@@ -29,6 +30,10 @@ const MAX_UPLOADED: usize = 8 << 20;
 pub(super) struct Uploads(BTreeMap<u64, (u64, Vec<u8>)>);
 
 impl Shard {
+    pub fn document(&self, owner: &PresentityKey, fact: Fact) -> Option<&StoredDocument> {
+        self.presentity(owner)?.documents.get(fact)
+    }
+
     /// Returns whether there are rules for this presentity, whether a rule matches or not.
     pub fn may_have_rules(&self, presentity: Option<&Presentity>) -> bool {
         !self.indexes.domains.is_empty() || presentity.is_some_and(|state| !state.documents.is_empty())
@@ -61,9 +66,7 @@ impl Shard {
         let slot = Slot::of(&key);
         let request = (!set.repeat_key.is_empty()).then(|| RequestId::asked(&set.repeat_key, moment.now));
         let is_whole = self.uploads.complete(&mut set, moment.now);
-        if request.is_some_and(|request| {
-            self.slots.get(slot).and_then(|state| state.find_tombstone(&request)).is_some()
-        }) {
+        if request.is_some_and(|request| self.find_tombstone(slot, &request).is_some()) {
             return Applied::done();
         }
         if !is_whole || moment.is_after(set.deadline) {
@@ -85,21 +88,17 @@ impl Shard {
             }
             if fact == Some(Fact::CallRules) && level.has(Capability::CallRulesOnKeys) {
                 // Level 2 stored the forwards of phone keys as sources. The writer has read them as part of the rules.
-                is_new |= presentity
-                    .sources
-                    .extract_if(.., |_, source| source.event == package::FEATURE_KEYS)
-                    .count()
-                    > 0;
+                let keys =
+                    presentity.sources.extract_if(.., |_, source| source.event == package::FEATURE_KEYS);
+                is_new |= keys.count() > 0;
             }
             let visibly = is_new && fact.is_some_and(|fact| fact.is_shown_at(level.number()));
             if visibly {
                 presentity.position = moment.at;
                 presentity.positions.set_all(moment.at);
             }
-            Ok((
-                Outcome::Done,
-                Changed { visibly, forgotten: request.into_iter().collect(), ..Changed::default() },
-            ))
+            let forgotten = request.into_iter().collect();
+            Ok((Outcome::Done, Changed { visibly, forgotten, ..Changed::default() }))
         });
         applied.effects.extend(self.index_documents(&key).into_iter().map(Effect::AddressesChanged));
         applied.with(fact.filter(|_| is_new).map(|fact| Effect::DocumentChanged(key, fact)))
@@ -191,9 +190,8 @@ impl Uploads {
         if set.upload == 0 {
             return true;
         }
-        self.0
-            .remove(&set.upload)
-            .map(|(_, bytes)| set.document = [&bytes[..], &set.document].concat().into())
-            .is_some()
+        let Some((_, bytes)) = self.0.remove(&set.upload) else { return false };
+        set.document = [&bytes[..], &set.document].concat().into();
+        true
     }
 }

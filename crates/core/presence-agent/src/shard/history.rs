@@ -14,7 +14,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use presence::position::Position;
 use presence::time::{Lifetime, Timestamp};
-use prost::Message as _;
 use proto::v1;
 
 use super::{Moment, Presentity};
@@ -109,8 +108,7 @@ impl History {
         let is_known = |change: &HistoryEntry| {
             self.changes.iter().any(|known| (known.at, &known.event) == (change.at, &change.event))
         };
-        let new = other.changes.into_iter().filter(|change| !is_known(change));
-        let new: Vec<_> = new.collect();
+        let new: Vec<_> = other.changes.into_iter().filter(|change| !is_known(change)).collect();
         self.changes.extend(new);
         self.changes.sort_by_key(|change| change.at);
         self.changes.drain(..self.changes.len().saturating_sub(Presentity::MAX_CHANGES));
@@ -182,16 +180,6 @@ impl SourceEvent {
             (_, false) => SourceEventKind::published(&publish.summary),
         };
         Some(SourceEvent { source: phone(&publish.source), kind })
-    }
-
-    /// Returns the summary of the published state, if there is one.
-    pub fn summary(&self) -> Option<v1::StatusSummary> {
-        match &self.kind {
-            SourceEventKind::Published(summary) => {
-                Some(v1::StatusSummary::decode(&**summary).unwrap_or_default())
-            }
-            SourceEventKind::Removed | SourceEventKind::Expired => None,
-        }
     }
 }
 

@@ -4,14 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use placement::{NodeId, PresentityKey, Slot};
-use presence::package;
 use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::time::Timestamp;
-use sip::{FlowToken, SourceNetwork};
+use sip::SourceNetwork;
 
 use super::{Presentity, Shard, Subscription, SubscriptionId};
-use crate::requests::common::{route_uri, route_user};
+use crate::requests::common::route_flow;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Indexes {
@@ -72,14 +71,15 @@ impl Indexes {
             before.map(|subscription| subscription.owner),
             after.map(|subscription| subscription.owner),
         );
-        self.watchers.replace(id, [before, after], |subscription| subscription.ended.is_none());
+        self.watchers.replace(id, [before, after], Subscription::is_live);
         self.waiting.replace(id, [before, after], Subscription::is_kept_waiting);
         self.ended = self.ended + ended(after) - ended(before);
         self.note_watcher(id, before, after);
         // Most refreshes use the same route.
         let (before, after) = (before.and_then(first_route), after.and_then(first_route));
         if before != after {
-            self.sources.replace(before.and_then(source_network), after.and_then(source_network));
+            let network = |route| route_flow(route).map(|flow| SourceNetwork::of(flow.remote.ip()));
+            self.sources.replace(before.and_then(network), after.and_then(network));
         }
     }
 
@@ -89,10 +89,9 @@ impl Indexes {
         before: Option<&Subscription>,
         after: Option<&Subscription>,
     ) {
-        let is_live = |subscription: &&Subscription| subscription.ended.is_none();
+        let is_live = |subscription: &&Subscription| subscription.is_live();
         let (was, is) = (before.filter(is_live), after.filter(is_live));
-        let state = |subscription: &Subscription| subscription.is_pending();
-        if was.map(state) == is.map(state) {
+        if was.map(Subscription::is_pending) == is.map(Subscription::is_pending) {
             return;
         }
         let Some(subscription) = is.or(was) else { return };
@@ -102,12 +101,9 @@ impl Indexes {
                 None => self.lists.remove(&id),
             };
         }
-        let reports = |subscription: &&Subscription| {
-            package::find(subscription.dialog.event()).is_some_and(|package| package.reports_on.is_some())
-        };
-        if reports(&subscription) {
-            let key = |subscription: &Subscription| subscription.presentity();
-            self.told_of_watchers.replace(was.map(key), is.map(key));
+        if subscription.dialog.package().reports_on.is_some() {
+            self.told_of_watchers
+                .replace(was.map(Subscription::presentity), is.map(Subscription::presentity));
         } else if !self.told_of_watchers.0.is_empty() {
             self.changed_watchers.push(subscription.clone());
         }
@@ -115,10 +111,6 @@ impl Indexes {
 
     pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
         self.waiting.of(watcher)
-    }
-
-    pub fn has_changed_watchers(&self) -> bool {
-        !self.changed_watchers.is_empty()
     }
 
     pub fn take_changed_watchers(&mut self) -> Vec<Subscription> {
@@ -194,14 +186,7 @@ impl Domains {
 
 /// Returns the first route of a live subscription.
 fn first_route(subscription: &Subscription) -> Option<&str> {
-    subscription.dialog.route_set().next().filter(|_| subscription.ended.is_none())
-}
-
-/// Returns the source network of the flow in a route. The signature was checked when the request arrived, and
-/// replicas may not have its key.
-fn source_network(route: &str) -> Option<SourceNetwork> {
-    let flow = FlowToken::read(route_user(route_uri(route.as_bytes())?)?)?;
-    Some(SourceNetwork::of(flow.remote.ip()))
+    subscription.dialog.route_set().next().filter(|_| subscription.is_live())
 }
 
 /// Counts by key; a key with count 0 is removed.

@@ -45,27 +45,25 @@ use proto::v1;
 use proto::v1::command::Kind;
 
 use crate::bound::Bound;
+use crate::mutants::{Mutant, broken};
 use checksums::Checksums;
-pub(crate) use documents::MAX_PART;
 use documents::Uploads;
 use indexes::{Deadline, Indexes};
+use presentity::{Changed, Expired};
+use shared_text::SharedText;
 use slots::Slots;
 
-use crate::mutants::{Mutant, broken};
 pub use dialog::Dialog;
 pub(crate) use dialog::PRESENCE_OF_LINPHONE;
 pub use dialog_fields::DialogFields;
+pub(crate) use documents::MAX_PART;
 pub use founding::Founding;
 pub use history::{History, HistoryEntry, SourceEvent, SourceEventKind};
 pub use level::{Capability, Level};
 pub(crate) use lists::{IN_EXTENSIONS, MAX_ENTRIES_AS_TEXT, STORED, entry_key};
 pub use name_migration::OldName;
 pub use owners::NodeState;
-
-use presentity::{Changed, Expired};
 pub use presentity::{Presentity, Source};
-use shared_text::SharedText;
-
 pub use shared_text::SharedValues;
 pub use snapshot::{BadSnapshot, ShardSnapshot};
 pub use stored_documents::{StoredDocument, StoredDocuments};
@@ -212,9 +210,7 @@ impl Shard {
         self.position = at;
         let moment = Moment { at, now: self.stamp };
         let mut applied = self.perform(command, moment);
-        if self.indexes.has_changed_watchers() {
-            applied.effects.extend(self.report_watchers(at));
-        }
+        applied.effects.extend(self.report_watchers(at));
         applied
     }
 
@@ -374,7 +370,7 @@ impl Shard {
         if self.has_outdated_id(&request) && !self.has_applied(&key, request.key) {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
-        match self.slots.get(slot).and_then(|state| state.find_tombstone(&request)) {
+        match self.find_tombstone(slot, &request) {
             Some(tag) if *tag == EntityTag::default() => return Applied::refused(CommandRefusal::OutOfOrder),
             Some(tag) => {
                 return Applied::outcome(Outcome::Published { tag: tag.clone(), lifetime: Lifetime::ZERO });
@@ -395,7 +391,7 @@ impl Shard {
     fn set_source(&mut self, source: v1::SetSource, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&source.presentity);
         let (slot, request) = (Slot::of(&key), RequestId::asked(&source.repeat_key, moment.now));
-        if self.slots.get(slot).and_then(|state| state.find_tombstone(&request)).is_some() {
+        if self.find_tombstone(slot, &request).is_some() {
             return Applied::done();
         }
         if moment.is_after(source.deadline) {
@@ -404,7 +400,7 @@ impl Shard {
         // Several dispatchers may observe a call. The end has its own tombstone, as if it were a request.
         let call = RequestId::of_key(RepeatKey::from_bytes(&source.call));
         let (is_call, ends) = (!source.call.is_empty(), source.document.is_empty());
-        if is_call && !ends && self.slots.get(slot).and_then(|state| state.find_tombstone(&call)).is_some() {
+        if is_call && !ends && self.find_tombstone(slot, &call).is_some() {
             return Applied::refused(CommandRefusal::CallEnded);
         }
         if is_call && ends {
@@ -421,7 +417,7 @@ impl Shard {
         if self.has_outdated_id(&request) && !self.has_applied(&key, request.key) {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
-        if self.slots.get(slot).and_then(|state| state.find_tombstone(&request)).is_some() {
+        if self.find_tombstone(slot, &request).is_some() {
             return Applied::outcome(Outcome::Registered);
         }
         // From level 2 on.
@@ -514,6 +510,10 @@ impl Shard {
         }
         effects.extend(recorded.into_iter().map(|entry| Effect::Recorded(key.clone(), entry)));
         effects.extend(visibly.then_some(Effect::PresentityChanged(key)));
+    }
+
+    fn find_tombstone(&self, slot: Slot, request: &RequestId) -> Option<&EntityTag> {
+        self.slots.get(slot)?.find_tombstone(request)
     }
 
     fn add_tombstone(&mut self, slot: Slot, request: RequestId, tag: EntityTag, moment: Moment) {

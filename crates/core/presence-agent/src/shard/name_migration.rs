@@ -13,9 +13,7 @@ use prost::Message as _;
 use proto::v1;
 
 use super::snapshot::{presentity_record, restore_presentity};
-use super::{
-    Applied, CommandRefusal, Effect, Ended, Moment, Outcome, Presentity, Shard, Subscription, SubscriptionId,
-};
+use super::{Applied, CommandRefusal, Effect, Ended, Moment, Outcome, Presentity, Shard, SubscriptionId};
 
 /// State under an old name.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,9 +28,8 @@ impl Shard {
     /// Returns the first old name in a slot.
     pub fn old_name_in(&self, slot: Slot) -> Option<OldName> {
         let state = self.slots.get(slot)?;
-        let is_live = |subscription: &Subscription| subscription.ended.is_none();
         let is_watched = |id: &SubscriptionId| {
-            state.subscriptions.get(id).is_some_and(|subscription| is_live(subscription))
+            state.subscriptions.get(id).is_some_and(|subscription| subscription.is_live())
         };
         let presentity = state.presentities.iter().find_map(|(from, presentity)| {
             let to = from.renamed()?;
@@ -43,7 +40,7 @@ impl Shard {
             state
                 .subscriptions
                 .values()
-                .filter(|subscription| is_live(subscription))
+                .filter(|subscription| subscription.is_live())
                 .map(|subscription| subscription.dialog.watcher())
         };
         presentity.or_else(|| {
@@ -73,9 +70,7 @@ impl Shard {
             None => self.presentity(&from).cloned().unwrap_or_default(),
         };
         let slot = Slot::of(&to);
-        if let Some(state) = self.slots.get(slot) {
-            moved.retain(|request| state.find_tombstone(request).is_none());
-        }
+        moved.retain(|request| self.find_tombstone(slot, request).is_none());
         let mut applied = match moved.has_state() {
             true => self.change(to, slot, EntityTag::default(), moment, |presentity| {
                 Ok((Outcome::Done, presentity.merge(moved, moment)))
@@ -123,7 +118,7 @@ impl Shard {
     fn deactivate(&mut self, ids: Vec<SubscriptionId>, moment: Moment) -> Vec<Effect> {
         let mut effects = Vec::new();
         for id in ids {
-            if self.subscription(id).is_some_and(|subscription| subscription.ended.is_none()) {
+            if self.subscription(id).is_some_and(|subscription| subscription.is_live()) {
                 self.change_subscription(id, |subscription| subscription.end(Ended::Deactivated, moment));
                 effects.push(Effect::NotifyDue(id));
             }

@@ -9,10 +9,9 @@ use placement::{NodeId, Slot, rendezvous};
 use presence::position::Position;
 use proto::v1;
 
-use super::Capability;
 use super::indexes::Domains;
 use super::slots::SlotState;
-use super::{Applied, CommandRefusal, Effect, Presentity, Shard, Subscription, SubscriptionId};
+use super::{Applied, Capability, CommandRefusal, Effect, Presentity, Shard, Subscription, SubscriptionId};
 
 /// Subscriptions that get a new epoch with one Boot, so that it takes some milliseconds. All replicas must use the same number. Few
 /// in tests, so that they have several commands.
@@ -65,9 +64,9 @@ impl Shard {
         if boot.incarnation <= known.incarnation {
             return Applied::done();
         }
-        let next_slot = match !self.level.has(Capability::Rebalancing) {
-            true => Slot::COUNT,
-            false => self.slots_of(node, boot.from_slot as u16, RAISED),
+        let next_slot = match self.level.has(Capability::Rebalancing) {
+            true => self.slots_of(node, boot.from_slot as u16, RAISED),
+            false => Slot::COUNT,
         };
         for slot in self.slots.range_mut(boot.from_slot as usize..next_slot.into()) {
             if slot.subscriptions.values().any(|subscription| subscription.owner == node) {
@@ -136,9 +135,7 @@ impl Shard {
         });
         last.map_or(Slot::COUNT, |last| last.number() + 1)
     }
-}
 
-impl Shard {
     pub(super) fn reach(&mut self, reach: v1::Reach) -> Applied {
         let known = self.nodes.entry(NodeId(reach.node)).or_default();
         if known.incarnation == reach.incarnation {

@@ -220,9 +220,9 @@ impl Presentity {
         if reachable != self.is_reachable() {
             events.insert("presence".into());
         }
-        events.iter().for_each(|event| {
+        for event in &events {
             self.changed(event, true, moment);
-        });
+        }
         Expired { visibly: !events.is_empty(), forgotten, recorded }
     }
 

@@ -86,7 +86,7 @@ impl SlotState {
             }
             // From level 2 on: the phone has restarted and repeats its earlier request.
             Some(known) if !request.in_dialog && asked.has_branch() => {
-                let is_counted = known.ended.is_none() && known.dialog.watcher() == dialog.watcher();
+                let is_counted = known.is_live() && known.dialog.watcher() == dialog.watcher();
                 if has_all && !is_counted {
                     return Applied::refused(CommandRefusal::QuotaUsedUp(request.max_subscriptions));
                 }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use facts::Fact;
 use presence::position::Position;
-
 use proto::v1;
 
 use super::presentity::own;

@@ -45,7 +45,6 @@ pub struct Subscription {
 
 impl SubscriptionId {
     const HASH_BITS: u32 = 54;
-    const SLOTS_FIT: () = assert!(Slot::COUNT as u64 == 1 << (u64::BITS - Self::HASH_BITS));
 
     /// Returns `None` if the tag does not begin with a slot.
     pub fn of(local_tag: &str) -> Option<SubscriptionId> {
@@ -55,7 +54,7 @@ impl SubscriptionId {
     }
 
     pub fn slot(self) -> Slot {
-        let () = Self::SLOTS_FIT;
+        const { assert!(Slot::COUNT as u64 == 1 << (u64::BITS - Self::HASH_BITS)) };
         Slot::new((self.0 >> Self::HASH_BITS) as u16).expect("the ten bits above the hash are a slot number")
     }
 }
@@ -106,6 +105,10 @@ impl Subscription {
             expires_at: Timestamp::default(),
             ended,
         })
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.ended.is_none()
     }
 
     /// Returns whether the subscription has timed out before it was approved (RFC 3857 section 4.7.1).

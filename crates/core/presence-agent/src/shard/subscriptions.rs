@@ -16,7 +16,7 @@ use super::{
     Subscription, SubscriptionId,
 };
 use crate::mutants::{Mutant, broken};
-use crate::requests::common::{route_uri, route_user};
+use crate::requests::common::route_flow;
 
 /// How long the presentity can learn that a watcher waited for approval in vain.
 const WAITING: Lifetime = Lifetime(3 * 24 * 3_600);
@@ -194,12 +194,12 @@ impl Shard {
         let new =
             register.bindings.iter().find(|new| new.expires > 0).filter(|_| !bindings.knows(request))?;
         // The order of further routes is that of the proxies' choice.
-        let present = flow_of(&new.route).filter(|_| !new.route.contains(','))?;
+        let present = route_flow(&new.route).filter(|_| !new.route.contains(','))?;
         let is_of_phone =
             |binding: &&Binding| binding.call_id == register.call_id && binding.reg_id == new.reg_id;
         let flows = |of_phone| {
             let bindings = bindings.iter().filter(move |binding| is_of_phone(binding) == of_phone);
-            bindings.filter_map(|binding| flow_of(&binding.route))
+            bindings.filter_map(|binding| route_flow(&binding.route))
         };
         let used: Vec<_> = flows(false).chain([present]).collect();
         let old: Vec<_> = flows(true).filter(|flow| !used.contains(flow)).collect();
@@ -214,12 +214,12 @@ impl Shard {
         old: &[FlowToken],
         route: &str,
     ) -> Vec<Effect> {
-        let Some(present) = flow_of(route) else { return Vec::new() };
+        let Some(present) = route_flow(route) else { return Vec::new() };
         let listener = format!("<sip:{};lr>", present.listener);
         let mut moved = Vec::new();
         for id in self.subscriptions_of(user.as_str()).collect::<Vec<_>>() {
             let dialog = self.subscription(id).map(|subscription| &subscription.dialog);
-            let flow = |dialog: &Dialog| dialog.route_set().next().and_then(flow_of);
+            let flow = |dialog: &Dialog| dialog.route_set().next().and_then(route_flow);
             let dialog = dialog.filter(|dialog| flow(dialog).is_some_and(|flow| old.contains(&flow)));
             let Some(dialog) = dialog.and_then(|dialog| dialog.through([route, &listener])) else { continue };
             let dialog = dialog.sharing(&mut self.shared_text);
@@ -228,9 +228,4 @@ impl Shard {
         }
         moved
     }
-}
-
-/// Returns the flow in a route to a phone. Its signature was checked when the request arrived.
-fn flow_of(route: &str) -> Option<FlowToken> {
-    FlowToken::read(route_user(route_uri(route.as_bytes())?)?)
 }

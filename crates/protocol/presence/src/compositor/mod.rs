@@ -40,14 +40,14 @@ mod services;
 mod sources;
 mod summary;
 
-use bytes::Bytes;
 use std::borrow::Cow;
+
+use bytes::Bytes;
 
 use crate::format::page::Page;
 use crate::format::pidf::{Basic, DocumentLimits};
 use crate::status::Status;
 use crate::time::Timestamp;
-
 use services::Services;
 use sources::Sources;
 use summary::Summary;

@@ -7,9 +7,8 @@
 use bytes::Bytes;
 
 use super::ids::Ids;
-use super::lexis;
-use super::location;
 use super::markup::{Attribute, Binding, Namespace, Node};
+use super::{lexis, location};
 use crate::time::Timestamp;
 
 /// At this size no further elements are written. Declarations are repeated on each copied element, so a document

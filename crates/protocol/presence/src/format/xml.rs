@@ -10,9 +10,8 @@ use quick_xml::Reader;
 use quick_xml::events::Event;
 
 use super::lexis::{self, is_space, pairs, split_name};
-use super::location;
 use super::markup::{Attribute, Binding, Element, Markup, Namespace};
-use super::{BadDocument, DocumentLimits, quotable};
+use super::{BadDocument, DocumentLimits, location, quotable};
 
 /// Parses a document.
 pub fn read<'a>(bytes: &'a [u8], limits: &DocumentLimits) -> Result<Markup<'a>, BadDocument> {

@@ -5,9 +5,8 @@ use crate::compositor::{self, Composed, Contribution, Origin, View, dialogs};
 use crate::document_summary::DocumentSummary;
 use crate::format::encoding::to_utf8;
 use crate::format::other_forms::{digium, xpidf};
-use crate::format::partial;
 use crate::format::pidf::{BadDocument, Document, DocumentLimits, Tuple};
-use crate::format::quotable;
+use crate::format::{partial, quotable};
 use crate::status::Status;
 use crate::time::Timestamp;
 

@@ -60,11 +60,6 @@ impl AltContact {
         &self.uri
     }
 
-    /// Returns the priority in thousandths.
-    pub fn priority(&self) -> u16 {
-        self.priority
-    }
-
     /// Returns the priority for PIDF: between 0 and 1, without trailing zeros.
     pub(super) fn decimal(&self) -> String {
         simple::decimal(self.priority)

@@ -79,11 +79,6 @@ impl Status {
         self.row().dialog
     }
 
-    /// Returns the key that sets it in Grandstream's voice menu.
-    pub fn digit(self) -> Option<char> {
-        self.row().digit
-    }
-
     /// Returns the CustomPresence state of Asterisk, which has none for calls.
     pub fn asterisk(self) -> Option<&'static str> {
         self.row().asterisk.first().copied()

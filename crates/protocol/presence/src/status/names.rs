@@ -81,7 +81,7 @@ mod tests {
         let ucm = ["Unavailable", "Available", "Away", "Chat", "DND", "Custom"];
         for (digit, name) in ('1'..).zip(ucm) {
             let status = Status::parse(name).unwrap();
-            assert_eq!((Status::from_digit(digit), status.digit()), (Some(status), Some(digit)), "{name}");
+            assert_eq!(Status::from_digit(digit), Some(status), "{name}");
         }
         let alceo = [
             ("available", Status::Available),

@@ -1,10 +1,11 @@
 //! Documents of real clients are composed to valid ones.
 
-use crate::support::{ENTITY, assert_valid, captured, composed, mistakes};
 use presence::compositor::compose;
 use presence::format::pidf::{Basic, Document, DocumentLimits};
 use presence::package;
 use presence::status::{AltContact, Status};
+
+use crate::support::{ENTITY, assert_valid, captured, composed, mistakes};
 
 const BARESIP: &str = r#"<?xml version="1.0" encoding="UTF-8" standalone="no"?>
 <presence xmlns="urn:ietf:params:xml:ns:pidf"

@@ -35,14 +35,6 @@ impl NonceCounts {
         NonceCounts { capacity: capacity.max(1), seen: BTreeMap::new(), forgotten: 0, overflowed: false }
     }
 
-    pub fn len(&self) -> usize {
-        self.seen.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.seen.is_empty()
-    }
-
     /// Returns whether the capacity was exceeded since the last call.
     pub fn take_overflowed(&mut self) -> bool {
         std::mem::take(&mut self.overflowed)
@@ -152,7 +144,7 @@ mod tests {
         assert!(admits(&second, "c"));
 
         assert!(!admits(&first, "c") && !admits(&first, "d"));
-        assert_eq!(counts.len(), 1);
+        assert_eq!(counts.seen.len(), 1);
     }
 
     #[test]
@@ -162,8 +154,8 @@ mod tests {
         counts.admits(&with(&nonce, "c", Some("1")), b"r", &nonces());
 
         counts.forget_before(1_000);
-        assert_eq!(counts.len(), 1);
+        assert_eq!(counts.seen.len(), 1);
         counts.forget_before(1_001);
-        assert!(counts.is_empty());
+        assert!(counts.seen.is_empty());
     }
 }

@@ -50,10 +50,6 @@ impl<'a> Params<'a> {
         self.get(name).flatten().map(lex::unquote)
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.iter().next().is_none()
-    }
-
     /// Returns the text of the parameters.
     pub fn as_str(&self) -> &'a str {
         self.text
@@ -102,7 +98,7 @@ mod tests {
         let all: Vec<_> = params.iter().collect();
 
         assert_eq!(all, [("tag", Some("98asjd8")), ("lr", None)]);
-        assert!(Params::new(" ; ").is_empty());
+        assert_eq!(Params::new(" ; ").iter().count(), 0);
     }
 
     #[test]

@@ -114,14 +114,6 @@ impl ServerTransactions {
         }
     }
 
-    pub fn len(&self) -> usize {
-        self.live.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.live.is_empty()
-    }
-
     fn sweep(&mut self) {
         let live = &self.live;
         let runs = |ends_at: &Instant, key: &TransactionKey| {
@@ -184,9 +176,9 @@ mod tests {
         transactions.respond(&key, &ok(), false, answered);
 
         transactions.handle_timeout(Instant(42_999));
-        assert_eq!((transactions.len(), transactions.poll_timeout()), (1, Some(Instant(43_000))));
+        assert_eq!((transactions.live.len(), transactions.poll_timeout()), (1, Some(Instant(43_000))));
         transactions.handle_timeout(Instant(43_000));
-        assert!(transactions.is_empty());
+        assert!(transactions.live.is_empty());
         assert_eq!(transactions.poll_timeout(), None);
     }
 
@@ -197,7 +189,7 @@ mod tests {
 
         transactions.respond(&key, &ok(), true, START);
 
-        assert!(transactions.is_empty());
+        assert!(transactions.live.is_empty());
     }
 
     #[test]
@@ -218,7 +210,7 @@ mod tests {
         transactions.handle_timeout(START + TRANSACTION_LIFETIME);
         transactions.respond(&key, &ok(), false, START + TRANSACTION_LIFETIME);
 
-        assert!(transactions.is_empty());
+        assert!(transactions.live.is_empty());
     }
 
     #[test]

@@ -3,14 +3,14 @@
 //! rsip 0.4.0 is not a reference. Messages that it accepts must be parsed the same; messages that only it refuses
 //! must be among its known gaps.
 
-use crate::parse;
-
 use std::collections::BTreeMap;
 
 use rsip::headers::{ToTypedHeader, UntypedHeader};
 use rsip::message::{HasHeaders, HeadersExt};
 use sip::{Message, Name};
 use test_inputs::{Sample, client_messages, outside_files};
+
+use crate::parse;
 
 /// Why rsip refuses a message that the scanner accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

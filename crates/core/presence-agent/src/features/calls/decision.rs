@@ -13,7 +13,6 @@ use placement::PresentityKey;
 use presence::package;
 use presence::position::Position;
 use presence::status::Status;
-use presence::time::Timestamp;
 use proto::v1::SubscriptionState;
 use sip::control::{Answer, CallDecision};
 use sip::{Instant, Message};
@@ -24,7 +23,7 @@ use crate::agent::{LinkId, Output};
 use crate::api::{ApiReply, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
-use crate::features::addresses;
+use crate::features::{addresses, host_time};
 use crate::gate::Reader;
 use crate::shard::Shard;
 
@@ -98,12 +97,8 @@ impl Decisions {
         let for_billing = match user_of(caller, called) {
             _ if !question.is_resolved => AuthorisationRequest::of_address(called),
             Some(user) if *is_message || refuses_now(cx, called, caller) => {
-                AuthorisationRequest::of_subscription(
-                    user.as_str(),
-                    package::PRESENCE,
-                    called.as_str(),
-                    called.domain(),
-                )
+                let (watcher, realm) = (user.as_str(), called.domain());
+                AuthorisationRequest::of_subscription(watcher, package::PRESENCE, called.as_str(), realm)
             }
             _ => return question.answer(cx, &Authorisation::allowed()),
         };
@@ -186,8 +181,7 @@ fn decide(
         _ => watcher.is_some_and(|(watcher, addresses)| cx.gate.shows_activities(watcher, addresses, user)),
     };
     let note = view.as_ref().and_then(|view| view.notes.first()).map(String::as_str);
-    let now = Timestamp(cx.now.unix.saturating_mul(1_000));
-    match rules.decide(&Call { caller, status, now }, note) {
+    match rules.decide(&Call { caller, status, now: host_time(cx) }, note) {
         Decision::Refuse { .. } if !is_visible => Decision::Refuse { reason: UNAVAILABLE.to_owned() },
         decision => decision,
     }
@@ -196,10 +190,7 @@ fn decide(
 /// Returns whether the user or the domain has rules about watchers.
 fn has_rules(shard: &Shard, user: &PresentityKey) -> bool {
     let owners = [user, &PresentityKey::of_domain(user.domain())];
-    owners
-        .into_iter()
-        .filter_map(|key| shard.presentity(key))
-        .any(|state| state.documents.get(Fact::Rules).is_some())
+    owners.into_iter().any(|owner| shard.document(owner, Fact::Rules).is_some())
 }
 
 /// Returns the address of a caller. A number is a user of the called domain.

@@ -21,6 +21,7 @@ use super::rules;
 use crate::agent::pending::Waiting;
 use crate::context::Context;
 use crate::features::calls::feature_code::SOURCE;
+use crate::features::new_repeat_key;
 use crate::gate::Reader;
 use crate::requests::responses::Refusal;
 use crate::shard::{Capability, Presentity};
@@ -67,11 +68,8 @@ pub(crate) fn remove_sources(cx: &mut Context<'_>, user: &PresentityKey, replace
         return;
     }
     for (name, _) in rules::key_sources(state) {
-        let repeat_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&cx.outbox.next_branch()).0);
-        cx.outbox.propose(
-            Waiting::Nothing,
-            set_source(user, name, package::FEATURE_KEYS, Bytes::new(), repeat_key),
-        );
+        let removal = set_source(user, name, package::FEATURE_KEYS, Bytes::new(), new_repeat_key(cx));
+        cx.outbox.propose(Waiting::Nothing, removal);
     }
 }
 

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::status::Status;
-use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 
 use super::rules;
 use crate::context::Context;
+use crate::features::{host_time, new_repeat_key};
 use crate::jobs::{Job, Next};
 use crate::shard::Presentity;
 
@@ -37,7 +37,7 @@ impl Job for QuietHours {
     }
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
-        let (state, now) = (cx.shard.presentity(key), Timestamp(cx.now.unix.saturating_mul(1_000)));
+        let (state, now) = (cx.shard.presentity(key), host_time(cx));
         let hours = rules::without_keys(state).ok().and_then(|rules| rules.quiet_hours(now));
         let seconds =
             hours.and_then(|hours| hours.until).map_or(u32::MAX, |until| until.seconds_after(now).max(1));
@@ -56,7 +56,7 @@ impl Job for QuietHours {
             source: SOURCE.to_owned(),
             document,
             expires: seconds.min(MAX_LIFETIME),
-            repeat_key: Bytes::copy_from_slice(&cx.keys.tags.own_key(&cx.outbox.next_branch()).0),
+            repeat_key: new_repeat_key(cx),
             ..v1::SetSource::default()
         }))
     }

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
+use prost::Message as _;
 use proto::v1::command::Kind;
 
 use super::*;
@@ -60,8 +61,8 @@ impl Log {
 
 fn describe(event: &SourceEvent) -> String {
     match &event.kind {
-        SourceEventKind::Published(_) => {
-            format!("{}: {}", event.source, event.summary().unwrap_or_default().status)
+        SourceEventKind::Published(summary) => {
+            format!("{}: {}", event.source, v1::StatusSummary::decode(&**summary).unwrap().status)
         }
         SourceEventKind::Removed => format!("{}: removed", event.source),
         SourceEventKind::Expired => format!("{}: expired", event.source),
