@@ -25,6 +25,16 @@ pub enum Mutant {
     RulesIgnored,
     /// A write is applied after its deadline.
     NoDeadline,
+    /// A command with an unknown outcome is handled as one that failed.
+    LostIsFailed,
+    /// Each attempt to deliver a kept message has another From tag.
+    MessageTagChanges,
+    /// A kept message is removed when a phone answers that it is not there.
+    AbsentIsDelivered,
+    /// The next kept message is sent although the phone did not take the one before.
+    MessagesOvertake,
+    /// A group does not report changes to the lists of other groups.
+    GroupsSilent,
 }
 
 #[cfg(feature = "mutants")]

@@ -1,0 +1,98 @@
+//! A deterministic simulation of the features: rules, lists, statuses, forwards, calendars, messages and connectors, through the
+//! API and through SIP, on three managers with one or three groups.
+//!
+//! The agents are the product's. The log is the model of the simulation in `..`, which also has the real dispatcher; here the
+//! dispatcher, the HTTP role and billing are models. The seed determines the whole run: `SIM_SEED=7` runs seed 7, `SIM_TRACE=1`
+//! prints its events, `SIM_SEEDS=n` runs n seeds starting at `SIM_FROM`. `scripts/sim.sh` runs large numbers of seeds.
+
+mod agent;
+mod api;
+mod billing;
+mod coverage;
+mod dispatcher;
+mod faults;
+mod invariants;
+#[expect(dead_code, reason = "the members do not change here")]
+#[path = "../log/mod.rs"]
+mod log;
+mod managers;
+mod mutants;
+mod names;
+mod network;
+mod phones;
+#[path = "../rng.rs"]
+mod rng;
+mod rules;
+mod users;
+mod world;
+
+use std::ops::Range;
+use std::sync::Mutex;
+use std::time::Instant;
+
+use coverage::Coverage;
+use world::Options;
+
+/// A run makes so many small allocations that the allocator determines its speed.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Enough seeds for every line of the coverage table to be counted at least once.
+const SEEDS: u64 = 40;
+
+#[test]
+fn every_seed_keeps_the_invariants() {
+    let seeds = seeds();
+    let started = Instant::now();
+
+    let (seen, mut broken) = run_all(seeds.clone());
+
+    broken.sort_unstable();
+    let count = seeds.end - seeds.start;
+    println!("{count} seeds, {:.0} a second", count as f64 / started.elapsed().as_secs_f64());
+    seen.print();
+    assert!(
+        broken.is_empty(),
+        "seeds {broken:?} violate an invariant; trace the first with\nSIM_SEED={} SIM_TRACE=1 cargo test -p vedette-sim --test \
+         sim-features every_seed -- --nocapture",
+        broken[0]
+    );
+    assert!(count < SEEDS || seen.missing().is_empty(), "no seed covered: {:?}", seen.missing());
+}
+
+#[test]
+fn the_same_seed_gives_the_same_run() {
+    let [one, other] = [0, 1].map(|_| world::run(11, Options::default()));
+
+    assert_eq!(one.seen, other.seen);
+}
+
+/// Runs the seeds on all cores. Returns the summed coverage and the seeds that violated an invariant.
+fn run_all(seeds: Range<u64>) -> (Coverage, Vec<u64>) {
+    const UNPOISONED: &str = "no thread panics while it holds a lock";
+    let (seeds, outcome) = (Mutex::new(seeds), Mutex::new((Coverage::default(), Vec::new())));
+    let next = || seeds.lock().expect(UNPOISONED).next();
+    let work = || {
+        while let Some(seed) = next() {
+            let run = world::run(seed, Options::default());
+            let mut outcome = outcome.lock().expect(UNPOISONED);
+            outcome.0.add(&run.seen);
+            if let Some(violation) = run.violation {
+                println!("seed {seed} {violation}");
+                outcome.1.push(seed);
+            }
+        }
+    };
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
+    outcome.into_inner().expect(UNPOISONED)
+}
+
+fn seeds() -> Range<u64> {
+    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    if let Some(seed) = number("SIM_SEED") {
+        return seed..seed + 1;
+    }
+    let from = number("SIM_FROM").unwrap_or(0);
+    from..from + number("SIM_SEEDS").unwrap_or(SEEDS)
+}
