@@ -14,6 +14,7 @@ use crate::agent::pending::{ClientRequest, Intent, Waiting};
 use crate::api::ApiReply;
 use crate::api::Cause;
 use crate::features::calls::dial;
+use crate::mutants::{Mutant, broken};
 use crate::requests::publish::PublishRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
@@ -81,6 +82,9 @@ impl Agent {
     /// Handles a command that may or may not be committed. No final response would be correct, so none is sent; a
     /// repeat of the request is proposed again and finds the result.
     pub fn handle_lost(&mut self, ticket: Ticket, now: Now) {
+        if broken(Mutant::LostIsFailed) {
+            return self.handle_failed(ticket, now);
+        }
         match self.outbox.pending.take(ticket) {
             Some(Waiting::Commit { client, .. }) => {
                 self.outbox.pending.note_lost(client.id.key, now.monotonic);

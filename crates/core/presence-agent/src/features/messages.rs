@@ -23,6 +23,7 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::features::calls::decision;
 use crate::jobs::JobCommand;
+use crate::mutants::{Mutant, broken};
 use crate::requests::common::{route_uri, route_user};
 use crate::requests::responses::date;
 
@@ -137,6 +138,8 @@ impl Mailboxes {
         let refused_at = self.mailboxes.get(&user).and_then(|mailbox| mailbox.refused_at);
         match status {
             200..=299 | 600.. => self.remove(cx, &user, message),
+            480 if broken(Mutant::AbsentIsDelivered) => self.remove(cx, &user, message),
+            480 if broken(Mutant::MessagesOvertake) => {}
             // The phone has the message from a former leader, unless the phone repeats a refusal.
             482 if refused_at.is_none_or(|at| now - at > TRANSACTION_LIFETIME) => {
                 self.remove(cx, &user, message)
@@ -281,7 +284,11 @@ fn before(position: Position) -> Position {
 
 fn write(user: &PresentityKey, message: &v1::KeptMessage, contact: &str, route: &str, via: &str) -> Bytes {
     // A client may send several messages with one Call-ID.
-    let tag = placement::hash(&message.encode_to_vec());
+    let tag = placement::hash(&if broken(Mutant::MessageTagChanges) {
+        via.into()
+    } else {
+        message.encode_to_vec()
+    });
     let mut request = RequestWriter::new("MESSAGE", contact)
         .header("Via", via)
         .header("Max-Forwards", 70)

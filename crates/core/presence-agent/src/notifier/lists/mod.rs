@@ -22,6 +22,7 @@ use super::watch;
 use super::watchers::ListWatchers;
 use crate::config::Config;
 use crate::context::Context;
+use crate::mutants::{Mutant, broken};
 use crate::shard::{Subscription, SubscriptionId};
 use body::Fresh;
 pub use groups::GroupMessage;
@@ -161,7 +162,9 @@ impl Lists {
 
     /// Handles a change of a presentity of this group, or of its rules.
     pub fn handle_change(&mut self, key: &PresentityKey) {
-        self.groups.report_change(key);
+        if !broken(Mutant::GroupsSilent) {
+            self.groups.report_change(key);
+        }
         self.mark_presentity(key);
     }
 
