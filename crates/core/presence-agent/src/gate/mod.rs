@@ -127,6 +127,11 @@ impl Gate<'_> {
         self.permit(watcher, &[], presentity).is_some()
     }
 
+    /// Returns whether a rule of the presentity itself matches the watcher. Only such a rule approves a pending watcher.
+    pub fn has_own_rule_for(&mut self, watcher: &str, presentity: &str) -> bool {
+        self.permit(watcher, &[], presentity).is_some_and(|permit| !permit.is_default)
+    }
+
     /// Returns whether a rule refuses the watcher. `addresses` as in billing's answer.
     pub fn is_blocked_by_rules(
         &mut self,

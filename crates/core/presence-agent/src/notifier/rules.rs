@@ -70,7 +70,7 @@ impl Notifier {
             }
             _ if have_changed => {
                 // Billing may have left the decision to the presentity, which then was made by a rule.
-                if is_pending || !cx.gate.has_rule_for(watcher, presentity) {
+                if is_pending || !cx.gate.has_own_rule_for(watcher, presentity) {
                     self.rechecks.add(id);
                 }
                 if !is_pending {
