@@ -54,13 +54,20 @@ pub(super) struct Groups {
     /// The groups that have not reported their lists yet.
     starting: BTreeSet<GroupId>,
     unsent: BTreeMap<GroupId, GroupMessage>,
+    /// The questions of other groups that wait for the lease.
+    unanswered: Vec<(GroupId, Question)>,
 }
 
 impl Groups {
     pub fn new(config: &Config) -> Groups {
         let mut starting = config.slots.groups();
         starting.remove(&config.group);
-        Groups { all: starting.iter().copied().collect(), starting, unsent: BTreeMap::new() }
+        Groups {
+            all: starting.iter().copied().collect(),
+            starting,
+            unsent: BTreeMap::new(),
+            unanswered: Vec::new(),
+        }
     }
 
     pub fn have_started(&self) -> bool {
@@ -114,8 +121,29 @@ impl Lists {
             self.groups.starting.remove(&group);
             self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
         }
+        self.groups.unanswered.extend(message.questions);
+        self.answer_groups(cx);
+    }
+
+    /// Answers the questions of other groups. Without the lease this replica may lack changes that the watcher has seen, or rules
+    /// that refuse the watcher.
+    pub(super) fn answer_groups(&mut self, cx: &mut Context<'_>) {
+        if !cx.now.has_lease() {
+            // A list asks again in each of its generations.
+            let mut newest = BTreeMap::new();
+            self.groups
+                .unanswered
+                .iter()
+                .for_each(|(_, question)| _ = newest.insert(question.id, question.generation));
+            return self
+                .groups
+                .unanswered
+                .retain(|(_, question)| newest[&question.id] == question.generation);
+        }
         let has_booted = cx.shard.has_booted(cx.config.node, cx.config.incarnation);
-        for (group, Question { id, generation, subscription, addresses, watches }) in message.questions {
+        for (group, Question { id, generation, subscription, addresses, watches }) in
+            std::mem::take(&mut self.groups.unanswered)
+        {
             let state = |(place, main, billing): (_, PresentityKey, _)| {
                 (
                     place,

@@ -178,6 +178,7 @@ impl Lists {
 
     /// Runs the timers of the lists.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
+        self.answer_groups(cx);
         let later = self.timers.split_off(&(Instant(cx.now.monotonic.0 + 1), SubscriptionId(0)));
         for (_, id) in std::mem::replace(&mut self.timers, later) {
             self.continue_rights(cx, id);
