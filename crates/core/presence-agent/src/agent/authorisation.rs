@@ -40,6 +40,8 @@ pub(super) struct Authoriser {
     cache: AuthorisationCache,
     /// Until then billing is not asked for the owners of addresses, because it did not answer.
     silent_until: Instant,
+    /// An answer of billing had a further address.
+    pub has_met_addresses: bool,
 }
 
 /// How long the copies of addresses count after billing did not answer.
@@ -54,7 +56,13 @@ impl Authoriser {
             wrong_passwords: RateLimiter::new(limits.wrong_passwords, limits.requesting_accounts),
             cache: AuthorisationCache::new(limits.verdicts),
             silent_until: Instant(0),
+            has_met_addresses: false,
         }
+    }
+
+    /// Returns whether billing has lately left a question unanswered.
+    pub fn is_billing_silent(&self, now: Instant) -> bool {
+        now < self.silent_until
     }
 
     /// Returns the tables that have dropped entries for lack of room since the last call.
@@ -192,7 +200,7 @@ impl Agent {
         use AuthorisationPurpose::{Address, Call, Report, Resolve};
         let has_copy = matches!(purpose, Address(_) | Call(_) | Report { .. } | Resolve { .. });
         let is_full = self.outbox.pending.requests() >= self.config.limits.pending;
-        if has_copy && (is_full || now.monotonic < self.authoriser.silent_until) {
+        if has_copy && (is_full || self.authoriser.is_billing_silent(now.monotonic)) {
             return self.use_authorisation(purpose, &question, &Authorisation::unavailable(), now);
         }
         let source = match &purpose {
@@ -220,6 +228,11 @@ impl Agent {
         else {
             return;
         };
+        let is_further = authorisation
+            .presentity
+            .as_ref()
+            .is_some_and(|main| main.as_str() != question.subject.presentity);
+        self.authoriser.has_met_addresses |= is_further || !authorisation.addresses.is_empty();
         // The account changed after the request was sent, so this answer may be outdated.
         if self.notifier.rechecks().was_reported_since(&question.subject.account, count) {
             self.request_authorisation(purpose, *question, now);

@@ -30,6 +30,9 @@ impl Agent {
         if self.shard.level().has(Capability::NameMigration) && change.presentity.renamed().is_some() {
             return self.reply(ticket, ApiReply::Unavailable(Cause::Moving));
         }
+        if change.credentials.is_none() && self.may_be_further_address(&change.presentity, now) {
+            return self.reply(ticket, ApiReply::Unavailable(Cause::Billing));
+        }
         if let Err(bound) = self.check_shortage_for_source(&change) {
             self.outbox.note_full(bound);
             return self.reply(ticket, ApiReply::Short(bound));
@@ -138,6 +141,9 @@ impl Agent {
         match (self.admit_api(), self.status.shortage.filter(|_| !deletes)) {
             (Err(refusal), _) => return self.reply(ticket, refusal),
             _ if !self.shard.level().has(needed) => return self.reply(ticket, ApiReply::NeedsLevel(needed)),
+            _ if fact.is_public() && self.may_be_further_address(&key, now) => {
+                return self.reply(ticket, ApiReply::Unavailable(Cause::Billing));
+            }
             (_, Some(bound)) => {
                 self.outbox.note_full(bound);
                 return self.reply(ticket, ApiReply::Short(bound));
@@ -181,6 +187,15 @@ impl Agent {
                 if commands.is_empty() { Waiting::Api(ticket) } else { Waiting::Upload(ticket, commands) };
             self.outbox.propose(waiting, next);
         }
+    }
+
+    /// Returns whether an address was taken for a main address only because billing did not answer. No reader would find a write
+    /// that is stored under a further address. Where no user is known to have a further address, writes go on.
+    fn may_be_further_address(&self, key: &PresentityKey, now: Now) -> bool {
+        self.authoriser.is_billing_silent(now.monotonic)
+            && !key.is_domain()
+            && self.shard.presentity(key).is_none()
+            && (self.authoriser.has_met_addresses || self.shard.all_further_addresses().next().is_some())
     }
 
     fn repeat_key(&mut self, write: Write) -> Bytes {
