@@ -265,6 +265,9 @@ impl Agent {
                 self.outbox.push(Output::Imported { from, copied });
             }
             Waiting::SetWatches(id) => self.notifier.lists_mut().handle_recorded(id),
+            Waiting::ListRead => {
+                self.notifier.lists_mut().handle_read(&mut context!(self, now), is_committed)
+            }
             Waiting::Reach => self.ownership.reported(),
             Waiting::MoveSubscriptions => self.ownership.moved(),
             Waiting::Job(command) => self.jobs.handle_result(&mut context!(self, now), command, outcome),

@@ -72,6 +72,8 @@ pub(crate) enum Waiting {
     SetSubscriptionState(SubscriptionId),
     /// The watches of a list, or the watch of a fetch that waits for approval.
     SetWatches(SubscriptionId),
+    /// The read before this group answers the lists of other groups.
+    ListRead,
 }
 
 /// What an authorisation is requested for.

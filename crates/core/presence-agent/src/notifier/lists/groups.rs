@@ -9,10 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use placement::{GroupId, PresentityKey, Slot};
-use proto::v1::SubscriptionState;
+use proto::v1::command::Kind;
+use proto::v1::{self, SubscriptionState};
 
 use super::stored::Stored;
 use super::{Lists, Place, SOURCE};
+use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
 use crate::notifier::watch::{self, WatchState};
@@ -35,6 +37,8 @@ pub(super) struct Question {
     pub generation: u64,
     pub subscription: Arc<Subscription>,
     pub addresses: Vec<PresentityKey>,
+    /// The watcher may have a state from another manager, whose replica was ahead.
+    pub needs_read: bool,
     /// Each with its main address and billing's decision.
     pub watches: Vec<(Place, PresentityKey, SubscriptionState)>,
 }
@@ -54,8 +58,11 @@ pub(super) struct Groups {
     /// The groups that have not reported their lists yet.
     starting: BTreeSet<GroupId>,
     unsent: BTreeMap<GroupId, GroupMessage>,
-    /// The questions of other groups that wait for the lease.
-    unanswered: Vec<(GroupId, Question)>,
+    /// The questions of other groups, each with the number of the read that it waits for.
+    unanswered: Vec<(GroupId, Question, u64)>,
+    /// The number of `Read` commands that were applied, and whether another one is proposed.
+    reads: u64,
+    is_reading: bool,
 }
 
 impl Groups {
@@ -67,6 +74,8 @@ impl Groups {
             starting,
             unsent: BTreeMap::new(),
             unanswered: Vec::new(),
+            reads: 0,
+            is_reading: false,
         }
     }
 
@@ -121,8 +130,25 @@ impl Lists {
             self.groups.starting.remove(&group);
             self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
         }
-        self.groups.unanswered.extend(message.questions);
+        for (group, question) in message.questions {
+            // A read that is already proposed may come before the change that the watcher has.
+            let read = if question.needs_read {
+                self.groups.reads + 1 + u64::from(self.groups.is_reading)
+            } else {
+                0
+            };
+            self.groups.unanswered.push((group, question, read));
+        }
         self.answer_groups(cx);
+    }
+
+    /// Handles the end of a `Read` of [`Self::answer_groups`]. The next tick repeats a read that failed.
+    pub fn handle_read(&mut self, cx: &mut Context<'_>, is_applied: bool) {
+        self.groups.is_reading = false;
+        if is_applied {
+            self.groups.reads += 1;
+            self.answer_groups(cx);
+        }
     }
 
     /// Answers the questions of other groups. Without the lease this replica may lack changes that the watcher has seen, or rules
@@ -134,16 +160,19 @@ impl Lists {
             self.groups
                 .unanswered
                 .iter()
-                .for_each(|(_, question)| _ = newest.insert(question.id, question.generation));
+                .for_each(|(_, question, _)| _ = newest.insert(question.id, question.generation));
             return self
                 .groups
                 .unanswered
-                .retain(|(_, question)| newest[&question.id] == question.generation);
+                .retain(|(_, question, _)| newest[&question.id] == question.generation);
         }
         let has_booted = cx.shard.has_booted(cx.config.node, cx.config.incarnation);
-        for (group, Question { id, generation, subscription, addresses, watches }) in
-            std::mem::take(&mut self.groups.unanswered)
-        {
+        let reads = self.groups.reads;
+        let due: Vec<_> = self.groups.unanswered.extract_if(.., |(.., read)| *read <= reads).collect();
+        if !self.groups.unanswered.is_empty() && !std::mem::replace(&mut self.groups.is_reading, true) {
+            cx.outbox.propose(Waiting::ListRead, Kind::Read(v1::Read {}));
+        }
+        for (group, Question { id, generation, subscription, addresses, watches, .. }, _) in due {
             let state = |(place, main, billing): (_, PresentityKey, _)| {
                 (
                     place,

@@ -224,8 +224,15 @@ impl Lists {
         }
         if !elsewhere.is_empty() {
             let (subscription, addresses) = (list.subscription.clone(), list.addresses.clone());
-            let question =
-                Question { id, generation: list.generation, subscription, addresses, watches: Vec::new() };
+            let needs_read = elsewhere.iter().any(|(place, ..)| list.watches[usize::from(*place)].sent == 0);
+            let question = Question {
+                id,
+                generation: list.generation,
+                subscription,
+                addresses,
+                needs_read,
+                watches: Vec::new(),
+            };
             self.groups.ask(cx.config, &question, elsewhere);
         }
         match list.full_by {
