@@ -31,6 +31,7 @@ impl Notifier {
 
     /// Applies the rules again to the subscriptions of a user whose further addresses have changed.
     pub fn handle_addresses(&mut self, cx: &mut Context<'_>, watcher: &PresentityKey) {
+        self.lists.handle_addresses(watcher);
         for id in cx.shard.subscriptions_of(watcher.as_str()) {
             if self.deliveries.has(id) {
                 self.apply_rules(cx, id, true);

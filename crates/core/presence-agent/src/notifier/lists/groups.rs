@@ -25,6 +25,8 @@ pub struct GroupMessage {
     /// The sender has started or loaded a snapshot, or rules of a domain have changed: all its presentities may differ.
     all_changed: Option<GroupId>,
     changed: BTreeSet<PresentityKey>,
+    /// The users whose further addresses have changed in the copies of the sender.
+    watchers: BTreeSet<PresentityKey>,
     stored: BTreeMap<PresentityKey, Option<Arc<Stored>>>,
     subscriptions: BTreeMap<SubscriptionId, Option<Arc<Subscription>>>,
     questions: Vec<(GroupId, Question)>,
@@ -122,6 +124,9 @@ impl Lists {
         // The changes in the message may be newer than its answers.
         message.answers.into_iter().for_each(|answer| self.handle_answer(answer));
         message.changed.iter().for_each(|key| self.mark_presentity(key));
+        for id in message.watchers.iter().flat_map(|watcher| cx.shard.subscriptions_of(watcher.as_str())) {
+            self.mark_all(id);
+        }
         self.set_stored(cx, message.stored);
         for (id, subscription) in message.subscriptions {
             self.set_subscription(cx, id, subscription);
@@ -196,6 +201,11 @@ impl Lists {
             self.share_subscription(cx, id);
         }
         self.handle_all_changed(cx.config);
+    }
+
+    /// Reports that the rules of this group know a watcher by other addresses than before.
+    pub fn handle_addresses(&mut self, watcher: &PresentityKey) {
+        self.groups.report(|message| _ = message.watchers.insert(watcher.clone()));
     }
 
     /// Reports that all presentities of this group may have changed.

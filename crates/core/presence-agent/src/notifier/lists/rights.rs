@@ -105,7 +105,12 @@ impl Lists {
             match cx.gate.billing_state(answer) {
                 Some(billing) => {
                     list.rights.pauses = 0;
-                    list.addresses.clone_from(&answer.addresses);
+                    if list.addresses != answer.addresses {
+                        // Rules may name the addresses that the watcher has gained or lost.
+                        list.addresses.clone_from(&answer.addresses);
+                        list.places().for_each(|place| list.mark(place));
+                        self.woken.insert(id);
+                    }
                     let main = answer
                         .presentity
                         .as_ref()
