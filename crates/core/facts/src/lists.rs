@@ -2,6 +2,8 @@
 //!
 //! A list that has only addresses is written in the form of level 2, which every manager accepts.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, Entry, MAX_ENTRIES, OwnList};
@@ -46,11 +48,11 @@ pub fn list(entries: &[Entry], domain: &str) -> String {
 }
 
 /// Returns the lists to which `owner` can subscribe (RFC 4826 section 4.5), from its two stored documents.
-pub fn own(rls_services: &[u8], resource_lists: &[u8], owner: &PresentityKey) -> Result<OwnLists, Refusal> {
-    let domain = owner.domain();
+pub fn own(rls_services: &[u8], resource_lists: &[u8], owner: &Owner<'_>) -> Result<OwnLists, Refusal> {
+    let domain = owner.key.domain();
     let services = match rls_services.is_empty() {
         true => Vec::new(),
-        false => xcap::services_of(&[owner.as_str()], rls_services, resource_lists)?,
+        false => xcap::services_of(&owner.all_addresses(), rls_services, resource_lists)?,
     };
     // Other kinds of URIs cannot be subscribed to.
     let entry = |xcap::Entry { uri, name }| normalised(Entry { uri, name }, domain, Form::Xml).ok();
@@ -60,6 +62,12 @@ pub fn own(rls_services: &[u8], resource_lists: &[u8], owner: &PresentityKey) ->
     };
     let lists: Vec<_> = services.into_iter().filter_map(list).collect();
     Ok(OwnLists { complete: write_own(&lists, domain), addresses_only: lines(&lists, domain) })
+}
+
+/// Returns the addresses of the services in a document [`crate::Fact::RlsServices`].
+pub fn service_addresses(rls_services: &[u8], owner: &Owner<'_>) -> BTreeSet<PresentityKey> {
+    let services = xcap::services_of(&owner.all_addresses(), rls_services, b"").unwrap_or_default();
+    services.iter().filter_map(|service| key(&service.uri, owner.key.domain())).collect()
 }
 
 /// Returns the form to store of a list in either form.
@@ -152,7 +160,12 @@ mod tests {
             <service uri='sip:mine@lab.test'><list><r:entry uri='bob%40lab.test'><r:display-name>Bob</r:display-name></r:entry>\
             <r:entry uri='tel:+431'/><r:entry uri='http://lab.test/'/></list></service></rls-services>";
 
-        let own = own(services.as_bytes(), b"", &PresentityKey::restored("alice@lab.test")).unwrap();
+        let own = own(
+            services.as_bytes(),
+            b"",
+            &Owner { key: &PresentityKey::restored("alice@lab.test"), addresses: &[] },
+        )
+        .unwrap();
 
         let stored = resource_lists::parse_own(&check(Fact::OwnLists, &own.complete).unwrap()).unwrap();
         let entries: Vec<_> = stored[0].entries.iter().map(|entry| (&*entry.uri, &*entry.name)).collect();

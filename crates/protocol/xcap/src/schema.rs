@@ -158,6 +158,9 @@ impl Check<'_> {
             let (text, allowed) = (quotable(&element.text()), rule.texts.join(", "));
             return Err(self.not_valid(element, format!("{text:?} is not defined; write one of {allowed}")));
         }
+        if rule.names == ["list"] && !element.text().is_empty() {
+            return Err(self.not_valid(element, "a list has no text; write each address as an entry".into()));
+        }
         self.reference(element)?;
 
         let known = || element.children().filter(|child| self.known.contains(&child.namespace()));

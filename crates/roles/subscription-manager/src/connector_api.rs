@@ -1,6 +1,7 @@
 //! Connectors over gRPC, for the HTTP role: it knows whose token a client has, and this manager which URLs an operator permits.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use connectors::guard::Forbidden;
@@ -23,11 +24,18 @@ use crate::job_link::Delivered;
 use crate::known_connectors::{Known, KnownConnectors};
 use crate::metrics::FULL;
 
+/// How long a listing waits for the changes that other managers have acknowledged.
+const CATCH_UP: Duration = Duration::from_millis(500);
+
 #[tonic::async_trait]
 impl Connectors for ApiLink {
     async fn list(&self, request: Request<ListConnectorsRequest>) -> Result<Response<ConnectorList>, Status> {
         let rights = request.into_inner().rights.unwrap_or_default();
         let (api, mut delivered) = (self.api()?, BTreeMap::new());
+        // Without a majority the answer has what this manager knows.
+        let _ =
+            tokio::time::timeout(CATCH_UP, join_all(api.drivers.keys().map(|group| self.catch_up(*group))))
+                .await;
         let groups = api.drivers.keys().map(|group| self.ask(*group, Input::Deliveries));
         for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
             add(delivered.entry(name).or_default(), of_group);

@@ -76,6 +76,7 @@ impl Readers for ApiLink {
             main: owner.main.uri(),
             is_account: owner.is_account,
             is_denied: owner.is_denied,
+            addresses: owner.addresses.iter().map(PresentityKey::uri).collect(),
         }))
     }
 
@@ -147,7 +148,9 @@ fn view(granted: SubscriptionState, state: Option<v1::PresentityState>) -> v1::V
     let subscription_state = match granted {
         SubscriptionState::Active => "active",
         SubscriptionState::Pending => "pending",
-        SubscriptionState::Rejected | SubscriptionState::Unspecified => "rejected",
+        SubscriptionState::Rejected | SubscriptionState::Deactivated | SubscriptionState::Unspecified => {
+            "rejected"
+        }
     };
     v1::View { subscription_state: subscription_state.to_owned(), state }
 }

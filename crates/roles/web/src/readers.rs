@@ -39,6 +39,8 @@ pub struct Readers {
 #[derive(Clone)]
 pub struct Owner {
     pub main: PresentityKey,
+    /// The further addresses.
+    pub addresses: Vec<PresentityKey>,
     pub is_account: bool,
     /// Billing refuses the account.
     pub is_denied: bool,
@@ -57,13 +59,21 @@ pub struct Recent<K, V> {
     answers: Mutex<Cache<K, (Instant, V)>>,
 }
 
+impl Owner {
+    /// Returns the main address, and then the further addresses.
+    pub fn all_addresses(&self) -> impl Iterator<Item = &PresentityKey> {
+        std::iter::once(&self.main).chain(&self.addresses)
+    }
+}
+
 impl Readers {
     pub fn new(managers: Arc<Managers>) -> Readers {
         Readers { managers, owners: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
     }
 
     pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<Owner, Status> {
-        let itself = Owner { main: address.clone(), is_account: false, is_denied: false };
+        let itself =
+            Owner { main: address.clone(), addresses: Vec::new(), is_account: false, is_denied: false };
         if address.is_domain() {
             return Ok(itself);
         }
@@ -71,8 +81,15 @@ impl Readers {
             let request = v1::ResolveRequest { address: address.uri() };
             let ask = async |manager: ManagerClients| manager.readers().resolve(request.clone()).await;
             match self.managers.authorize(ask).await {
-                Ok(v1::ResolveResponse { main, is_account, is_denied }) => {
-                    Ok(Owner { main: PresentityKey::of(&main).unwrap_or(itself.main), is_account, is_denied })
+                Ok(v1::ResolveResponse { main, is_account, is_denied, addresses }) => {
+                    let addresses =
+                        addresses.iter().filter_map(|address| PresentityKey::of(address)).collect();
+                    Ok(Owner {
+                        main: PresentityKey::of(&main).unwrap_or(itself.main),
+                        addresses,
+                        is_account,
+                        is_denied,
+                    })
                 }
                 // An address that is not served is refused by the call that follows, after the check of rights.
                 Err(status) if matches!(status.code(), Code::Unimplemented | Code::InvalidArgument) => {

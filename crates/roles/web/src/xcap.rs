@@ -22,7 +22,9 @@ use xcap::{Refusal, Stored, Target, Tree, Usage};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::readers;
 use crate::service::Service;
+use crate::throttle::RequestKind;
 
 const ROOT: &str = "/xcap-root";
 const OWN_LISTS_ATTEMPTS: usize = 60;
@@ -135,13 +137,19 @@ impl Exchange<'_> {
             }
             _ => None,
         };
+        let user =
+            self.service.readers.resolve(RequestKind::Write, self.owner).await.map_err(ApiError::from)?;
+        let owner = &Owner { key: &user.main, addresses: &user.addresses };
+        if self.fact == Fact::RlsServices && body.is_some() {
+            self.check_new_services(body, owner).await?;
+        }
         let change = |present: &v1::Document| {
             let (document, status) = self.changed(present, body)?;
             let stored = Stored { document: &document, name: Some(self.target.document.clone()) };
             let stored = Bytes::from(stored.to_bytes());
             // A removal is never refused because of what remains.
             if body.is_some() {
-                self.check(&stored, lists.as_ref())?;
+                self.check(&stored, lists.as_ref(), owner)?;
             }
             Ok::<_, Failure>((stored, status))
         };
@@ -149,7 +157,7 @@ impl Exchange<'_> {
             self.service.change_document(self.caller, self.owner, self.fact.name(), change).await?;
         if lists.is_some() {
             // The task outlives a request that times out, because the document is stored already.
-            let task = finish_own_lists(self.service.clone(), self.caller.clone(), self.owner.clone());
+            let task = finish_own_lists(self.service.clone(), self.caller.clone(), user);
             tokio::spawn(task).await.map_err(|_| ApiError::timed_out())??;
         }
         Ok(tagged(status.into_response(), &entity_tag(&stored)))
@@ -176,15 +184,37 @@ impl Exchange<'_> {
 
     /// Makes the checks of the managers, so that the client gets their refusal as a conflict report, and checks the lists that
     /// follow from the document.
-    fn check(&self, document: &Bytes, lists: Option<&Lists>) -> Result<(), Refusal> {
+    fn check(&self, document: &Bytes, lists: Option<&Lists>, owner: &Owner<'_>) -> Result<(), Refusal> {
         let check = |fact: Fact, document| {
-            let checked = fact.check(document, &Owner { key: self.owner, addresses: &[] });
+            let checked = fact.check(document, owner);
             checked.map(drop).map_err(|bad| Refusal::Constraint(bad.to_string()))
         };
         check(self.fact, document.clone())?;
         let Some(mut lists) = lists.cloned() else { return Ok(()) };
         lists[usize::from(self.fact == Fact::ResourceLists)] = document.clone();
-        check(Fact::OwnLists, facts::lists::own(&lists[0], &lists[1], self.owner)?.complete.into())
+        check(Fact::OwnLists, facts::lists::own(&lists[0], &lists[1], owner)?.complete.into())
+    }
+
+    /// Refuses a new service at the address of another user or of a list for everybody (RFC 4826 section 4.4.5). OMA clients use
+    /// their own address with a parameter.
+    async fn check_new_services(&self, body: Option<&[u8]>, owner: &Owner<'_>) -> Result<(), Failure> {
+        let present = self.service.document(self.caller, self.owner, self.fact.name()).await?;
+        let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
+            .map(|services| facts::lists::service_addresses(services, owner));
+        for address in new.difference(&old).filter(|address| address.domain() == owner.key.domain()) {
+            let user =
+                self.service.readers.resolve(RequestKind::Write, address).await.map_err(ApiError::from)?;
+            let is_list =
+                !self.service.stored_document(address, Fact::List.name()).await?.document.is_empty();
+            if is_list || user.is_account && user.main != *owner.key {
+                return Err(Refusal::NotUnique {
+                    path: "rls-services/service/@uri".to_owned(),
+                    value: address.uri(),
+                }
+                .into());
+            }
+        }
+        Ok(())
     }
 }
 
@@ -192,8 +222,9 @@ impl Exchange<'_> {
 async fn finish_own_lists(
     service: Arc<Service>,
     caller: Caller,
-    owner: PresentityKey,
+    user: readers::Owner,
 ) -> Result<(), Failure> {
+    let owner = Owner { key: &user.main, addresses: &user.addresses };
     for _ in 0..OWN_LISTS_ATTEMPTS {
         match update_own_lists(&service, &caller, &owner).await {
             Err(Failure::Api(error)) if error.status().is_server_error() => {
@@ -206,13 +237,14 @@ async fn finish_own_lists(
 }
 
 /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
-async fn update_own_lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Result<(), Failure> {
+async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) -> Result<(), Failure> {
+    let owner = user.key;
     let store = async |document: String| {
         service.overwrite_document(caller, owner, Fact::OwnLists.name(), document.into()).await
     };
     let mut used = lists(service, caller, owner).await?;
     loop {
-        let own = facts::lists::own(&used[0], &used[1], owner)?;
+        let own = facts::lists::own(&used[0], &used[1], user)?;
         match store(own.complete).await {
             // Below level 3 the managers refuse display names.
             Err(error) if error.status().is_client_error() => store(own.addresses_only).await?,

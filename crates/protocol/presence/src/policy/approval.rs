@@ -41,8 +41,10 @@ impl Ruleset {
         approval: Approval,
         defaults: &Ruleset,
     ) -> Result<Ruleset, BadDocument> {
-        let (uri, party) = (format!("sip:{}", watcher.address), Party::of(watcher.address));
-        let is_watcher = |uri: &str| party.as_ref().is_some_and(|party| party.is(uri));
+        let uri = format!("sip:{}", watcher.address);
+        let addresses = watcher.further_addresses.iter().chain([&watcher.address]);
+        let parties: Vec<_> = addresses.filter_map(|address| Party::of(address)).collect();
+        let is_watcher = |uri: &str| parties.iter().any(|party| party.is(uri));
         let (mut rules, mut was_blocked) = (self.rules.clone(), false);
         rules.retain_mut(|rule| {
             if !rule.names().any(is_watcher) {
@@ -57,7 +59,12 @@ impl Ruleset {
                 return rule.remove_names(is_watcher);
             }
             if approval == Approval::Block {
-                rule.change_exceptions(|except| except.push(Except::Id(uri.clone())));
+                let names: Vec<_> = rule
+                    .names()
+                    .filter(|name| is_watcher(name))
+                    .map(|name| Except::Id(name.to_owned()))
+                    .collect();
+                rule.change_exceptions(|except| except.extend(names));
             }
             true
         });
@@ -158,6 +165,18 @@ mod tests {
     use super::*;
     use crate::policy::Granted;
     use crate::time::Timestamp;
+
+    #[test]
+    fn a_block_and_its_lifting_apply_to_rules_that_name_a_further_address() {
+        let before = Ruleset::new(vec![rule("by_number", &["sip:202@lab.test"])]).unwrap();
+        let bob = Watcher { further_addresses: &["202@lab.test"], ..watcher("bob@lab.test") };
+
+        let blocked = before.with_approval(&bob, Approval::Block, &Ruleset::default()).unwrap();
+        let allowed = blocked.with_approval(&bob, Approval::Allow, &Ruleset::default()).unwrap();
+
+        assert_eq!(blocked.decide(&bob).unwrap().handling, Handling::Block);
+        assert_eq!(allowed.decide(&bob), before.decide(&bob));
+    }
 
     #[test]
     fn lifting_a_block_restores_the_rules_that_named_the_watcher() {

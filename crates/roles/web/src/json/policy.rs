@@ -75,7 +75,7 @@ pub struct Rule {
 pub struct Explanation {
     pub watcher: String,
     pub presentity: String,
-    #[schema(pattern = "self|tenant|rule|default-rule|no-rule")]
+    #[schema(pattern = "self|tenant|billing|rule|default-rule|no-rule")]
     pub decided_by: String,
     /// The ids of the rules that matched.
     pub rules: Vec<String>,

@@ -12,6 +12,7 @@ use crate::api::rules::{change, parsed, refused};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::service::Service;
+use crate::throttle::RequestKind;
 
 /// Returns the watchers that rules name, each with the handling that counts.
 pub async fn named(
@@ -40,7 +41,10 @@ pub async fn set(
     let domain = PresentityKey::of_domain(owner.domain());
     let defaults = parsed(&service.stored_document(&domain, Fact::Rules.name()).await?.document)?;
     let now = Timestamp(jiff::Timestamp::now().as_millisecond().unsigned_abs());
-    let watcher = Watcher { address: watcher.as_str(), further_addresses: &[], sphere: None, now };
+    let user = service.readers.resolve(RequestKind::Write, watcher).await?;
+    let others: Vec<_> =
+        user.all_addresses().filter(|other| *other != watcher).map(PresentityKey::as_str).collect();
+    let watcher = Watcher { address: watcher.as_str(), further_addresses: &others, sphere: None, now };
     let edit = |rules: &Ruleset| rules.with_approval(&watcher, approval, &defaults).map_err(refused);
     change(service, caller, owner, edit).await.map(drop)
 }

@@ -21,6 +21,7 @@ use tracing::debug;
 use super::view::Shown;
 use crate::error::ApiError;
 use crate::service::Service;
+use crate::throttle::RequestKind;
 
 /// Live pages of one process. Beyond it the answer is 503.
 const MAX_STREAMS: usize = 2_000;
@@ -28,6 +29,8 @@ const MAX_STREAMS: usize = 2_000;
 const MAX_PEOPLE: usize = 20_000;
 /// A person that no page shows is followed for one to two of these intervals.
 const LINGER: Duration = Duration::from_secs(30);
+/// The interval at which the owner of a followed address is checked.
+const OWNER_CHECK: Duration = Duration::from_secs(10);
 /// The pause after a person could not be followed.
 const RETRY: Duration = Duration::from_secs(3);
 /// The name of this follower in the list of watchers.
@@ -118,15 +121,19 @@ impl Hub {
     async fn follow(self: Arc<Self>, person: PresentityKey) {
         let closing = self.service.closing.clone();
         while !closing.is_cancelled() {
+            let owner = self.owner(&person).await;
             match self.service.follow_one(&person, PROGRAM.to_owned(), None).await {
                 Ok(follower) => {
                     let mut states = std::pin::pin!(follower.states(closing.clone()));
-                    let mut checks = tokio::time::interval(LINGER);
+                    let [mut checks, mut owners] = [LINGER, OWNER_CHECK].map(tokio::time::interval);
                     loop {
                         tokio::select! {
                             state = states.next() => match state {
                                 Some(state) => self.publish(&person, Shown::of(&state)),
                                 None => break,
+                            },
+                            _ = owners.tick() => if self.owner(&person).await.is_some_and(|now| Some(now) != owner) {
+                                break;
                             },
                             _ = checks.tick() => if self.drop_unused(&person) {
                                 return;
@@ -147,6 +154,10 @@ impl Hub {
             }
         }
         self.open().remove(&person);
+    }
+
+    async fn owner(&self, address: &PresentityKey) -> Option<PresentityKey> {
+        Some(self.service.readers.resolve(RequestKind::Read, address).await.ok()?.main)
     }
 
     fn publish(&self, person: &PresentityKey, shown: Shown) {

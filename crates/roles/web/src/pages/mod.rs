@@ -43,6 +43,7 @@ use axum::routing::{get, post};
 use sha2::{Digest, Sha256};
 
 use crate::api;
+use crate::error::ApiError;
 use crate::service::Service;
 use hub::Hub;
 use selection::{LIST_AGE, Lists};
@@ -87,7 +88,7 @@ pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
         .route("/operator/why", get(operator::why))
         .layer(from_fn_with_state(pages.clone(), with_session))
         .layer(DefaultBodyLimit::max(MAX_FORM))
-        .layer(from_fn(api::in_time))
+        .layer(from_fn(in_time))
         .layer(from_fn(api::counted))
         .route("/pages/{file}", get(asset))
         .layer(from_fn(with_headers))
@@ -110,6 +111,11 @@ async fn with_session(State(pages): Shared, request: Request, next: Next) -> Res
         response.headers_mut().insert(header::SET_COOKIE, cookie);
     }
     response
+}
+
+async fn in_time(request: Request, next: Next) -> Response {
+    let response = tokio::time::timeout(api::REQUEST_TIME, next.run(request)).await;
+    response.unwrap_or_else(|_| Refusal::Api(ApiError::timed_out()).into_response())
 }
 
 async fn with_headers(request: Request, next: Next) -> Response {

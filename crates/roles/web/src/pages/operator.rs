@@ -24,6 +24,7 @@ use super::wall::{ShownGroup, addresses, events_path, found, groups};
 use super::{Pages, Shared};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::throttle::RequestKind;
 
 /// The list that the table shows if no other one is chosen.
 const EXTENSIONS: &str = "extensions";
@@ -117,7 +118,21 @@ pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> 
             "list"
         }
         "remove" => {
-            change_list(&pages, caller, &fields, &[], &chosen).await?;
+            // The table shows the owner of an entry.
+            let mut entries = Vec::new();
+            for person in &chosen {
+                entries.extend(
+                    pages
+                        .service
+                        .readers
+                        .resolve(RequestKind::Read, person)
+                        .await
+                        .map_err(ApiError::from)?
+                        .all_addresses()
+                        .cloned(),
+                );
+            }
+            change_list(&pages, caller, &fields, &[], &[entries, chosen].concat()).await?;
             "list"
         }
         _ => {
@@ -456,6 +471,10 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
         _ if found.handling == "allow" && is_pending => {
             "billing requires that the user allows each watcher by a rule"
         }
+        "billing" if found.handling == "confirm" => {
+            "billing requires that the user allows each watcher by a rule"
+        }
+        "billing" => "billing refuses it",
         "self" => "users always see themselves",
         "tenant" => "the two belong to different tenants, and `watched_by` does not allow it",
         "rule" => "a rule of the user decides it",

@@ -60,23 +60,26 @@ impl Selection {
     pub async fn of(pages: &Pages, caller: &Caller, addresses: &[&str]) -> Result<Selection, ApiError> {
         pages.service.count(RequestKind::Read, caller)?;
         let mut named = Groups::default();
-        match &caller.rights {
-            Some(Rights::User(user)) if addresses.is_empty() => {
-                let lists = pages.service.document(caller, user, Fact::OwnLists.name()).await?.document;
-                for list in parse_own(&lists).map_err(unreadable)? {
-                    let title = PresentityKey::restored(&list.address).user().into_owned();
+        let mut others = addresses
+            .iter()
+            .map(|address| pages.service.user_for(caller, address))
+            .collect::<Result<Vec<_>, _>>()?;
+        if let Some(Rights::User(user)) = &caller.rights {
+            let lists = pages.service.document(caller, user, Fact::OwnLists.name()).await?.document;
+            for list in parse_own(&lists).map_err(unreadable)? {
+                let address = PresentityKey::restored(&list.address);
+                let is_named =
+                    address != *user && others.extract_if(.., |other| *other == address).count() > 0;
+                if is_named || addresses.is_empty() {
                     let people = list.entries.iter().filter_map(|entry| key_of(entry, user));
-                    people.for_each(|person| named.add(&title, person));
+                    people.for_each(|person| named.add(&address.user(), person));
                 }
             }
-            _ => {
-                for address in addresses {
-                    let address = pages.service.user_for(caller, address)?;
-                    match pages.entries(caller, &address).await? {
-                        None => named.add("", address),
-                        Some(entries) => pages.add_list(caller, &mut named, &address, &entries).await?,
-                    }
-                }
+        }
+        for address in others {
+            match pages.entries(caller, &address).await? {
+                None => named.add("", address),
+                Some(entries) => pages.add_list(caller, &mut named, &address, &entries).await?,
             }
         }
         let max = if matches!(caller.rights, Some(Rights::User(_))) { MAX_WATCHED } else { MAX_PEOPLE };

@@ -4,7 +4,7 @@ use http_client::{Method, StatusCode, header};
 use serde_json::{Value, json};
 
 use crate::client::Response;
-use crate::fake::{Api, FakeManager, TOKEN, until};
+use crate::fake::{Api, FakeManager, LEVEL_3, TOKEN, until};
 
 const RULES: &str = "/v1/rules/alice@vedette.test";
 
@@ -146,6 +146,25 @@ async fn a_stored_document_is_not_answered_503_when_the_lists_made_from_it_fail_
         manager.document("sip:alice@vedette.test", "own-lists"),
         "buddies@vedette.test bob@vedette.test"
     );
+}
+
+#[tokio::test]
+async fn a_service_cannot_take_the_address_of_another_user_or_of_a_list() {
+    let manager = FakeManager::start(LEVEL_3).await;
+    let api = Api::start(&[&manager.address]).await;
+    manager.store("sip:team@vedette.test", "list", "bob@vedette.test".into());
+    let path = format!("{ROOT}/rls-services/users/sip:alice@vedette.test/index");
+
+    for (uri, status) in
+        [("bob@vedette.test", 409), ("team@vedette.test", 409), ("alice@vedette.test;pres-list=all", 201)]
+    {
+        let services = format!(
+            "<rls-services xmlns='urn:ietf:params:xml:ns:rls-services'><service uri='sip:{uri}'><list/></service></rls-services>"
+        );
+        let answer = xcap(&api, Method::PUT, &path, "application/rls-services+xml", &services).await;
+
+        assert_eq!(answer.status().as_u16(), status, "{uri}");
+    }
 }
 
 #[tokio::test]

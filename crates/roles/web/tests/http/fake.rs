@@ -408,6 +408,12 @@ impl Readers for Fake {
             main: main.into(),
             is_account,
             is_denied: people.denied.contains(main),
+            addresses: people
+                .owners
+                .iter()
+                .filter(|(_, owner)| **owner == main)
+                .map(|(address, _)| (*address).into())
+                .collect(),
         }))
     }
 
