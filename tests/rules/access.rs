@@ -18,7 +18,7 @@ use presence_agent::shard::{Capability, CommandRefusal};
 use proto::v1::SubscriptionState;
 use sip::digest::Algorithm;
 
-use crate::phone::{PHONE, PRESENCE, authorization, nonce, statuses, subscribe, text};
+use crate::phone::{PHONE, PRESENCE, authorization, nonce, notify, statuses, subscribe, text, to_tag, watch};
 use crate::policy::{logged_in, one, rules};
 use crate::server::{SECRET, Server, config, udp};
 use presence_agent::driver::Input;
@@ -76,10 +76,14 @@ fn asked(server: &mut Server, method: &str, called: &str, caller: &str) -> Strin
 }
 
 fn message(server: &mut Server, from: &str, to: &str) -> String {
+    message_with(server, from, to, "hi")
+}
+
+fn message_with(server: &mut Server, from: &str, to: &str, body: &str) -> String {
     let request = format!(
         "MESSAGE sip:{to}@lab.test SIP/2.0\nVia: SIP/2.0/UDP 10.0.0.7:5062;branch=z9hG4bK{from}{to};rport\nMax-Forwards: 70\n\
          From: <sip:{from}@lab.test>;tag=m\nTo: <sip:{to}@lab.test>\nCall-ID: {from}{to}\nCSeq: 1 MESSAGE\n\
-         Content-Type: text/plain\nContent-Length: ?\n\nhi"
+         Content-Type: text/plain\nContent-Length: ?\n\n{body}"
     );
     text(&logged_in(server, PHONE, from, &request)[0]).lines().next().unwrap().to_owned()
 }
@@ -179,6 +183,97 @@ fn a_number_means_its_present_owner_from_the_first_request() {
 
     assert_eq!(asked(&mut server, "INVITE", "201", "bob"), "SIP/2.0 200 OK");
     assert_eq!(owner(&mut server, "201"), key("201"));
+}
+
+#[test]
+fn a_subscription_to_a_number_ends_when_the_number_gets_another_owner() {
+    for (before, is_reported) in [(&[("201", "alice")][..], true), (&[], true), (&[("201", "alice")], false)]
+    {
+        let mut server = Server::with_digest();
+        let owners = with_numbers(&mut server, before);
+        let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", "201", 1, "", PRESENCE));
+        let tag = to_tag(&sent[0]);
+        server.accept(sent);
+        server.exchange(&watch("bob", "201", 100, &tag, PRESENCE));
+
+        owners.borrow_mut().insert(key("201"), key("carol"));
+        let mut sent = match is_reported {
+            true => server.handle(Input::Invalidated(Invalidated::All)),
+            false => server.advance(60_000),
+        };
+        if !is_reported {
+            sent.extend(server.receive(&udp(PHONE), &watch("bob", "201", 101, &tag, PRESENCE)));
+            assert_eq!(sent[0].status(), Some(481));
+        }
+        sent.extend((0..10).flat_map(|_| server.advance(100)));
+
+        assert!(text(notify(&sent)).contains("terminated;reason=deactivated"), "{before:?} {sent:?}");
+    }
+}
+
+#[test]
+fn a_removed_account_loses_its_phones() {
+    let mut server = Server::with_digest();
+    let register = "REGISTER sip:lab.test SIP/2.0\nVia: SIP/2.0/UDP 10.0.0.7:5062;branch=z9hG4bKr;rport\nMax-Forwards: 70\n\
+        From: <sip:alice@lab.test>;tag=r\nTo: <sip:alice@lab.test>\nCall-ID: r\nCSeq: 1 REGISTER\n\
+        Contact: <sip:alice@10.0.0.7:5062>\nContent-Length: 0\n\n";
+    logged_in(&mut server, PHONE, "alice", register);
+    let status_after_report = |server: &mut Server| {
+        server.handle(Input::Invalidated(Invalidated::Accounts(vec![key("alice")])));
+        server.advance(100);
+        status(server)
+    };
+    assert_eq!(status_after_report(&mut server), Status::Available);
+
+    server.billing = Box::new(|_, answer| (answer.decision, answer.is_unknown) = (Billing::Deny, true));
+
+    assert_eq!(status_after_report(&mut server), Status::Unreachable);
+}
+
+#[test]
+fn a_caller_rings_through_under_each_of_its_addresses() {
+    for (listed, caller) in [("202", "boss"), ("sip:boss@lab.test", "202")] {
+        let mut server = Server::with_digest();
+        with_numbers(&mut server, &[("202", "boss")]);
+        server.store(
+            "alice@lab.test",
+            "call-rules",
+            &format!(r#"{{"do_not_disturb":{{"ring_through":["{listed}"]}}}}"#),
+        );
+        set_status(&mut server, Status::DoNotDisturb, Write::default());
+
+        assert_eq!(asked(&mut server, "INVITE", "alice", caller), "SIP/2.0 200 OK");
+        assert!(asked(&mut server, "INVITE", "alice", "bob").contains(" 480 "));
+    }
+}
+
+#[test]
+fn a_feature_code_to_a_further_address_of_the_sender_sets_the_status() {
+    let mut server = Server::with_digest();
+    with_numbers(&mut server, &[("201", "alice")]);
+
+    assert_eq!(message_with(&mut server, "alice", "201", "*485"), "SIP/2.0 200 OK");
+    assert_eq!(status(&mut server), Status::DoNotDisturb);
+}
+
+#[test]
+fn an_explanation_includes_the_decision_of_billing() {
+    for (decision, expected) in [
+        (Billing::Deny, ("billing", "block")),
+        (Billing::Pending, ("billing", "confirm")),
+        (Billing::Allow, ("no-rule", "allow")),
+    ] {
+        let mut server = Server::with_digest();
+        set_status(&mut server, Status::Away, Write::default());
+        server.billing = Box::new(move |_, answer| answer.decision = decision);
+
+        let (watcher, presentity, package) = (key("bob"), key("alice"), presence::package::presence());
+        let reply = server.ask(ApiRequest::Explain { watcher, presentity, package, is_owner: false });
+
+        let Some(ApiReply::Explained(explained)) = reply else { panic!("{reply:?}") };
+        assert_eq!((explained.decided_by, explained.handling), expected);
+        assert_eq!(String::from_utf8_lossy(&explained.document).contains(NOTE), decision == Billing::Allow);
+    }
 }
 
 #[test]

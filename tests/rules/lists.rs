@@ -114,6 +114,29 @@ fn a_full_state_over_udp_holds_every_lit_lamp_and_each_lamp_is_sent_once() {
 }
 
 #[test]
+fn a_large_full_state_that_a_dispatcher_lost_is_sent_whole_again() {
+    let mut server = team(Server::open(), 30);
+    (20..30).for_each(|number| drop(server.exchange(&call(&format!("u{number}"), 1, "c", "confirmed"))));
+    let sent = server.receive(&udp(PHONE), &watch("eve", "team", 1, "", LAMPS));
+
+    server.receive_response(&udp(PHONE), &sent[1], 503);
+    let again = after(&mut server, 33_000);
+
+    assert_eq!(body(&again[0]).matches("<state>confirmed").count(), 10);
+}
+
+#[test]
+fn a_full_state_holds_as_many_users_who_are_online_as_fit() {
+    let mut server = team(Server::open(), 30);
+    (20..30).for_each(|number| drop(server.exchange(&note(&format!("u{number}"), 1, &"x".repeat(1_400)))));
+
+    let (_, notifies) = server.exchange(&watch("eve", "team", 1, "", LIST));
+
+    assert!((12 * 1024..=16 * 1024).contains(&notifies[0].body().len()), "{}", body(&notifies[0]));
+    assert_eq!(states(&notifies).len(), 30);
+}
+
+#[test]
 fn a_refresh_claims_no_full_state_that_lacks_lit_lamps() {
     let mut server = team(Server::open(), 60);
     (0..60).for_each(|number| drop(server.exchange(&call(&format!("u{number}"), 1, "c", "confirmed"))));
@@ -265,6 +288,23 @@ fn an_entry_is_a_watcher_with_its_own_state_for_every_reader() {
 
     server.exchange(&watch("eve", "team", 100, &tag, &LIST.replace("600", "0")));
     assert_eq!(watchers(&mut server, "alice"), [""; 0]);
+}
+
+#[test]
+fn an_entry_may_be_a_list_of_the_watcher_and_a_requested_entry_a_stored_list() {
+    let mut server = team(Server::open(), 2);
+    server.store(
+        "eve@lab.test",
+        "own-lists",
+        "outer@lab.test inner@lab.test\ninner@lab.test team@lab.test outer@lab.test bob@lab.test",
+    );
+
+    let (_, stored) = server.exchange(&watch("eve", "outer", 1, "", LIST));
+    let list = resource_lists::write(&[named("sip:team@lab.test", "")]);
+    let requested = server.receive_bytes(&udp(PHONE), with_list("z9hG4bK1", &list));
+
+    assert_eq!(states(&stored), ["active"; 3]);
+    assert_eq!(states(&requested[1..]), ["active"; 2]);
 }
 
 #[test]

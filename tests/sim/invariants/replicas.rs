@@ -22,9 +22,9 @@ impl Replicas {
         }
     }
 
-    pub fn applied(&self, node: usize, index: u64, picture: impl FnOnce() -> u64) -> Check {
+    pub fn applied(&self, node: usize, index: u64, snapshot: impl FnOnce() -> u64) -> Check {
         match self.pictures.get(&index) {
-            Some(reference) if *reference != picture() => {
+            Some(reference) if *reference != snapshot() => {
                 violation("replicas differ", format!("node {node} at {index}"))
             }
             _ => Ok(()),
@@ -32,8 +32,8 @@ impl Replicas {
     }
 }
 
-pub fn hash(picture: ShardSnapshot) -> u64 {
+pub fn hash(snapshot: ShardSnapshot) -> u64 {
     let mut hasher = DefaultHasher::new();
-    picture.chunks().for_each(|chunk| chunk.hash(&mut hasher));
+    snapshot.chunks().for_each(|chunk| chunk.hash(&mut hasher));
     hasher.finish()
 }

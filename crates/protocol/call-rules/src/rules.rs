@@ -29,6 +29,8 @@ pub struct CallRules {
 pub struct Call<'a> {
     /// The URI or the number that a trusted peer asserted. Empty if there is none: such a caller is on no list.
     pub caller: &'a str,
+    /// The other addresses of the caller.
+    pub aliases: &'a [String],
     /// The `status_for_calls` of the composed presence.
     pub status: Status,
     pub now: Timestamp,
@@ -102,8 +104,11 @@ impl CallRules {
     pub fn decide(&self, call: &Call<'_>, comment: Option<&str>) -> Decision {
         let Document { do_not_disturb, ring_through, forward, .. } = &self.document;
         let at = self.local(call.now);
-        let caller = Party::parse(call.caller);
-        let is_on = |list: &[Callers]| list.iter().any(|callers| callers.include(&caller));
+        let addresses = call.aliases.iter().map(String::as_str).chain([call.caller]);
+        let addresses: Vec<_> = addresses.map(Party::parse).collect();
+        let is_on = |list: &[Callers]| {
+            list.iter().any(|callers| addresses.iter().any(|caller| callers.include(caller)))
+        };
         let ring = Decision::Ring { if_busy: None, if_unanswered: None };
 
         let is_status = call.status == Status::DoNotDisturb;

@@ -265,6 +265,10 @@ fn view_explanation(found: &Explanation) -> String {
     let because = match found.decided_by.as_str() {
         "self" => "everybody sees their own state".to_owned(),
         "tenant" => "the two belong to different tenants".to_owned(),
+        "billing" if found.handling == "confirm" => {
+            "billing requires that a rule of the presentity allows it".to_owned()
+        }
+        "billing" => "billing refuses it".to_owned(),
         _ if rules.is_empty() && found.handling == "confirm" => {
             "no rule matches, and an XCAP client stored the presentity's rules".to_owned()
         }

@@ -97,6 +97,14 @@ impl WriteId {
             deadline: text("vedette-deadline").and_then(|deadline| deadline.parse().ok()),
         }
     }
+
+    /// Returns the id of the part of this write that concerns one of several addresses.
+    pub fn part(self, address: &PresentityKey) -> WriteId {
+        let mixed = |key: RepeatKey| {
+            u128::from_be_bytes(key.0) ^ u128::from(placement::hash(address.as_str().as_bytes()))
+        };
+        WriteId { repeat_key: self.repeat_key.map(|key| RepeatKey(mixed(key).to_be_bytes())), ..self }
+    }
 }
 
 impl ApiLink {

@@ -98,8 +98,13 @@ impl Record for ApiLink {
         let (key, group) = self.key(&request.get_ref().presentity).await?;
         // An equal document would be taken for a repeated command.
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
-        let (position, _) =
-            self.change_document(group, &key, Fact::HistoryDeleted, WriteId::of(&request), document).await?;
+        let write = WriteId::of(&request);
+        // A further address has a history if it was the main address earlier.
+        for address in self.resolve(key.clone()).await?.addresses.iter().filter(|address| **address != key) {
+            let group = self.api()?.demux.group_of(address);
+            self.change_document(group, address, Fact::HistoryDeleted, write.part(address), document).await?;
+        }
+        let (position, _) = self.change_document(group, &key, Fact::HistoryDeleted, write, document).await?;
         Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
     }
 

@@ -6,6 +6,7 @@ use placement::{NodeId, PresentityKey, Slot};
 use presence::compositor::Composed;
 use presence::format::pidf::Basic;
 use presence::package::{self, Package};
+use presence::policy::Handling;
 use presence::position::Position;
 use presence::time::Timestamp;
 use proto::v1::command::Kind;
@@ -37,7 +38,17 @@ impl Agent {
             ApiRequest::View { watcher, presentity } => return self.view(ticket, &watcher, &presentity, now),
             ApiRequest::Decide { called, caller } => return self.decide_call(ticket, called, caller, now),
             ApiRequest::Explain { watcher, presentity, package, is_owner } => {
-                ApiReply::Explained(self.explain(&watcher, &presentity, package, is_owner, now))
+                let question = AuthorisationRequest::of_subscription(
+                    watcher.as_str(),
+                    package.name,
+                    presentity.as_str(),
+                    presentity.domain(),
+                );
+                return self.request_authorisation(
+                    AuthorisationPurpose::Explain { ticket, package, is_owner },
+                    question,
+                    now,
+                );
             }
             ApiRequest::State(key) => ApiReply::State(self.presentity(&key)),
             ApiRequest::HasState(key) => ApiReply::HasState(self.holds(&key)),
@@ -127,19 +138,23 @@ impl Agent {
         self.finish_input(now);
     }
 
-    /// Explains why a watcher sees of a presentity what it sees. Billing is not asked: its decision shows in the state of the
-    /// subscriptions. Only the presentity itself (`is_owner`) gets the locations in the document.
-    fn explain(
+    /// Explains why a watcher sees of a presentity what it sees. Only the presentity itself (`is_owner`) gets the locations in the
+    /// document.
+    pub(super) fn explain(
         &mut self,
-        watcher: &PresentityKey,
-        presentity: &PresentityKey,
+        subject: &Subject,
+        billing: &Authorisation,
         package: &'static Package,
         is_owner: bool,
         now: Now,
     ) -> Explanation {
+        let [watcher, presentity] =
+            &[&subject.account, &subject.presentity].map(|address| PresentityKey::restored(address));
         let cx = &mut context!(self, now);
-        let Reason { decided_by, handling, rules } = cx.gate.explain(watcher.as_str(), presentity.as_str());
+        let Reason { decided_by, handling, rules } =
+            cx.gate.explain(watcher.as_str(), presentity.as_str(), billing);
         let shown = match is_owner {
+            _ if handling != Handling::Allow => cx.gate.show_nothing(presentity.as_str(), package),
             true => cx.gate.show(Reader::User(watcher.as_str()), presentity.as_str(), package),
             false => cx.gate.show_without_location(watcher.as_str(), presentity.as_str(), package),
         };

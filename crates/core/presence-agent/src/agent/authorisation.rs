@@ -10,6 +10,7 @@ use sip::{Message, Name, OwnRequests};
 use super::context;
 use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent, Waiting};
 use crate::agent::{Agent, MetricEvent, Now, Output, Ticket, TraceStep};
+use crate::api::ApiReply;
 use crate::auth::identity::Authenticator;
 use crate::auth::identity::{self, Claim};
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Proof, Subject};
@@ -18,9 +19,10 @@ use crate::bound::Bound;
 use crate::config::Config;
 use crate::features::addresses;
 use crate::features::calls::decision;
+use crate::features::calls::dial::DialRequest;
 use crate::notifier::RecheckQueue;
-use crate::notifier::next_hop::recorded_flow;
-use crate::requests::common::{at_most, route_uri};
+
+use crate::requests::common::{at_most, route_flow};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{Grant, SubscribeKind};
 use crate::shard::SubscriptionId;
@@ -173,10 +175,10 @@ impl Agent {
             return None;
         }
         let dialog = &self.shard.subscription_of(&subscribe.local_tag)?.dialog;
-        let (then, now) = (dialog.route_set().next()?.as_bytes(), request.values(Name::RecordRoute).next()?);
+        let (then, now) = (dialog.route_set().next()?, request.values(Name::RecordRoute).next()?);
         let flow_now = subscribe.flow?;
         // Usually it is the same token.
-        let same_flow = then == now || recorded_flow(route_uri(then)?)? == flow_now;
+        let same_flow = then.as_bytes() == now || route_flow(then)? == flow_now;
         let is_same = same_flow && subscribe.remote_target() == dialog.remote_target();
         is_same.then(|| Claim { account: dialog.watcher().to_owned(), proof: Proof::Dialog })
     }
@@ -197,10 +199,11 @@ impl Agent {
         if let Some(authorisation) = self.authoriser.cache.get(&question, now.monotonic).cloned() {
             return self.use_authorisation(purpose, &question, &authorisation, now);
         }
-        use AuthorisationPurpose::{Address, Call, Report, Resolve};
-        let has_copy = matches!(purpose, Address(_) | Call(_) | Report { .. } | Resolve { .. });
+        use AuthorisationPurpose::{Address, Call, Explain, Report, Resolve};
+        let is_optional =
+            matches!(purpose, Address(_) | Call(_) | Explain { .. } | Report { .. } | Resolve { .. });
         let is_full = self.outbox.pending.requests() >= self.config.limits.pending;
-        if has_copy && (is_full || self.authoriser.is_billing_silent(now.monotonic)) {
+        if is_optional && (is_full || self.authoriser.is_billing_silent(now.monotonic)) {
             return self.use_authorisation(purpose, &question, &Authorisation::unavailable(), now);
         }
         let source = match &purpose {
@@ -277,6 +280,10 @@ impl Agent {
                 self.answer_resolve(ticket, &address, authorisation, now)
             }
             AuthorisationPurpose::View(ticket) => self.answer_view(ticket, question, authorisation, now),
+            AuthorisationPurpose::Explain { ticket, package, is_owner } => {
+                let explained = self.explain(&question.subject, authorisation, package, is_owner, now);
+                self.reply(ticket, ApiReply::Explained(explained));
+            }
             AuthorisationPurpose::Address(address) => {
                 self.addresses.handle_answer(&mut context!(self, now), address, authorisation)
             }
@@ -315,11 +322,23 @@ impl Agent {
         let is_list = matches!(&intent, Intent::Subscribe(subscribe) if subscribe.is_list());
         if identified.is_ok() && !is_list && !self.config.open {
             let main = addresses::resolve(&mut context!(self, now), intent.presentity(), authorisation);
+            if self.end_if_moved(&intent, &main, now) {
+                return self.refuse_stateless(client, &Refusal::UnknownDialog, now);
+            }
             if main != *intent.presentity() {
                 if !self.config.holds(&main) {
                     return self.forward(client, main);
                 }
                 intent.set_presentity(&client, main, &self.keys.tags);
+            }
+            // A feature code to another address of the sender.
+            if matches!(&intent, Intent::Message(message) if message.presentity.as_str() == account) {
+                match DialRequest::to_self(&client.request, intent.presentity(), &self.config) {
+                    Ok(dial) => intent = Intent::Dial(Box::new(dial)),
+                    Err(Refusal::UnknownPresentity | Refusal::UnsupportedBody(_) | Refusal::BodyTooLarge) => {
+                    }
+                    Err(refusal) => return self.refuse_stateless(client, &refusal, now),
+                }
             }
         }
         let granted =
@@ -404,6 +423,17 @@ impl Agent {
             why,
             reason: authorisation.reason.clone(),
         }));
+    }
+
+    /// Ends the dialog of a refresh if its address belongs to `main`, and that is another user. Returns whether it is.
+    fn end_if_moved(&mut self, intent: &Intent, main: &PresentityKey, now: Now) -> bool {
+        match intent {
+            Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::InDialog => {
+                SubscriptionId::of(&subscribe.local_tag)
+                    .is_some_and(|id| self.notifier.end_if_moved(&mut context!(self, now), id, main))
+            }
+            _ => false,
+        }
     }
 
     /// Ends the dialog of a request that was denied (RFC 6665 section 4.2.2).

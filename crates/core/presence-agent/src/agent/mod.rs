@@ -223,6 +223,11 @@ pub enum Output {
     Job(JobOutput),
     /// A stored document cannot be parsed. To be logged and counted.
     Unreadable(PresentityKey, Fact),
+    /// An address with stored state has become a further address of a user, so that state does not apply. To be logged.
+    Hidden {
+        address: PresentityKey,
+        main: PresentityKey,
+    },
     /// The history of a presentity has a new entry, for the permanent record. After a start it is output again for the
     /// entries that are applied again.
     Recorded(PresentityKey, HistoryEntry),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use limits::Cache;
 use placement::{NodeId, PresentityKey, Slot};
-use presence::package;
+use presence::package::{self, Package};
 use presence::repeat::{RepeatKey, RequestId};
 use sip::transaction::TransactionKey;
 use sip::{Instant, Message, Method};
@@ -106,6 +106,12 @@ pub(crate) enum AuthorisationPurpose {
     },
     /// What a user sees of a presentity, for an API client.
     View(ApiTicket),
+    /// Why the user sees that.
+    Explain {
+        ticket: ApiTicket,
+        package: &'static Package,
+        is_owner: bool,
+    },
     /// The owner of an address, to correct its copy.
     Address(PresentityKey),
     Call(QuestionId),
@@ -275,7 +281,7 @@ impl Intent {
                     subscribe.local_tag =
                         tags.dialog_tag(Slot::of(&main), &client.id, client.request.call_id(), from_tag);
                 }
-                subscribe.presentity = main;
+                subscribe.set_presentity(main);
             }
             Intent::Publish(publish) => publish.presentity = main,
             Intent::Register(register) => register.aor = main,

@@ -13,15 +13,18 @@ use presence::policy::Ruleset;
 use proto::v1;
 use proto::v1::command::Kind;
 
+use crate::agent::Output;
 use crate::agent::pending::{AuthorisationPurpose, Waiting};
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
 use crate::context::Context;
-use crate::shard::Capability;
+use crate::shard::{Capability, Presentity};
 
 /// The addresses about which billing is still to be asked.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
     unverified: BTreeSet<PresentityKey>,
+    /// Those among them that billing reported as changed accounts, and that have phones.
+    registered: BTreeSet<PresentityKey>,
 }
 
 /// Questions of one step; there are ten steps a second.
@@ -53,6 +56,10 @@ impl Addresses {
             return self.verify(cx, cx.shard.all_further_addresses().cloned());
         };
         for account in accounts {
+            if cx.shard.presentity(account).is_some_and(Presentity::is_reachable) && !cx.config.open {
+                self.registered.insert(account.clone());
+                self.unverified.insert(account.clone());
+            }
             let copied = cx.shard.main_address(account.as_str()).map(|_| account);
             self.verify(cx, copied.into_iter().chain(cx.shard.further_addresses(account.as_str())).cloned());
         }
@@ -67,9 +74,27 @@ impl Addresses {
 
     /// Handles the answer to a question of [`Self::tick`].
     pub fn handle_answer(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
-        match answer.decision {
-            Decision::Unavailable => self.verify(cx, [address]),
-            _ => drop(resolve(cx, &address, answer)),
+        if answer.decision == Decision::Unavailable {
+            return self.verify(cx, [address]);
+        }
+        let is_gone = resolve(cx, &address, answer) != address || answer.is_unknown;
+        // The phones of a removed account would get the messages of the next holder.
+        if self.registered.remove(&address) && is_gone {
+            let call_id = cx.outbox.next_branch().to_string();
+            let repeat_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&call_id).0);
+            let remove = v1::Register {
+                repeat_key,
+                aor: address.to_string(),
+                call_id,
+                remove_all: true,
+                ..v1::Register::default()
+            };
+            cx.outbox.propose_write(
+                Waiting::Nothing,
+                Kind::Register(remove),
+                cx.now.write_deadline(),
+                cx.shard.level(),
+            );
         }
     }
 
@@ -125,6 +150,9 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
         return;
     }
     let stored = cx.shard.document(address, Fact::AddressOf);
+    if stored.is_none() && cx.shard.presentity(address).is_some_and(Presentity::has_state) {
+        cx.outbox.push(Output::Hidden { address: address.clone(), main: PresentityKey::restored(main) });
+    }
     let document = if main == address.as_str() { "" } else { main };
     let set = v1::SetDocument {
         presentity: address.to_string(),

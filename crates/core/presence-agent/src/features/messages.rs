@@ -30,6 +30,8 @@ use crate::requests::responses::date;
 /// The users with messages, while this node leads.
 pub(crate) struct Mailboxes {
     leads: bool,
+    /// Nothing is sent earlier; see [`HANDOVER`].
+    sends_from: Instant,
     mailboxes: BTreeMap<PresentityKey, Mailbox>,
     due: BTreeSet<(Instant, PresentityKey)>,
     /// Messages that a phone accepted and that are still stored, while their removal is proposed. They are not sent again.
@@ -60,6 +62,8 @@ struct Sent {
     kept: Option<(PresentityKey, Position)>,
 }
 
+/// The time in which the previous leader removes the messages that phones have just accepted.
+const HANDOVER: Duration = Duration::from_secs(1);
 /// Longer than a client transaction.
 const FIRST_PAUSE: Duration = Duration::from_secs(40);
 const MAX_PAUSE: Duration = Duration::from_secs(3_600);
@@ -71,6 +75,7 @@ impl Mailboxes {
         let clients = ClientTransactions::new(config.limits.client_transactions);
         Mailboxes {
             leads: false,
+            sends_from: Instant(0),
             mailboxes: BTreeMap::new(),
             due: BTreeSet::new(),
             accepted: BTreeSet::new(),
@@ -83,6 +88,9 @@ impl Mailboxes {
     pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool) {
         if leads != std::mem::replace(&mut self.leads, leads) {
             (self.mailboxes, self.due) = Default::default();
+            if cx.shard.users_with_messages().next().is_some() {
+                self.sends_from = cx.now.monotonic + HANDOVER;
+            }
             cx.shard
                 .users_with_messages()
                 .for_each(|user| self.schedule(user, cx.now.monotonic, FIRST_PAUSE, true));
@@ -92,7 +100,10 @@ impl Mailboxes {
             self.remove(cx, &user, message);
         }
         for _ in 0..MAX_USERS_PER_STEP {
-            let next = self.due.first().filter(|(due, _)| *due <= cx.now.monotonic && cx.now.has_lease());
+            let next = self
+                .due
+                .first()
+                .filter(|(due, _)| self.sends_from.max(*due) <= cx.now.monotonic && cx.now.has_lease());
             let Some((_, user)) = next.cloned() else { return };
             self.deliver_next(cx, &user);
         }

@@ -227,11 +227,19 @@ impl Gate<'_> {
         Some(Composed { version_at: Some(version_at), ..Composed::of(document) })
     }
 
-    pub fn explain(&mut self, watcher: &str, presentity: &str) -> Reason {
-        let permit = self.permit(watcher, &[], presentity);
+    /// `billing` is its answer about this watch. A watcher without an account is explained by the rules alone.
+    pub fn explain(&mut self, watcher: &str, presentity: &str, billing: &Authorisation) -> Reason {
+        let permit = self.permit(watcher, &billing.addresses, presentity);
+        let granted = self.billing_state(billing).filter(|_| !billing.is_unknown);
+        let waits = granted == Some(SubscriptionState::Pending)
+            && permit.as_ref().is_none_or(|permit| permit.is_default && permit.handling > Handling::Confirm);
         let (decided_by, handling) = match &permit {
+            _ if !self.may_reach(watcher, domain_of(presentity)) || self.is_other_tenant(billing) => {
+                ("tenant", Handling::Block)
+            }
+            _ if granted == Some(SubscriptionState::Rejected) => ("billing", Handling::Block),
             _ if watcher == presentity => ("self", Handling::Allow),
-            _ if !self.may_reach(watcher, domain_of(presentity)) => ("tenant", Handling::Block),
+            _ if waits => ("billing", Handling::Confirm),
             // The watcher waits because a client stored the rules, or they cannot be parsed.
             Some(permit) if permit.rules.is_empty() => ("no-rule", permit.handling),
             Some(permit) if permit.is_default => ("default-rule", permit.handling),
@@ -239,6 +247,12 @@ impl Gate<'_> {
             None => ("no-rule", Handling::Allow),
         };
         Reason { decided_by, handling, rules: permit.map_or_else(Vec::new, |permit| permit.rules) }
+    }
+
+    /// Returns the document of a presentity that is offline.
+    pub fn show_nothing(&mut self, presentity: &str, package: &'static Package) -> Arc<Composed> {
+        let state = self.shard.presentity_of(presentity);
+        self.caches.documents.shown_to("", presentity, package, state, Sight::Nothing, self.now)
     }
 
     /// Returns the presentities and domains with a rule whose validity began or ended.

@@ -12,7 +12,7 @@ use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::status::Status;
-use presence::time::Timestamp;
+use presence::time::{Lifetime, Timestamp};
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
@@ -55,6 +55,8 @@ const SOURCE: &str = "icalendar";
 const READ_EVERY: Duration = Duration::from_secs(15 * 60);
 const READ_AGAIN: Duration = Duration::from_secs(60);
 const MAX_READS: usize = 8;
+/// After this time the leader has removed an expired source, unless expiry pauses.
+const OVERDUE: Lifetime = Lifetime(2);
 /// The seconds by which the expiry of the source may differ from the end of the meeting.
 const TOLERANCE: u32 = 5;
 /// Longer than the time for which the log repeats a command.
@@ -71,7 +73,10 @@ impl Job for Calendars {
     }
 
     fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, _: &Context<'_>) -> bool {
-        document.map_or_else(|| self.users.contains_key(key), |fact| fact == Fact::Calendar)
+        document.map_or_else(
+            || self.users.contains_key(key),
+            |fact| fact == Fact::Calendar || fact == Fact::AddressOf,
+        )
     }
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
@@ -132,7 +137,8 @@ impl Calendars {
 impl User {
     /// Parses the stored calendar if it has changed.
     fn load(&mut self, key: &PresentityKey, is_new: bool, cx: &mut Context<'_>) {
-        let stored = cx.shard.document(key, Fact::Calendar);
+        let stored =
+            cx.shard.document(key, Fact::Calendar).filter(|_| cx.shard.main_address(key.as_str()).is_none());
         let stored_at = stored.map(|stored| stored.changed_at);
         if std::mem::replace(&mut self.stored_at, stored_at) == stored_at {
             return;
@@ -155,6 +161,7 @@ impl User {
     fn correction(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Option<v1::SetSource> {
         let now = host_time(cx);
         let source = cx.shard.presentity(key).and_then(|state| state.sources.get(SOURCE));
+        let is_overdue = source.is_some_and(|source| source.expires_at + OVERDUE < cx.now.log);
         let source = source.map(|source| (&source.document, source.expires_at.seconds_after(cx.now.log)));
         let is_now = |meeting: &&Meeting| meeting.span().contains(&now);
         let (document, expires) = match self.calendar.busy.iter().find(is_now) {
@@ -175,8 +182,8 @@ impl User {
             None if self.is_inherited => return None,
             None => {
                 self.shown = None;
-                // The source of a meeting that has ended expires by itself.
-                source.filter(|(_, left)| *left > TOLERANCE)?;
+                // The source of a meeting that has ended expires by itself, except in the grace after an outage.
+                source.filter(|(_, left)| *left > TOLERANCE || is_overdue)?;
                 (Bytes::new(), 0)
             }
         };
@@ -188,7 +195,12 @@ impl User {
     /// Returns the time until a meeting begins or ends, or the URL is read.
     fn next_change(&self, cx: &Context<'_>) -> Duration {
         let now = host_time(cx);
-        let borders = self.calendar.busy.iter().map(Meeting::span).flat_map(|span| [span.start, span.end]);
+        let borders = self
+            .calendar
+            .busy
+            .iter()
+            .map(Meeting::span)
+            .flat_map(|span| [span.start, span.end, span.end + OVERDUE + OVERDUE]);
         let borders = borders.filter(|at| *at > now).map(|at| Duration::from_millis(at.0 - now.0));
         borders.chain(self.read_at.map(|at| at - cx.now.monotonic)).fold(MAX_WAIT, Duration::min)
     }

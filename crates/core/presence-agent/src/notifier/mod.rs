@@ -411,6 +411,7 @@ impl Notifier {
             }
         };
         self.deliveries.note_failure(id, status);
+        self.lists.handle_failed(id, status);
         if ends {
             self.propose_end(cx, id, epoch);
         }

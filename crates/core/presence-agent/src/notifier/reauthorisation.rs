@@ -1,6 +1,7 @@
 //! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
 //! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
 
+use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1::command::Kind;
 use proto::v1::{self, SubscriptionState};
@@ -10,9 +11,10 @@ use crate::agent::pending::{AuthorisationPurpose, Waiting};
 use crate::agent::{MetricEvent, Output};
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::Context;
-use crate::notifier::next_hop::recorded_flow;
-use crate::requests::common::route_uri;
-use crate::shard::SubscriptionId;
+use crate::features::addresses;
+
+use crate::requests::common::route_flow;
+use crate::shard::{Capability, Ended, SubscriptionId};
 
 impl Notifier {
     /// Handles a report of billing about changed accounts.
@@ -58,11 +60,11 @@ impl Notifier {
             return self.propose_subscription_state(cx, id, epoch, SubscriptionState::Rejected);
         }
         let (watcher, realm) = (dialog.watcher(), subscription.presentity());
-        let presentity = if dialog.is_list() { watcher } else { dialog.presentity() };
+        let address = dialog.address();
+        let presentity = if dialog.is_list() { watcher } else { address.as_str() };
         let question =
             AuthorisationRequest::of_subscription(watcher, dialog.event(), presentity, realm.domain());
-        let flow = dialog.route_set().next().and_then(|route| route_uri(route.as_bytes()));
-        let flow = flow.and_then(recorded_flow);
+        let flow = dialog.route_set().next().and_then(route_flow);
         let source = flow.map(|flow| flow.remote.to_string()).unwrap_or_default();
         cx.outbox.authorise(AuthorisationPurpose::Recheck { id, epoch, source }, question);
     }
@@ -85,6 +87,12 @@ impl Notifier {
             // The subscription moved meanwhile; authorise it again in its new epoch.
             return self.rechecks.add(id);
         }
+        if billing != SubscriptionState::Rejected && !subscription.dialog.is_list() {
+            let main = addresses::resolve(cx, &subscription.dialog.address(), authorisation);
+            if self.end_if_moved(cx, id, &main) {
+                return;
+            }
+        }
         let (watcher, presentity) = (subscription.dialog.watcher(), subscription.dialog.presentity());
         let state = match billing {
             _ if subscription.dialog.is_list() => billing,
@@ -96,6 +104,20 @@ impl Notifier {
         self.lists.authorise_all(cx, id);
     }
 
+    /// Ends a subscription if `main`, the present owner of its address, is not its presentity. The watcher then subscribes again
+    /// (RFC 6665 section 4.1.3). Returns whether the owner differs.
+    pub fn end_if_moved(&mut self, cx: &mut Context<'_>, id: SubscriptionId, main: &PresentityKey) -> bool {
+        let moved = cx
+            .shard
+            .subscription(id)
+            .filter(|subscription| subscription.dialog.presentity() != main.as_str());
+        let Some(subscription) = moved.filter(|_| cx.shard.level().has(Capability::AddressOwners)) else {
+            return false;
+        };
+        self.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Deactivated);
+        true
+    }
+
     /// Handles a committed change of the subscription's state. Billing may have reported another change since, so a
     /// recheck is scheduled.
     pub fn handle_state_set(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
@@ -105,7 +127,9 @@ impl Notifier {
         if subscription
             .is_some_and(|subscription| subscription.owner == cx.config.node && subscription.ended.is_some())
         {
-            cx.outbox.push(Output::Metric(MetricEvent::Rejected));
+            if subscription.is_some_and(|subscription| subscription.ended == Some(Ended::Rejected)) {
+                cx.outbox.push(Output::Metric(MetricEvent::Rejected));
+            }
             // The final NOTIFY ignores a Retry-After of the watcher, because the record expires in 64 s.
             self.deliveries.clear_failures(id);
         }

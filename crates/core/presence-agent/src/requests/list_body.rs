@@ -51,6 +51,9 @@ pub(crate) fn read(request: &Message, watcher: &str, cx: &Context<'_>) -> Result
         BadDocument::TooLarge(_) => Refusal::BodyTooLarge,
         bad => Refusal::BadBody(bad.to_string()),
     })?;
+    // A watcher may remove its last contact (RFC 4662 section 4.5).
+    let may_be_empty =
+        entries.is_empty() && has_extensions && request.to().is_ok_and(|to| to.tag().is_some());
     let mut known = BTreeSet::new();
     let users = entries.into_iter().filter(|entry| entry.uri.len() <= PresentityKey::MAX_LENGTH);
     let users =
@@ -63,7 +66,7 @@ pub(crate) fn read(request: &Message, watcher: &str, cx: &Context<'_>) -> Result
     let count = entries.len();
     let max =
         cx.config.limits.list_entries.min(if has_extensions { MAX_ENTRIES } else { MAX_ENTRIES_AS_TEXT });
-    if count == 0 {
+    if count == 0 && !may_be_empty {
         return Err(Refusal::BadBody("the list has no address of a user".to_owned()));
     }
     if count > max {

@@ -58,6 +58,7 @@ pub(crate) struct SubscribeRequest {
     continues_list: bool,
     /// The NOTIFYs of a list have the form that linphone reads.
     is_of_linphone: bool,
+    is_by_further_address: bool,
     parties: Parties,
     event_id: String,
 }
@@ -118,6 +119,8 @@ impl SubscribeRequest {
         // In a dialog the Request-URI is our Contact, so the presentity is taken from To. Whether the dialog still
         // exists is decided when the command is applied.
         let presentity = match (quoted, known) {
+            // A refresh asks billing for the present owner of the address.
+            (Some(_), Some(known)) if request.expires().ok() != Some(Some(0)) => known.address(),
             (Some(_), Some(known)) => PresentityKey::restored(known.presentity()),
             (Some(_), None) => PresentityKey::of(to.uri).ok_or(Refusal::UnknownDialog)?,
             (None, _) => presentity(request.request_uri(), config)?,
@@ -187,6 +190,7 @@ impl SubscribeRequest {
             known_state: None,
             continues_list,
             is_of_linphone,
+            is_by_further_address: false,
             parties,
             event_id,
         })
@@ -201,6 +205,13 @@ impl SubscribeRequest {
         let event = request.event().ok().flatten().filter(|_| level.has(Capability::DialogValues));
         let rates = event.map_or(Rates::default(), |event| Rates::requested(&event).within(self.expires));
         name.to_owned() + &rates.parameters()
+    }
+
+    /// Replaces the requested address by the main address of its owner.
+    pub fn set_presentity(&mut self, main: PresentityKey) {
+        let to = PresentityKey::of_uri_in(&self.parties.local_party, main.domain());
+        self.is_by_further_address |= main != self.presentity && to.as_ref() == Some(&self.presentity);
+        self.presentity = main;
     }
 
     /// Makes this a subscription to the list stored under the presentity's address (RFC 4662 section 4.1).
@@ -283,6 +294,7 @@ impl SubscribeRequest {
             state: self.grant.state.into(),
             max_subscriptions: self.grant.max_subscriptions,
             is_informed: self.known_state.is_some(),
+            is_by_further_address: self.is_by_further_address && level.has(Capability::AddressOwners),
             extensions: (level.has(Capability::Watches)
                 && self.extensions != v1::DialogExtensions::default())
             .then(|| self.extensions.clone()),

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use placement::PresentityKey;
 use presence::package;
 use presence::repeat::RequestId;
 use presence::time::Lifetime;
@@ -33,6 +34,8 @@ pub struct Numbers {
     pub cseq: u32,
     pub lifetime: Lifetime,
     pub state: SubscriptionState,
+    /// To has a further address of the presentity. It stays as in the first request.
+    pub is_by_further_address: bool,
 }
 
 /// Where each value ends, in the order of the text. Between two values is the text that separates them in a NOTIFY.
@@ -74,6 +77,7 @@ impl Dialog {
             cseq: request.cseq,
             lifetime: Lifetime(request.expires),
             state: request.state(),
+            is_by_further_address: request.is_by_further_address,
         };
         let (routes, shared) = (Routes::new(&fields.route_set), SharedHeaders::new(fields.shared));
         Dialog::made_of(&fields, Arc::new(routes), Arc::new(shared), numbers)
@@ -116,7 +120,8 @@ impl Dialog {
     /// Returns the dialog after a request in it. Values that the request does not repeat are kept. `None` if the
     /// result is too long.
     pub(super) fn refreshed(&self, requested: Dialog) -> Option<Dialog> {
-        let mut numbers = Numbers { state: self.numbers.state, ..requested.numbers };
+        let Numbers { state, is_by_further_address, .. } = self.numbers;
+        let mut numbers = Numbers { state, is_by_further_address, ..requested.numbers };
         // A node without the dialog has authorised the presentity in To, which may be another one.
         let is_authorised = requested.numbers.state != SubscriptionState::Unspecified
             && requested.presentity() == self.presentity();
@@ -205,6 +210,16 @@ impl Dialog {
             && self.route_set().take(Self::OWN_ROUTES).eq(copy.route_set().take(Self::OWN_ROUTES))
     }
 
+    /// Returns the address that the watcher subscribed to.
+    pub fn address(&self) -> PresentityKey {
+        let presentity = PresentityKey::restored(self.presentity());
+        let further = self
+            .numbers
+            .is_by_further_address
+            .then(|| PresentityKey::of_uri_in(self.local_party(), presentity.domain()));
+        further.flatten().unwrap_or(presentity)
+    }
+
     /// Returns the stored fields of the request.
     pub fn record(&self, level: Level) -> v1::Subscribe {
         let mut record = v1::Subscribe {
@@ -212,6 +227,7 @@ impl Dialog {
             cseq: self.numbers.cseq,
             expires: self.numbers.lifetime.0,
             state: self.numbers.state.into(),
+            is_by_further_address: self.numbers.is_by_further_address,
             extensions: self.shared.extensions.as_deref().cloned(),
             ..v1::Subscribe::default()
         };

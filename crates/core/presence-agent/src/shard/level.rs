@@ -39,7 +39,8 @@ pub enum Capability {
     NamedLists,
     /// A dialog has extensions, the log has the watches of lists, and a watcher that waits for approval outlasts its subscription.
     Watches,
-
+    /// A subscription to a further address ends when the address gets another owner.
+    AddressOwners,
     /// A change of the call rules is shown on the keys of phones.
     CallRulesOnKeys,
 }
@@ -76,9 +77,8 @@ impl Capability {
         match self {
             RequestBranches | LeaderTerms | Rebalancing | NameMigration | StoredDocuments | Packages
             | DialogValues | PhoneRoutes => Level::SECOND,
-            Deadlines | DocumentRepeats | DocumentParts | NamedLists | Watches | CallRulesOnKeys => {
-                Level::THIRD
-            }
+            Deadlines | DocumentRepeats | DocumentParts | NamedLists | Watches | AddressOwners
+            | CallRulesOnKeys => Level::THIRD,
         }
     }
 }

@@ -187,6 +187,7 @@ impl Subscription {
         }
         match state {
             SubscriptionState::Rejected => self.end(Ended::Rejected, moment),
+            SubscriptionState::Deactivated => self.end(Ended::Deactivated, moment),
             SubscriptionState::Active | SubscriptionState::Pending if state != self.state() => {
                 self.dialog.numbers.state = state;
                 self.asked_at = moment.at;

@@ -16,7 +16,7 @@ use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
 use sip::Instant;
 use tls::LogLimit;
 use tokio::sync::{mpsc, oneshot};
-use tracing::error;
+use tracing::{error, warn};
 
 use super::Input;
 use crate::auth_link::{self, AuthLink};
@@ -103,6 +103,9 @@ impl Shell for ManagerShell {
                 }
             }
             Output::Unreadable(key, fact) => unreadable(&key, fact),
+            Output::Hidden { address, main } => {
+                warn!(%address, %main, "What is stored under a further address does not apply; set it again for the main address");
+            }
             Output::Job(output) => self.jobs.perform(output, agent, &self.drivers[&self.group.id()]),
             Output::Recorded(key, entry) => self.record.add(&key, &entry),
             Output::HistoryDeleted(key, position) => {

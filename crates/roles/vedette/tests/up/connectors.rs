@@ -21,7 +21,7 @@ const KEY: &[u8] = b"the key of the helpdesk's webhook";
 const TENANT: &str = "the-token-of-lab.test";
 const SOON: Duration = Duration::from_secs(60);
 /// Each change is published again until it reaches one connector alone.
-const MOST_CHANGES: usize = 100;
+const MAX_CHANGES: usize = 100;
 
 /// An HTTP server that accepts every webhook.
 struct Receiver {
@@ -162,7 +162,7 @@ fn a_connector_reports_the_presentities_of_all_groups_until_it_is_removed() {
     set("other");
     receiver.until_noted("/other", &users, "first");
     server.ctl(&["connectors", "helpdesk", "--remove"]);
-    let changes = (0..MOST_CHANGES).map(|change| format!("change {change}"));
+    let changes = (0..MAX_CHANGES).map(|change| format!("change {change}"));
     let reached = changes.map(|note| {
         publish(&note);
         receiver.until_noted("/other", &users, &note)
@@ -178,7 +178,7 @@ fn a_connector_reports_the_presentities_of_all_groups_until_it_is_removed() {
         let [other] = &all["connectors"].as_array().unwrap()[..] else { panic!("there is one: {all}") };
         other["state"]["last_delivery"].is_string()
     };
-    assert!((0..MOST_CHANGES).any(|_| has_delivered()), "no delivery was noted");
+    assert!((0..MAX_CHANGES).any(|_| has_delivered()), "no delivery was noted");
 }
 
 #[test]

@@ -94,9 +94,11 @@ impl Decisions {
 
     fn proceed(&mut self, cx: &mut Context<'_>, id: QuestionId, question: Question) {
         let Question { called, caller, is_message, .. } = &question;
+        // The caller may ring through under another address.
+        let rings = |cx| matches!(decide(cx, called, (caller, &[]), None), Decision::Ring { .. });
         let for_billing = match user_of(caller, called) {
             _ if !question.is_resolved => AuthorisationRequest::of_address(called),
-            Some(user) if *is_message || refuses_now(cx, called, caller) => {
+            Some(user) if *is_message || !rings(cx) => {
                 let (watcher, realm) = (user.as_str(), called.domain());
                 AuthorisationRequest::of_subscription(watcher, package::PRESENCE, called.as_str(), realm)
             }
@@ -123,7 +125,9 @@ impl Question {
             is_outsider && has_rules(cx.shard, &called) && !cx.gate.has_rule_for(user, called.as_str());
         let watcher = (state == Some(SubscriptionState::Active) && !is_hidden)
             .then_some((user, &billing.addresses[..]));
-        let decision = decide(cx, &called, &caller, watcher);
+        let aliases: Vec<_> =
+            billing.identity.iter().chain(&billing.addresses).map(PresentityKey::uri).collect();
+        let decision = decide(cx, &called, (&caller, &aliases), watcher);
         let is_blocked = is_message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
         cx.outbox.push(match asker {
             Asker::Api(ticket) => Output::Reply { ticket, reply: ApiReply::Decided(decision) },
@@ -139,7 +143,11 @@ impl Question {
 
 /// Returns whether the user refuses calls and messages of this caller at present.
 pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: &str) -> bool {
-    matches!(decide(cx, called, caller, None), Decision::Refuse { .. })
+    let sender = user_of(caller, called);
+    let main = sender.as_ref().map(|sender| cx.shard.main_address(sender.as_str()).unwrap_or(sender));
+    let further = main.into_iter().flat_map(|main| cx.shard.further_addresses(main.as_str()));
+    let aliases: Vec<_> = main.into_iter().chain(further).map(PresentityKey::uri).collect();
+    matches!(decide(cx, called, (caller, &aliases), None), Decision::Refuse { .. })
 }
 
 /// Returns the reason with which the user refuses a message, if the user does and the sender may see that.
@@ -149,7 +157,8 @@ pub(crate) fn visible_refusal(
     sender: &str,
     addresses: &[PresentityKey],
 ) -> Option<String> {
-    match decide(cx, called, sender, Some((sender, addresses))) {
+    let aliases: Vec<_> = addresses.iter().map(PresentityKey::uri).collect();
+    match decide(cx, called, (sender, &aliases), Some((sender, addresses))) {
         Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
         _ => None,
     }
@@ -165,7 +174,7 @@ pub(crate) fn stored_rules(shard: &Shard, user: &PresentityKey) -> Option<(Bytes
 fn decide(
     cx: &mut Context<'_>,
     called: &PresentityKey,
-    caller: &str,
+    (caller, aliases): (&str, &[String]),
     watcher: Option<(&str, &[PresentityKey])>,
 ) -> Decision {
     let rules = rules::parsed(called, cx.shard.presentity(called)).unwrap_or_else(|_| {
@@ -181,7 +190,7 @@ fn decide(
         _ => watcher.is_some_and(|(watcher, addresses)| cx.gate.shows_activities(watcher, addresses, user)),
     };
     let note = view.as_ref().and_then(|view| view.notes.first()).map(String::as_str);
-    match rules.decide(&Call { caller, status, now: host_time(cx) }, note) {
+    match rules.decide(&Call { caller, aliases, status, now: host_time(cx) }, note) {
         Decision::Refuse { .. } if !is_visible => Decision::Refuse { reason: UNAVAILABLE.to_owned() },
         decision => decision,
     }

@@ -46,7 +46,26 @@ impl DialRequest {
         if request.method() == Method::Invite && request.contact().map_err(Refusal::Fault)?.is_none() {
             return Err(Refusal::NoContact);
         }
-        let code = feature_code(request, &presentity, &config.settings.feature_code)?;
+        let is_to_sender = PresentityKey::of(request.request_uri()).as_ref() == Some(&presentity);
+        DialRequest::new(request, presentity, is_to_sender, config)
+    }
+
+    /// Reads a MESSAGE to any address of its sender.
+    pub fn to_self(
+        request: &Message,
+        sender: &PresentityKey,
+        config: &Config,
+    ) -> Result<DialRequest, Refusal> {
+        DialRequest::new(request, sender.clone(), true, config)
+    }
+
+    fn new(
+        request: &Message,
+        presentity: PresentityKey,
+        is_to_sender: bool,
+        config: &Config,
+    ) -> Result<DialRequest, Refusal> {
+        let code = feature_code(request, is_to_sender, &config.settings.feature_code)?;
         if code.note.as_ref().is_some_and(|note| note.len() > MAX_NOTE) {
             return Err(Refusal::BodyTooLarge);
         }
@@ -68,11 +87,11 @@ impl DialRequest {
 
 /// Returns the feature code of a request that is addressed to the code or, for a MESSAGE, to its sender. A MESSAGE
 /// to another user is never a feature code.
-fn feature_code(request: &Message, sender: &PresentityKey, code: &str) -> Result<FeatureCode, Refusal> {
+fn feature_code(request: &Message, is_to_sender: bool, code: &str) -> Result<FeatureCode, Refusal> {
     let uri = Uri::parse(request.request_uri()).map_err(|_| Refusal::UnknownPresentity)?;
     let dialled = uri.user.map(sip::unescape).unwrap_or_default();
     let is_to_code = !code.is_empty() && dialled.starts_with(code);
-    let is_to_sender = PresentityKey::of(request.request_uri()).as_ref() == Some(sender);
+
     if !is_to_code && !is_to_sender {
         return Err(Refusal::UnknownPresentity);
     }
@@ -184,8 +203,8 @@ mod tests {
             text.len()
         );
         let request = Message::parse(request.into(), &Limits::default()).unwrap();
-        let alice = PresentityKey::of("sip:alice@lab.test").unwrap();
-        feature_code(&request, &alice, "*48").map(|code| code.status)
+        let is_to_sender = PresentityKey::of(to) == PresentityKey::of("sip:alice@lab.test");
+        feature_code(&request, is_to_sender, "*48").map(|code| code.status)
     }
 
     #[test]

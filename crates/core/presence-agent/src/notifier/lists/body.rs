@@ -127,7 +127,8 @@ impl Lists {
                 break (choice, content_type, bytes, is_deflated);
             }
             // The body has more escapes, or deflates worse, than was guessed.
-            rooms = Sizes { usual: rooms.usual / 2, max: rooms.max / 2 };
+            let shrunk = |room: usize| room * limit / bytes.len().max(limit + 1) * 9 / 10;
+            rooms = Sizes { usual: shrunk(rooms.usual), max: shrunk(rooms.max) };
         };
         choice.places.iter().for_each(|place| list.set_sent(*place, 1));
         let was_needed = choice.is_full && std::mem::take(&mut list.needs_full);
@@ -141,6 +142,13 @@ impl Lists {
             ..Composed::of(bytes.into())
         };
         Some(Body { document: Arc::new(document), is_deflated })
+    }
+
+    /// Handles a NOTIFY that failed with this status; 408 stands for no answer.
+    pub fn handle_failed(&mut self, id: SubscriptionId, status: u16) {
+        if let Some(list) = self.lists.get_mut(&id).filter(|_| matches!(status, 400 | 408 | 413 | 513)) {
+            list.drops_large |= list.in_flight.is_some_and(|lost| lost.is_large);
+        }
     }
 
     /// Handles an accepted NOTIFY.
@@ -208,7 +216,7 @@ impl List {
             let fits = busy.iter().map(|(_, size)| size).sum::<usize>() <= rooms.max;
             choice.is_full = self.needs_full || fits && self.is_known();
             if choice.is_full {
-                choice.add(busy, if fits { rooms.max } else { rooms.usual });
+                choice.add(busy, rooms.max);
                 let others = self.places().filter(|place| !choice.places.contains(place));
                 let with_names = choice.size + others.map(|place| self.size(place, false)).sum::<usize>();
                 if with_names <= rooms.max {

@@ -75,7 +75,7 @@ struct List {
     /// The request of the watcher for which the last full state was prepared.
     asked_at: Position,
     in_flight: Option<body::InFlight>,
-    /// A NOTIFY above the usual size of a datagram has failed.
+    /// A NOTIFY above the usual size of a datagram got no answer, or was refused for its size.
     drops_large: bool,
     /// The sum of [`Watch::sent`], which is the entity-tag (RFC 5839 section 6.5).
     tag: u64,
@@ -198,7 +198,7 @@ impl Lists {
     ) -> Readiness {
         let Some(list) = self.lists.get_mut(&id) else { return Readiness::Unchanged };
         let lost = list.in_flight.take();
-        list.drops_large |= lost.is_some_and(|lost| lost.is_large);
+
         list.needs_full |= lost.is_some_and(|lost| lost.was_needed);
         let is_asked = is_due && list.asked_at != list.subscription.asked_at;
         let is_first_change = list.needs_full && list.full_by.is_none() && !list.fresh.is_empty();

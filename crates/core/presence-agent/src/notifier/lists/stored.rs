@@ -85,34 +85,37 @@ impl StoredLists {
         };
     }
 
-    /// Returns the entries of a subscription, and the addresses whose stored lists decide them. In a stored list an address
-    /// that was met before is left out, so loops end. An inner list of another tenant is an entry like any other address.
+    /// Returns the entries of a subscription, and the addresses whose stored lists decide them. An address that was met before is
+    /// left out, so loops end, unless the request has it in two spellings. An inner list of another tenant is an entry like any other.
     pub fn expand(&self, cx: &Context<'_>, dialog: &Dialog) -> (Vec<Listed>, Vec<PresentityKey>) {
         let (address, watcher) =
             (PresentityKey::restored(dialog.presentity()), PresentityKey::restored(dialog.watcher()));
-        let listed = |entry| Listed::of(entry, watcher.domain());
-        if dialog.entries() != STORED {
-            return (
-                dialog.requested_entries().into_iter().take(MAX_ENTRIES).map(listed).collect(),
-                Vec::new(),
-            );
-        }
-        let mut ahead = self.list(&address).or_else(|| self.own_list(&address, &watcher)).unwrap_or_default();
-        ahead.reverse();
+        let own = self.0.get(&watcher).and_then(|stored| resource_lists::parse_own(&stored.own).ok());
+        let mut own: BTreeMap<_, _> =
+            own.into_iter().flatten().map(|list| (list.address, list.entries)).collect();
+        // A list at the watcher's own address is not meant by an entry with that address.
+        let mut open = |key: &PresentityKey, is_inner: bool| {
+            self.list(key).or_else(|| own.remove(key.as_str()).filter(|_| !is_inner || *key != watcher))
+        };
+        let is_requested = dialog.entries() != STORED;
+        let first =
+            if is_requested { dialog.requested_entries() } else { open(&address, false).unwrap_or_default() };
+        let mut ahead: Vec<_> = first.into_iter().rev().map(|entry| (entry, is_requested)).collect();
         let (mut entries, mut met, mut read) = (Vec::new(), BTreeSet::from([address.clone()]), ahead.len());
         let mut sources = vec![address, watcher.clone()];
-        while let Some(entry) = ahead.pop().filter(|_| entries.len() < MAX_ENTRIES).map(listed) {
-            if !met.insert(entry.key.clone()) {
-                continue;
-            }
-            let may_open = read < MAX_READ && cx.gate.may_reach(watcher.as_str(), entry.key.domain());
-            match may_open.then(|| self.list(&entry.key)).flatten() {
+        while let Some((entry, is_requested)) = ahead.pop().filter(|_| entries.len() < MAX_ENTRIES) {
+            let entry = Listed::of(entry, watcher.domain());
+            let is_new = met.insert(entry.key.clone());
+            let may_open =
+                is_new && read < MAX_READ && cx.gate.may_reach(watcher.as_str(), entry.key.domain());
+            match may_open.then(|| open(&entry.key, true)).flatten() {
                 Some(inner) => {
                     read += inner.len();
-                    ahead.extend(inner.into_iter().rev());
+                    ahead.extend(inner.into_iter().rev().map(|entry| (entry, false)));
                     sources.push(entry.key);
                 }
-                None => entries.push(entry),
+                None if is_new || is_requested => entries.push(entry),
+                None => {}
             }
         }
         (entries, sources)
@@ -121,10 +124,5 @@ impl StoredLists {
     fn list(&self, address: &PresentityKey) -> Option<Vec<Entry>> {
         // Only lists that can be parsed are stored.
         resource_lists::parse_stored(self.0.get(address)?.list.as_ref()?).ok()
-    }
-
-    fn own_list(&self, address: &PresentityKey, watcher: &PresentityKey) -> Option<Vec<Entry>> {
-        let lists = resource_lists::parse_own(&self.0.get(watcher)?.own).ok()?;
-        Some(lists.into_iter().find(|list| list.address == address.as_str())?.entries)
     }
 }
