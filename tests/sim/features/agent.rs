@@ -23,6 +23,7 @@ pub struct Replica {
     groups: usize,
 }
 
+#[expect(clippy::large_enum_variant, reason = "the large variant is the usual one")]
 pub enum Call {
     Input(Input),
     Entry(LogEntry),
