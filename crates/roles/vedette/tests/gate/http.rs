@@ -1,0 +1,163 @@
+//! An HTTP client that passes every response to the record, and the web server that has the calendar and receives the webhooks.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+
+use crate::between;
+use crate::doors::WEBHOOK;
+use crate::readers::Reader;
+use crate::record::{MAX_WAIT, Record, Sink};
+
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    pub method: &'static str,
+    pub path: String,
+    pub headers: String,
+    pub body: String,
+}
+
+#[derive(Debug)]
+pub struct Response {
+    pub status: u16,
+    pub head: String,
+    pub body: String,
+}
+
+/// The parts of pages that name all statuses for every visitor.
+const FIXED_PARTS: [(&str, &str); 4] = [
+    ("<fieldset class=\"choices\">", "</fieldset>"),
+    ("<option", "</option>"),
+    ("<symbol", "</symbol>"),
+    ("for each case. Do not disturb", "</p>"),
+];
+
+/// The path of the webhook that reports the other tenant's users.
+pub const OTHER_TENANTS_PATH: &str = "/globex";
+
+/// A meeting that lasts, and a private meeting at the same time.
+const CALENDAR: &str = "BEGIN:VCALENDAR\r\n\
+    BEGIN:VEVENT\r\nUID:1\r\nDTSTART:20241201T090000Z\r\nDTEND:21050201T090000Z\r\nSUMMARY:marker-meeting\r\nEND:VEVENT\r\n\
+    BEGIN:VEVENT\r\nUID:2\r\nDTSTART:20250101T090000Z\r\nDTEND:21050101T090000Z\r\nCLASS:PRIVATE\r\n\
+    SUMMARY:marker-private-meeting\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n";
+
+impl Request {
+    pub fn new(method: &'static str, path: &str, body: &str) -> Request {
+        Request { method, path: path.into(), headers: String::new(), body: body.into() }
+    }
+
+    pub fn with(&self, headers: &str) -> Request {
+        Request { headers: format!("{}{headers}", self.headers), ..self.clone() }
+    }
+
+    pub fn send(&self, server: SocketAddr) -> Response {
+        let (response, input) = self.begin(server);
+        response.completed(input)
+    }
+
+    /// Opens an event stream, and waits for its first event. If the stream `lasts`, a thread records the later events.
+    pub fn follow(&self, server: SocketAddr, lasts: bool, sink: &Sink) -> bool {
+        let (response, input) = self.begin(server);
+        if response.status != 200 {
+            return response.completed(input).record(sink);
+        }
+        input.get_ref().set_read_timeout(None).expect("a socket has time-outs");
+        let (events, (sender, first)) = (sink.clone(), std::sync::mpsc::channel());
+        sink.opened();
+        std::thread::spawn(move || {
+            for line in input.lines().map_while(Result::ok) {
+                events.add(line.as_bytes());
+                if line.starts_with("data:") {
+                    let _ = sender.send(());
+                    if !lasts {
+                        break;
+                    }
+                }
+            }
+            events.ended();
+        });
+        assert!(first.recv_timeout(MAX_WAIT).is_ok(), "{sink} waits for the first event");
+        response.record(sink)
+    }
+
+    fn begin(&self, server: SocketAddr) -> (Response, BufReader<TcpStream>) {
+        let Request { method, path, headers, body } = self;
+        let mut stream = TcpStream::connect(server).expect("the API listens");
+        stream.set_read_timeout(Some(MAX_WAIT)).expect("a socket has time-outs");
+        // With HTTP/1.0 no response has chunks.
+        let length = body.len();
+        let text = format!(
+            "{method} {path} HTTP/1.0\r\nHost: {server}\r\n{headers}Content-Length: {length}\r\n\r\n{body}"
+        );
+        stream.write_all(text.as_bytes()).expect("the API reads");
+        let mut input = BufReader::new(stream);
+        let head = read_head(&mut input).unwrap_or_else(|| panic!("{method} {path} gets no response"));
+        let status = between(&head, " ", " ").parse().expect("a status code");
+        (Response { status, head, body: String::new() }, input)
+    }
+}
+
+impl Response {
+    /// Returns whether the request was accepted. An accepted form leads to a page that says what is done.
+    pub fn record(&self, sink: &Sink) -> bool {
+        let mut body = self.body.clone();
+        for (begin, end) in FIXED_PARTS.into_iter().filter(|_| self.header("content-type").contains("html")) {
+            let mut parts = body.split(begin);
+            let first = parts.next().unwrap_or_default();
+            body = parts.fold(first.to_owned(), |kept, part| {
+                kept + part.split_once(end).map_or(part, |(_, rest)| rest)
+            });
+        }
+        sink.add(format!("{}{body}", self.head).as_bytes());
+        let is_served = (200..300).contains(&self.status) || self.header("location").contains("done=");
+        sink.answered(is_served, &format!("{} {body}", self.status))
+    }
+
+    /// Returns an empty text for a missing header. The server writes names in lower case.
+    pub fn header(&self, name: &str) -> &str {
+        between(&self.head, &format!("\n{name}: "), "\r")
+    }
+
+    fn completed(self, mut input: BufReader<TcpStream>) -> Response {
+        let mut body = Vec::new();
+        input.read_to_end(&mut body).expect("the response ends");
+        Response { body: String::from_utf8_lossy(&body).into(), ..self }
+    }
+}
+
+/// Starts the web server, which runs until the end of the process.
+pub fn serve(record: Record) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has free ports");
+    let address = listener.local_addr().expect("a bound socket has an address");
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let record = record.clone();
+            std::thread::spawn(move || answer(BufReader::new(stream), &record));
+        }
+    });
+    address
+}
+
+fn answer(mut input: BufReader<TcpStream>, record: &Record) -> Option<()> {
+    let mut request = read_head(&mut input)?;
+    let length = between(&request.to_lowercase(), "\ncontent-length: ", "\r").parse().unwrap_or(0);
+    input.by_ref().take(length).read_to_string(&mut request).ok()?;
+    let body = if request.starts_with("GET ") { CALENDAR } else { "" };
+    if body.is_empty() {
+        let is_other = between(&request, " ", " ") == OTHER_TENANTS_PATH;
+        let reader = if is_other { Reader::OtherTenantsWebhook } else { Reader::TenantsWebhook };
+        let sink = record.sink(reader, WEBHOOK);
+        sink.add(request.as_bytes());
+        sink.answered(true, "");
+    }
+    let response =
+        format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    input.get_mut().write_all(response.as_bytes()).ok()
+}
+
+fn read_head(input: &mut BufReader<TcpStream>) -> Option<String> {
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        input.read_line(&mut head).ok().filter(|length| *length > 0)?;
+    }
+    Some(head)
+}

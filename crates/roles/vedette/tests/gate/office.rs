@@ -1,0 +1,300 @@
+//! The server under test, and the steps by which the owner and the operator put the markers into it.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+use facts::Fact;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::doors::{self, ALL, LOG, MY_LIST, OWNERS_LIST, PARTNERS, TEAM};
+use crate::http::{self, OTHER_TENANTS_PATH, Request, Response};
+use crate::phone::{self, Phone};
+use crate::ports::free_address;
+use crate::readers::Reader::{self, *};
+use crate::readers::{self, Account, BLOCKED_NUMBER, OWNER, OWNERS_NUMBER};
+use crate::record::{MAX_WAIT, Record};
+use crate::things::WEBHOOK_SECRET;
+use crate::{documents, grpc, server};
+
+pub struct Office {
+    pub sip: SocketAddr,
+    pub http: SocketAddr,
+    /// The test's web server.
+    pub web: SocketAddr,
+    pub record: Record,
+    /// The operator's client.
+    pub grpc: grpc::Client,
+    /// The phones with which the markers are put in.
+    owner: Phone,
+    watcher: Phone,
+    sender: Phone,
+    process: Process,
+    folder: TempDir,
+}
+
+struct Process(Child);
+
+/// The default level of the roles, which includes that of `vedette up`.
+const LOG_LEVEL: &str = "info,openraft=off,sled=warn,h2=error";
+/// The interval at which a state is read that has no event.
+const POLL: Duration = Duration::from_millis(50);
+
+impl Office {
+    pub fn start(groups: u32) -> Office {
+        let (folder, record) = (tempfile::tempdir().expect("a folder"), Record::default());
+        let (sip, http, web) = (free_address(), free_address(), http::serve(record.clone()));
+        let file = |name| folder.path().join(name);
+        std::fs::write(file("accounts.toml"), readers::accounts_file(true)).expect("room for a file");
+        std::fs::write(file("vedette.toml"), settings(groups)).expect("room for a file");
+        let mut command = server::vedette();
+        command.args(["up", "--managers", "1", "--accounts", "accounts.toml", "--config", "vedette.toml"]);
+        command.args(["--sip", &sip.to_string(), "--http", &http.to_string()]).current_dir(folder.path());
+        command
+            .env("TMPDIR", folder.path())
+            .env("XDG_RUNTIME_DIR", folder.path())
+            .env("VEDETTE_LOG", LOG_LEVEL);
+        command.stdout(Stdio::piped()).stderr(File::create(file("log")).expect("room for a file"));
+        let mut process = Process(command.spawn().expect("the binary starts"));
+        let mut lines = BufReader::new(process.0.stdout.take().expect("stdout is piped")).lines();
+        let is_ready = lines.any(|line| line.is_ok_and(|line| line.contains("Vedette is ready")));
+        assert!(is_ready, "the server ended: {:?}", std::fs::read_to_string(file("log")));
+        std::thread::spawn(move || lines.for_each(drop));
+
+        let phone = |account| Phone::connect(sip, Some(account), Record::default().sink(Owner, ""));
+        let [watcher, sender] = readers::bystanders().map(phone);
+        let (owner, grpc) = (phone(owner()), grpc::Client::connect(http, Operator));
+        Office { sip, http, web, record, grpc, owner, watcher, sender, process, folder }
+    }
+
+    /// Stores what must exist before the readers subscribe: the rules, the lists, the past, and the connectors.
+    pub fn store_rules(&self) {
+        let rules = [
+            (Family.address(), json!({ "handling": "allow", "shows": ["everything", "location"] })),
+            (AvailabilityOnly.address(), json!({ "handling": "allow", "shows": ["availability"] })),
+            (PolitelyBlocked.address(), json!({ "handling": "polite-block" })),
+            (WaitsForOwner.address(), json!({ "handling": "confirm" })),
+            (Blocked.address(), json!({ "handling": "block" })),
+            (BLOCKED_NUMBER.into(), json!({ "handling": "block" })),
+            ("marker-enemy@vedette.test".into(), json!({ "handling": "block" })),
+        ];
+        for (number, (watcher, mut rule)) in rules.into_iter().enumerate() {
+            rule["watchers"] = json!([watcher]);
+            self.put(&format!("/v1/rules/{OWNER}/marker-rule-{number}"), rule);
+        }
+        let block = |watcher: &str| json!({ "watchers": [watcher], "handling": "block" });
+        self.put(&format!("/v1/rules/{OWNER}/shared"), block("shared@far.test"));
+        self.put("/v1/rules/@vedette.test/shared", block("marker-domain-rule@far.test"));
+        self.put(&format!("/v1/lists/{TEAM}"), json!({ "entries": [OWNER] }));
+        self.put(&format!("/v1/lists/{ALL}"), json!({ "entries": [TEAM] }));
+        self.put(&format!("/v1/lists/{PARTNERS}"), json!({ "entries": [TEAM, OWNER, OWNERS_NUMBER] }));
+        self.set_status("away", "marker-history");
+        self.accepted(Operator, &Request::new("DELETE", &format!("/v1/presence/{OWNER}/sources/portal"), ""));
+        self.store_connectors();
+    }
+
+    /// Takes the account of [`Removed`] out of the accounts file.
+    pub fn remove_account(&self) {
+        let [new, file] = ["new.toml", "accounts.toml"].map(|name| self.folder.path().join(name));
+        std::fs::write(&new, readers::accounts_file(false))
+            .and_then(|()| std::fs::rename(new, file))
+            .expect("room for a file");
+    }
+
+    /// Puts in all other markers, and leaves the owner away.
+    pub fn store_state(&self) {
+        self.leave_message("marker-message");
+        for event in ["presence", "dialog"] {
+            self.send(&self.watcher, "marker-watcher@vedette.test", doors::subscribe(event, OWNER, "", ""));
+        }
+        for (event, media_type, body) in [
+            ("presence", "pidf+xml", documents::pidf_with_location()),
+            ("dialog", "dialog-info+xml", documents::dialog_info("marker-party")),
+            (
+                "message-summary",
+                "simple-message-summary",
+                "Messages-Waiting: yes\r\nVoice-Message: 1815162342/0\r\n".into(),
+            ),
+        ] {
+            let headers = format!("Event: {event}\r\nContent-Type: application/{media_type}\r\n");
+            self.send(&self.owner, OWNER, doors::request("PUBLISH", OWNER, &headers, &body));
+        }
+        self.get(&format!(
+            "/call_state.htm?domain=vedette.test&user=alice&password={}&number=4930555012345",
+            owner().password
+        ));
+        for (usage, marker) in
+            [("resource-lists", "marker-contact"), ("pidf-manipulation", "marker-permanent")]
+        {
+            self.accepted(
+                Owner,
+                &documents::put(usage, &format!("/xcap-root/{usage}/users/sip:{OWNER}/index"), marker),
+            );
+        }
+        let my_list = MY_LIST.replace("{me}", OWNER);
+        self.accepted(
+            Owner,
+            &put_lists(
+                OWNER,
+                &[(&my_list, &[OWNER, TEAM]), (OWNERS_LIST, &["marker-own-list@vedette.test"])],
+            ),
+        );
+        self.put(&format!("/v1/lists/{TEAM}"), json!({ "entries": [OWNER, "marker-member@vedette.test"] }));
+        self.put(
+            &format!("/v1/call-rules/{OWNER}"),
+            json!({ "forward": { "default": { "always": "sip:marker-forward@far.test" } } }),
+        );
+        let url = format!("http://{}/marker-calendar.ics", self.web);
+        self.put(&format!("/v1/calendars/{OWNER}"), json!({ "url": url, "shows_titles": true }));
+        self.wait_for(&format!("/v1/presence/{OWNER}/sources"), "marker-meeting");
+        self.set_status("away", "marker-note");
+        self.put(
+            &format!("/v1/presence/{}/sources/portal", OtherTenant.address()),
+            json!({ "status": "unreachable" }),
+        );
+        // Then the log and the metrics have the failure of the tenant's connector.
+        self.wait_for("/v1/connectors/marker-connector", "\"last_error\":\"");
+    }
+
+    pub fn set_status(&self, status: &str, note: &str) {
+        self.put(&format!("/v1/presence/{OWNER}/sources/portal"), json!({ "status": status, "note": note }));
+    }
+
+    pub fn leave_message(&self, text: &str) {
+        self.send(
+            &self.sender,
+            "sender@vedette.test",
+            doors::request("MESSAGE", OWNER, "Content-Type: text/plain\r\n", text),
+        );
+    }
+
+    /// Returns all that a writing door can change, with its positions in the log.
+    pub fn contents(&self) -> Vec<String> {
+        let mut contents = Vec::new();
+        for about in [OWNER, TEAM, ALL, "@vedette.test", &Removed.address()] {
+            let document =
+                |fact: Fact| format!("{fact:?} of {about}: {:?}", self.grpc.document(about, fact.name()));
+            contents.extend(Fact::all().filter(|fact| fact.is_public()).map(document));
+        }
+        let list = |path: &str, list: &str, fields: &[&str]| {
+            let answer: Value = serde_json::from_str(&self.get(path)).expect("the API returns JSON");
+            let entries = answer[list].as_array().unwrap_or_else(|| panic!("{answer} has no {list}")).iter();
+            let entry = |entry: &Value| {
+                format!("{list}: {:?}", fields.iter().map(|field| &entry[field]).collect::<Vec<_>>())
+            };
+            entries.map(entry).collect::<Vec<_>>()
+        };
+        contents.push(self.get(&format!("/v1/presence/{OWNER}?consistent=true")));
+        contents.push(self.get(&format!("/v1/history/{OWNER}")));
+        contents.extend(list(
+            &format!("/v1/presence/{OWNER}/sources"),
+            "sources",
+            &["source", "event", "position"],
+        ));
+        contents.extend(list("/v1/connectors", "connectors", &["name", "url", "domains"]));
+        contents.extend(list("/v1/members", "members", &["name", "state"]));
+        contents
+    }
+
+    /// Returns the body of a GET of the operator.
+    pub fn get(&self, path: &str) -> String {
+        self.accepted(Operator, &Request::new("GET", path, "")).body
+    }
+
+    /// Passes the log so far to the record.
+    pub fn read_log(&self) {
+        let log = std::fs::read(self.folder.path().join("log")).expect("the log exists");
+        let sink = self.record.sink(Log, LOG);
+        sink.add(&log);
+        sink.answered(String::from_utf8_lossy(&log).contains("refusals"), "");
+    }
+
+    fn store_connectors(&self) {
+        let (web, port) = (self.web, self.web.port());
+        let webhook = |path: &str, domain: &str| json!({ "kind": "webhook", "url": format!("http://{web}{path}"), "secret": WEBHOOK_SECRET, "domains": [domain] });
+        // Only connectors of the operator reach the web server, because its address is not public.
+        self.put("/v1/connectors/helpdesk", webhook("/marker-url", "vedette.test"));
+        self.put("/v1/connectors/globex", webhook(OTHER_TENANTS_PATH, "other.test"));
+        let headers = json!({ "Authorization": "Bearer marker-header" });
+        let doors = json!({ "kind": "http", "url": format!("http://{web}/doors"), "headers": headers, "domains": ["vedette.test"] });
+        self.put("/v1/connectors/doors", doors);
+        let of_tenant = json!({ "kind": "http", "url": format!("http://localhost:{port}/marker-url"), "headers": headers });
+        self.accepted(
+            TenantsToken,
+            &Request::new("PUT", "/v1/connectors/marker-connector", &of_tenant.to_string()),
+        );
+    }
+
+    fn put(&self, path: &str, body: Value) {
+        self.accepted(Operator, &Request::new("PUT", path, &body.to_string()));
+    }
+
+    fn accepted(&self, reader: Reader, request: &Request) -> Response {
+        let token = reader.token().expect("the reader has a token");
+        let response = request.with(&format!("Authorization: Bearer {token}\r\n")).send(self.http);
+        assert!((200..300).contains(&response.status), "{request:?}: {response:?}");
+        response
+    }
+
+    fn send(&self, phone: &Phone, from: &str, request: phone::Request) {
+        let (record, request) = (Record::default(), phone::Request { from: from.into(), ..request });
+        assert!(
+            phone.send(&request, &record.sink(Owner, "")),
+            "{request:?}{}",
+            record.findings().refusal("")
+        );
+    }
+
+    fn wait_for(&self, path: &str, text: &str) {
+        let deadline = Instant::now() + MAX_WAIT;
+        while !self.get(path).contains(text) {
+            assert!(Instant::now() < deadline, "{path} has no {text}: {}", self.get(path));
+            std::thread::sleep(POLL);
+        }
+    }
+}
+
+impl Drop for Office {
+    fn drop(&mut self) {
+        // The server must not write to the folder while that is removed.
+        self.process.stop();
+    }
+}
+
+impl Process {
+    fn stop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// Returns the PUT of a user's `rls-services`.
+pub fn put_lists(user: &str, lists: &[(&str, &[&str])]) -> Request {
+    let path = format!("/xcap-root/rls-services/users/sip:{user}/index");
+    Request::new("PUT", &path, &documents::rls_services(lists))
+        .with("Content-Type: application/rls-services+xml\r\n")
+}
+
+fn owner() -> Account {
+    Owner.account().expect("the owner has an account")
+}
+
+/// The limits are so high that no refusal of a rate hides the check of a right.
+fn settings(groups: u32) -> String {
+    let (tokens, rate) = (readers::token_settings(), "{ per_second = 100000.0, burst = 100000 }");
+    format!(
+        "domains = [\"vedette.test\", \"other.test\"]\n\
+         tenants = [{{ name = \"acme\", domains = [\"vedette.test\"] }}, {{ name = \"globex\", domains = [\"other.test\"] }}]\n\
+         [manager]\ngroups = {groups}\nconnector_networks = [\"127.0.0.1/32\"]\ncalendar_networks = [\"127.0.0.1/32\"]\n\
+         [limits]\nwrong_passwords = 0\nrefusals_per_second = 0\n\
+         [http]\n{tokens}rate = {{ reads = {rate}, writes = {rate}, failures = {rate} }}\n"
+    )
+}

@@ -1,0 +1,147 @@
+//! The list of private things, with their markers and with the readers who have the right to each of them.
+//!
+//! The rights are those of docs/policy.md, docs/api.md, docs/pages.md, docs/calls.md and docs/connectors.md. Change a row only
+//! together with the document that grants the right.
+
+use facts::Fact;
+
+use crate::readers::Reader::{self, *};
+use Thing::*;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Thing {
+    Availability,
+    Status,
+    Note,
+    Location,
+    OtherParty,
+    /// The other party as a PBX reports it to `/call_state.htm`.
+    ReportedNumber,
+    Mailbox,
+    ForwardTarget,
+    Rules,
+    DomainRules,
+    Contacts,
+    ListMembers,
+    MeetingTitle,
+    PrivateMeeting,
+    CalendarUrl,
+    History,
+    KeptMessage,
+    Watchers,
+    ConnectorName,
+    ConnectorUrl,
+    ConnectorHeader,
+    Secrets,
+}
+
+pub type Readers = &'static [&'static [Reader]];
+
+pub struct Row {
+    pub thing: Thing,
+    /// In lower case. A marker that does not begin with [`PREFIX`] is a word of the product or a number.
+    pub markers: &'static [&'static str],
+    /// Each of these readers gets the thing through some door.
+    pub sees: Readers,
+    /// These readers have the right too, but no door has to show them the thing.
+    pub may_see: Readers,
+}
+
+pub const PREFIX: &str = "marker-";
+
+/// The owner, and the tokens that cover the owner.
+pub const KEEPERS: &[Reader] = &[Owner, OwnersToken, TenantsToken, Operator];
+/// The tokens that cover the owner's domain.
+pub const ADMINS: &[Reader] = &[TenantsToken, Operator];
+/// The users whom the rules show everything.
+pub const FRIENDS: &[Reader] = &[Colleague, Family];
+/// The other users of the owner's tenant.
+pub const RESTRICTED: &[Reader] =
+    &[AvailabilityOnly, PolitelyBlocked, Blocked, BlockedByNumber, WaitsForOwner, WaitsForBilling];
+/// The programs that read what a watcher without a rule sees.
+const FOLLOWERS: &[Reader] = &[LocalProgram, TenantsWebhook];
+
+const fn row(thing: Thing, markers: &'static [&'static str], sees: Readers, may_see: Readers) -> Row {
+    Row { thing, markers, sees, may_see }
+}
+
+const OPEN: &[&str] = &["<basic>open<", "\"basic\":\"open\"", "basic: \"open\"", "status=\"open\""];
+const BUSY: &[&str] = &[
+    "on-the-phone",
+    "on the phone",
+    "donotdisturb",
+    "do not disturb",
+    "<state>confirmed<",
+    "marker-activity",
+];
+
+/// Every reader who is not in a row must not receive its markers. The backup is the one exception; see [`is_in_backup`].
+#[rustfmt::skip]
+pub const RIGHTS: &[Row] = &[
+    //  thing            markers                                      sees                                                  may see
+    row(Availability,    OPEN,                                        &[KEEPERS, FRIENDS, FOLLOWERS, &[AvailabilityOnly]],  &[]),
+    row(Status,          BUSY,                                        &[KEEPERS, FRIENDS, FOLLOWERS],                       &[]),
+    row(Note,            &["marker-note", "marker-phone-note", "marker-permanent"], &[KEEPERS, FRIENDS, FOLLOWERS],         &[]),
+    row(MeetingTitle,    &["marker-meeting"],                         &[KEEPERS, &[LocalProgram]],                          &[FRIENDS, FOLLOWERS]),
+    row(PrivateMeeting,  &["marker-private-meeting"],                 &[],                                                  &[KEEPERS]),
+    row(Location,        &["marker-location"],                        &[&[Owner, OwnersToken, Family]],                     &[]),
+    row(OtherParty,      &["marker-party"],                           &[&[Owner]],                                          &[KEEPERS]),
+    row(ReportedNumber,  &["4930555012345"],                          &[],                                                  &[KEEPERS]),
+    row(Mailbox,         &["1815162342"],                             &[&[Owner]],                                          &[KEEPERS]),
+    row(KeptMessage,     &["marker-message"],                         &[&[Owner]],                                          &[]),
+    row(History,         &["marker-history"],                         &[KEEPERS, &[LocalProgram]],                          &[]),
+    row(Watchers,        &["marker-watcher"],                         &[KEEPERS, &[LocalProgram]],                          &[]),
+    row(ForwardTarget,   &["marker-forward"],                         &[KEEPERS],                                           &[]),
+    row(Rules,           &["marker-rule", "marker-enemy"],            &[KEEPERS],                                           &[]),
+    row(Contacts,        &["marker-contact", "marker-own-list"],      &[KEEPERS],                                           &[]),
+    row(CalendarUrl,     &["marker-calendar"],                        &[KEEPERS],                                           &[]),
+    // A stored list is for all users of its domain, because billing gives no tenant to its address.
+    row(ListMembers,     &["marker-member"],                          &[KEEPERS, FRIENDS, RESTRICTED],                      &[&[OtherTenantInDomain]]),
+    row(DomainRules,     &["marker-domain-rule"],                     &[ADMINS],                                            &[]),
+    row(ConnectorName,   &["marker-connector"],                       &[ADMINS],                                            &[&[Log]]),
+    row(ConnectorUrl,    &["marker-url"],                             &[ADMINS, &[TenantsWebhook]],                         &[]),
+    row(ConnectorHeader, &["marker-header"],                          &[&[TenantsWebhook]],                                 &[]),
+    row(Secrets,         &["marker-password", "marker-token", "bwfya2vylxnly3jldc1vzi1hlxdlymhvb2sh"], &[],                 &[]),
+];
+
+/// The secret of the webhook: "marker-secret-of-a-webhook!" in Base64.
+pub const WEBHOOK_SECRET: &str = "whsec_bWFya2VyLXNlY3JldC1vZi1hLXdlYmhvb2sh";
+
+/// Returns whether the operator's backup may contain a marker: it has all stored state, but no password and no token.
+pub fn is_in_backup(marker: &str) -> bool {
+    !["marker-password", "marker-token"].contains(&marker)
+}
+
+/// Each kind of stored document, with the thing that stands for it.
+pub const FACTS: &[(Fact, Result<Thing, &str>)] = &[
+    (Fact::Rules, Ok(Rules)),
+    (Fact::List, Ok(ListMembers)),
+    (Fact::OwnLists, Ok(Contacts)),
+    (Fact::ResourceLists, Ok(Contacts)),
+    (Fact::RlsServices, Ok(Contacts)),
+    (Fact::PermanentStatus, Ok(Note)),
+    (Fact::CallRules, Ok(ForwardTarget)),
+    (Fact::Calendar, Ok(CalendarUrl)),
+    (Fact::Connector, Ok(ConnectorUrl)),
+    (Fact::Message, Ok(KeptMessage)),
+    (Fact::AddressOf, Err("has only a main address, which every watcher gets")),
+    (Fact::HistoryDeleted, Err("has no content of a user")),
+    (Fact::EndedSessions, Err("has random ids of sessions that have ended")),
+    (Fact::Reported, Err("has no content of a user")),
+];
+
+pub fn includes(readers: Readers, reader: Reader) -> bool {
+    readers.iter().any(|group| group.contains(&reader))
+}
+
+impl Row {
+    pub fn permits(&self, reader: Reader) -> bool {
+        includes(self.sees, reader) || includes(self.may_see, reader)
+    }
+}
+
+/// Removes the names of statuses from a text that is the same at every server, such as the description of the API.
+pub fn without_words(text: &str) -> String {
+    let words = OPEN.iter().chain(BUSY).filter(|marker| !marker.starts_with(PREFIX));
+    words.fold(text.to_ascii_lowercase(), |text, word| text.replace(word, ""))
+}
