@@ -20,6 +20,9 @@ pub fn log(response: &Bytes) {
     if enabled!(Level::DEBUG) {
         debug!(method, status, reason, from, source, call_id, "Refused a request");
     } else if LOGGED.admits((from.to_owned(), method.to_owned(), status)) {
+        // The reason of a 480 to a call or a message has the status and the note of a user.
+        let is_private = status == 480 && matches!(method, "MESSAGE" | "OPTIONS" | "INVITE");
+        let reason = if is_private { "Temporarily Unavailable" } else { reason };
         info!(method, status, reason, source, call_id, "Refused a request");
     }
 }
