@@ -105,7 +105,9 @@ impl World {
             return findings.faults.push((Rule::LastState, format!("{call_id} has no 2xx or no NOTIFY")));
         };
         if shown.is_terminated {
-            if !self.was_refused(dialog.user, &self.billing.owners(dialog.target, 0)) {
+            // A subscription also ends when its address passes to another user.
+            let owners = self.billing.owners(dialog.target, 0);
+            if owners.iter().all(|owner| *owner == owners[0]) && !self.was_refused(dialog.user, &owners) {
                 findings.faults.push((
                     Rule::LastState,
                     format!("{call_id} was ended, though its watcher was never refused"),
@@ -128,7 +130,7 @@ impl World {
             let is_listed = entries.contains(address) || inner.contains(address);
             let may_see = |user: User| is_listed && self.may_see(dialog.user, user, u64::MAX, u64::MAX);
             let markers = shown.markers.get(address).map_or(&[][..], Vec::as_slice);
-            // A watch stays with the user who had the address when it began.
+            // A watch may stay with a former owner of the address, whom a cached answer of billing names.
             let owners = self.billing.owners(*address, 0);
             let expected = |user: User| if may_see(user) { &states[user].markers[..] } else { &[] };
             let Some(&last) = owners.last() else { continue };
