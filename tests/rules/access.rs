@@ -249,7 +249,7 @@ fn a_caller_rings_through_under_each_of_its_addresses() {
 
 #[test]
 fn a_feature_code_to_a_further_address_of_the_sender_sets_the_status() {
-    let mut server = Server::with_digest();
+    let mut server = Server::with_settings(false, |settings| settings.feature_code = "*48".into());
     with_numbers(&mut server, &[("201", "alice")]);
 
     assert_eq!(message_with(&mut server, "alice", "201", "*485"), "SIP/2.0 200 OK");

@@ -71,6 +71,16 @@ fn a_message_is_kept_until_a_phone_has_accepted_it() {
 }
 
 #[test]
+fn a_new_leader_gives_the_previous_one_a_second_to_remove_accepted_messages() {
+    let mut server = Server::with_digest();
+    leave(&mut server, "m1", "lunch?");
+    server.term = 2;
+
+    assert!(register(&mut server, "r1").is_empty());
+    assert_eq!(messages(server.advance(1_000)).len(), 1);
+}
+
+#[test]
 fn a_message_that_a_phone_refuses_delays_no_other_one_and_waits_for_another_phone() {
     let mut server = Server::with_digest();
     leave(&mut server, "encrypted", "...");

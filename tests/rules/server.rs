@@ -45,6 +45,8 @@ pub struct Lab {
     deliverer: Deliverer,
     now: Now,
     index: u64,
+    /// The term in which the manager leads.
+    pub term: u64,
     proposed: Vec<(Ticket, Bytes)>,
     /// Commands are committed only by [`Server::commit_all`].
     pub log_paused: bool,
@@ -102,6 +104,7 @@ impl Server {
 
             now,
             index: 0,
+            term: 1,
             proposed: Vec::new(),
             log_paused: false,
             approval_pending: false,
@@ -215,7 +218,7 @@ impl Server {
 
     pub fn advance(&mut self, millis: u64) -> Vec<Message> {
         self.pass(millis);
-        let leading = Leading { term: 1, silences: &[], withdrawn: &[] };
+        let leading = Leading { term: self.lab.term, silences: &[], withdrawn: &[] };
         self.agent.handle_timeout(self.lab.now, Some(leading));
         self.take_sent()
     }
@@ -224,7 +227,7 @@ impl Server {
     pub fn lose_majority(&mut self, millis: u64) {
         let without_lease = |now| Now { lease: Instant(0), ..now };
         // A leader stays one without its followers.
-        let leading = Leading { term: 1, silences: &[], withdrawn: &[] };
+        let leading = Leading { term: self.lab.term, silences: &[], withdrawn: &[] };
         self.agent.handle_timeout(without_lease(self.lab.now), Some(leading));
         self.pass(millis);
         self.agent.handle_timeout(without_lease(self.lab.now), Some(leading));
@@ -344,7 +347,7 @@ impl Server {
         let commands = std::mem::take(&mut self.lab.proposed);
         let commands = commands.into_iter().map(|(ticket, command)| (Some(ticket), command)).collect();
         self.agent.handle_entry(
-            LogEntry { index: self.lab.index, term: 1, stamp: self.lab.now.log, commands },
+            LogEntry { index: self.lab.index, term: self.lab.term, stamp: self.lab.now.log, commands },
             self.lab.now,
         );
     }

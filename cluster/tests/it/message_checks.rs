@@ -132,7 +132,7 @@ fn an_append_without_a_number_is_applied_and_not_answered() {
 
 /// One running member of three, and a sender that addresses it correctly.
 fn one_node() -> (Cluster, RaftClient<Channel>, Envelope) {
-    one_node_of(LEVEL - 1)
+    one_node_of(1)
 }
 
 /// At level 1 a sender needs no proof.

@@ -172,7 +172,7 @@ impl Jobs {
     /// Does the work that is due. `term` is given while this node leads and has booted; `is_busy` while it takes over subscriptions.
     pub fn tick(&mut self, cx: &mut Context<'_>, term: Option<u64>, is_busy: bool) {
         self.follow(cx, term);
-        self.mailboxes.tick(cx, term.is_some());
+        self.mailboxes.tick(cx, term);
         let now = cx.now.monotonic;
         match term {
             Some(_) if !cx.now.has_lease() => self.next_step = now + LEASE_CHECK,

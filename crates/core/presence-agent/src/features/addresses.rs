@@ -10,6 +10,7 @@ use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::policy::Ruleset;
+use presence::repeat::RequestId;
 use proto::v1;
 use proto::v1::command::Kind;
 
@@ -79,9 +80,9 @@ impl Addresses {
         }
         let is_gone = resolve(cx, &address, answer) != address || answer.is_unknown;
         // The phones of a removed account would get the messages of the next holder.
-        if self.registered.remove(&address) && is_gone {
+        if self.registered.remove(&address) && is_gone && cx.shard.level().has(Capability::RequestBranches) {
             let call_id = cx.outbox.next_branch().to_string();
-            let repeat_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&call_id).0);
+            let repeat_key = RequestId::new(cx.keys.tags.own_key(&call_id), 0).asking().into();
             let remove = v1::Register {
                 repeat_key,
                 aor: address.to_string(),

@@ -85,10 +85,11 @@ impl Mailboxes {
     }
 
     /// Follows the leadership, and sends the messages that are due. Without the lease another node may lead, so they wait.
-    pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool) {
+    pub fn tick(&mut self, cx: &mut Context<'_>, term: Option<u64>) {
+        let leads = term.is_some();
         if leads != std::mem::replace(&mut self.leads, leads) {
             (self.mailboxes, self.due) = Default::default();
-            if cx.shard.users_with_messages().next().is_some() {
+            if term > Some(1) && cx.shard.users_with_messages().next().is_some() {
                 self.sends_from = cx.now.monotonic + HANDOVER;
             }
             cx.shard

@@ -22,6 +22,8 @@ pub struct Dialog {
     presentity: Span,
     watcher: Span,
     entries: Span,
+    /// To has a further address of the presentity.
+    is_by_further_address: bool,
     routes: Arc<Routes>,
     pub(super) shared: Arc<SharedHeaders>,
     pub numbers: Numbers,
@@ -34,8 +36,6 @@ pub struct Numbers {
     pub cseq: u32,
     pub lifetime: Lifetime,
     pub state: SubscriptionState,
-    /// To has a further address of the presentity. It stays as in the first request.
-    pub is_by_further_address: bool,
 }
 
 /// Where each value ends, in the order of the text. Between two values is the text that separates them in a NOTIFY.
@@ -77,10 +77,9 @@ impl Dialog {
             cseq: request.cseq,
             lifetime: Lifetime(request.expires),
             state: request.state(),
-            is_by_further_address: request.is_by_further_address,
         };
         let (routes, shared) = (Routes::new(&fields.route_set), SharedHeaders::new(fields.shared));
-        Dialog::made_of(&fields, Arc::new(routes), Arc::new(shared), numbers)
+        Dialog::made_of(&fields, Arc::new(routes), Arc::new(shared), numbers, request.is_by_further_address)
             .map(|dialog| dialog.with_extensions(dialog_extensions::of(request)))
     }
 
@@ -89,6 +88,7 @@ impl Dialog {
         routes: Arc<Routes>,
         shared: Arc<SharedHeaders>,
         numbers: Numbers,
+        is_by_further_address: bool,
     ) -> Option<Dialog> {
         let mut text = Text(String::with_capacity(512));
         let ends = text.lines(fields);
@@ -104,6 +104,7 @@ impl Dialog {
             presentity,
             watcher,
             entries,
+            is_by_further_address,
             routes,
             shared,
             numbers,
@@ -120,8 +121,7 @@ impl Dialog {
     /// Returns the dialog after a request in it. Values that the request does not repeat are kept. `None` if the
     /// result is too long.
     pub(super) fn refreshed(&self, requested: Dialog) -> Option<Dialog> {
-        let Numbers { state, is_by_further_address, .. } = self.numbers;
-        let mut numbers = Numbers { state, is_by_further_address, ..requested.numbers };
+        let mut numbers = Numbers { state: self.numbers.state, ..requested.numbers };
         // A node without the dialog has authorised the presentity in To, which may be another one.
         let is_authorised = requested.numbers.state != SubscriptionState::Unspecified
             && requested.presentity() == self.presentity();
@@ -135,10 +135,13 @@ impl Dialog {
             && self.ends == requested.ends
             && self.text == requested.text;
         if !repeats && let Some((fields, routes, shared)) = self.changed(&requested, is_authorised) {
-            return Dialog::made_of(&fields, routes, shared, numbers)
+            return Dialog::made_of(&fields, routes, shared, numbers, self.is_by_further_address)
                 .map(|dialog| dialog.with_extensions(extensions));
         }
-        Some(Dialog { numbers, ..requested }.with_extensions(extensions))
+        Some(
+            Dialog { numbers, is_by_further_address: self.is_by_further_address, ..requested }
+                .with_extensions(extensions),
+        )
     }
 
     /// Returns the merged fields and shared text, or `None` if they are those of the request.
@@ -189,7 +192,7 @@ impl Dialog {
         }
         fields.route_set = routes.into_iter().collect();
         let routes = Arc::new(Routes::new(&fields.route_set));
-        Dialog::made_of(&fields, routes, self.shared.clone(), self.numbers)
+        Dialog::made_of(&fields, routes, self.shared.clone(), self.numbers, self.is_by_further_address)
     }
 
     pub(super) fn is_same_usage(&self, other: &Dialog) -> bool {
@@ -227,7 +230,7 @@ impl Dialog {
             cseq: self.numbers.cseq,
             expires: self.numbers.lifetime.0,
             state: self.numbers.state.into(),
-            is_by_further_address: self.numbers.is_by_further_address,
+            is_by_further_address: self.is_by_further_address,
             extensions: self.shared.extensions.as_deref().cloned(),
             ..v1::Subscribe::default()
         };

@@ -240,7 +240,8 @@ async fn a_change_by_the_api_keeps_the_name_the_lists_and_the_meaning_of_a_clien
 
 #[tokio::test]
 async fn a_list_has_two_thousand_names_for_the_clients_that_ask_for_them() {
-    let (_manager, api) = Api::with_manager().await;
+    let manager = FakeManager::start(LEVEL_3).await;
+    let api = Api::start(&[&manager.address]).await;
     let path = "/v1/lists/team@vedette.test";
     let entries: Vec<_> = (0..2_000).map(|number| format!("sip:first.last{number}@vedette.test")).collect();
     let names: serde_json::Map<_, _> =
