@@ -14,6 +14,7 @@ use presence::time::Timestamp;
 use presence_agent::Config;
 use presence_agent::api::{ApiReply, ApiRequest, SetDocument, SetSource, SourceState, Write};
 use presence_agent::auth::{Decision as Billing, Invalidated};
+use presence_agent::driver::Input;
 use presence_agent::shard::{Capability, CommandRefusal};
 use proto::v1::SubscriptionState;
 use sip::digest::Algorithm;
@@ -21,7 +22,6 @@ use sip::digest::Algorithm;
 use crate::phone::{PHONE, PRESENCE, authorization, nonce, notify, statuses, subscribe, text, to_tag, watch};
 use crate::policy::{logged_in, one, rules};
 use crate::server::{SECRET, Server, config, udp};
-use presence_agent::driver::Input;
 
 const NOTE: &str = "At the clinic";
 const STRANGER: &str = "203.0.113.9:5060";

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use placement::{GroupId, PresentityKey, SlotTable};
 use presence::format::resource_lists::{self, Entry, OwnList};
 use presence_agent::Config;
+use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::auth::Decision;
 use sip::{Message, Name};
 
 use crate::phone::{PHONE, body, call, header, note, statuses, text, to_tag, version, watch};
 use crate::policy::{logged_in, rules};
 use crate::server::{Server, config, stream, udp};
-use presence_agent::api::{ApiReply, ApiRequest};
 
 const LIST: &str = "Event: presence\nExpires: 600\nSupported: eventlist\n";
 const LAMPS: &str = "Event: dialog\nExpires: 600\nSupported: eventlist\n";

@@ -6,11 +6,14 @@ use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
+use facts::Fact;
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, SetDocument, Write};
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
+use presence_agent::config::Settings;
+use presence_agent::driver::{Input, Shell};
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Ticket};
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
@@ -19,9 +22,6 @@ use sip::digest::{self, Algorithm};
 use sip::{Edit, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
 use crate::phone::{PHONE, to_tag};
-use facts::Fact;
-use presence_agent::config::Settings;
-use presence_agent::driver::{Input, Shell};
 
 const LISTENER: &str = "192.0.2.1:5060";
 /// The WebSocket listener.

@@ -13,10 +13,9 @@ use proxy::upstream::servers::{Server, ServerList, Service, Target};
 use proxy::{Note, Proxy, Settings, Timings, Unsent};
 use sip::{Instant, Limits, Message, Secret, Transport};
 
-use crate::calls;
 use crate::coverage::{Coverage, Seen};
-use crate::names;
 use crate::network::Network;
+use crate::{calls, names};
 
 pub struct Dispatcher {
     number: usize,

@@ -160,6 +160,7 @@ async fn append(client: &mut RaftClient<Channel>, request: AppendRequest) -> Res
 
 fn block_on<F: Future>(future: F) -> F::Output {
     use std::sync::LazyLock;
+
     use tokio::runtime::Runtime;
     static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
     RUNTIME.block_on(future)

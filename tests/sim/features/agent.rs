@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-
 use placement::{GroupId, NodeId, PresentityKey, SlotTable, rendezvous};
 use presence::position::Position;
 use presence::time::Timestamp;

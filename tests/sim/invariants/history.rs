@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use facts::Fact;
 use placement::{NodeId, PresentityKey};
 use presence::compositor::{Contribution, Origin, View, compose};
 use presence::package::{self, Facts};
@@ -17,7 +18,6 @@ use proto::v1::command::Kind;
 use super::answers::key_of;
 use crate::coverage::{Coverage, Seen};
 use crate::log::{self, Entry};
-use facts::Fact;
 
 #[derive(Default)]
 pub struct History {

@@ -3,20 +3,18 @@
 use std::fmt;
 
 use bytes::Bytes;
-use placement::{NodeId, PresentityKey};
-use presence::position::Position;
-use presence::status::{AltContact, Status};
-
-use crate::bound::Bound;
-use crate::shard::Capability;
-use crate::shard::CommandRefusal;
-use crate::shard::HistoryEntry;
 use call_rules::Decision;
 use facts::Fact;
+use placement::{NodeId, PresentityKey};
 use presence::package::Package;
+use presence::position::Position;
 use presence::repeat::RepeatKey;
+use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use proto::v1::SubscriptionState;
+
+use crate::bound::Bound;
+use crate::shard::{Capability, CommandRefusal, HistoryEntry};
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,10 +17,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use calendar::{Meeting, UserCalendar};
+use calendars::Calendars;
 use facts::Fact;
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 use proto::v1::command::Kind;
+use reports::Reports;
+pub use reports::{Report, Room};
 use sip::{Instant, Message};
 
 use crate::agent::Output;
@@ -31,10 +34,6 @@ use crate::features::calls::quiet_hours::QuietHours;
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
 use crate::shard::{Capability, Effect, Outcome, Presentity};
-use calendars::Calendars;
-use reports::Reports;
-
-pub use reports::{Report, Room};
 
 pub(crate) struct Jobs {
     /// The term in which this node leads.

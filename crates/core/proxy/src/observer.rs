@@ -15,7 +15,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use call::{Call, CallKey, OtherParty};
 use limits::Cache;
+use phones::{Phone, Phones};
 use placement::PresentityKey;
 use presence::format::dialog_info::Direction;
 use sip::{Instant, Message, Method};
@@ -23,8 +25,6 @@ use sip::{Instant, Message, Method};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
 use crate::settings::Settings;
-use call::{Call, CallKey, OtherParty};
-use phones::{Phone, Phones};
 
 /// Call [`Self::register`], [`Self::registered`], [`Self::request`] and [`Self::response`] for messages after they were handled.
 /// Send what [`Self::poll_report`] returns, and pass in the result: [`Self::confirmed`], [`Self::refuted`] or [`Self::failed`].

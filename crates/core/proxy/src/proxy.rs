@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use sip::{Instant, Message, Method, Name, OwnRequests, Secret, Transport};
 use smallvec::SmallVec;
+use undelivered::{Sender, Undelivered};
 
 use crate::branch;
 use crate::deliver::{Deliverer, Delivery};
@@ -22,7 +23,6 @@ use crate::refusal::{self, Refusal};
 use crate::settings::Settings;
 use crate::throttle::{Admission, Credentials, Excess, Source, Throttle};
 use crate::upstream::Upstream;
-use undelivered::{Sender, Undelivered};
 
 mod called_users;
 mod manager_side;

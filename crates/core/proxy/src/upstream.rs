@@ -8,17 +8,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use failover::Failover;
+use health::UpstreamHealth;
+use relay::{Relay, Relayed};
+use routing_policy::RoutingPolicy;
+use servers::{ServerList, Target, Targets};
 use sip::{Instant, Message, RequestWriter, Scheme, Secret, Transport};
 
 use crate::branch::Key;
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
 use crate::settings::Settings;
-use failover::Failover;
-use health::UpstreamHealth;
-use relay::{Relay, Relayed};
-use routing_policy::RoutingPolicy;
-use servers::{ServerList, Target, Targets};
 
 pub mod acknowledge;
 pub mod branch;

@@ -7,14 +7,13 @@ use std::time::Duration;
 use jiff::Timestamp as Date;
 use tokio::sync::watch;
 
-use crate::LIMITS;
 use crate::deliveries::{Delivery, DeliveryResult, DeliveryRules, Description, OwnStates};
 use crate::graph::Graph;
 use crate::guard::Client;
 use crate::http_service::HttpService;
-use crate::reply;
 use crate::settings::{BadSettings, Flaw, Settings, Target};
 use crate::webhook::Webhook;
+use crate::{LIMITS, reply};
 
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(300);

@@ -31,9 +31,6 @@ mod webhook;
 
 use std::time::Duration;
 
-pub use crate::settings::{
-    BadSettings, Flaw, GraphSettings, HttpSettings, Settings, Target, WebhookSettings,
-};
 pub use connector::{Connector, normalized};
 pub use connectors::{BadConnectors, Connectors};
 pub use deliveries::{
@@ -43,6 +40,10 @@ pub use run::run;
 pub use secret::Secret;
 pub use state::State;
 pub use stored::{Author, BadRequest, StoredConnector};
+
+pub use crate::settings::{
+    BadSettings, Flaw, GraphSettings, HttpSettings, Settings, Target, WebhookSettings,
+};
 
 /// The limits of each request. Responses are short: a token or an error.
 const LIMITS: guard::RequestLimits =

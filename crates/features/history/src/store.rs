@@ -9,11 +9,10 @@
 //! All methods block.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fs;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::vec;
+use std::{fs, vec};
 
 use metrics::counter;
 use tracing::{info, warn};

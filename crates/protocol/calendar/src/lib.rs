@@ -29,11 +29,10 @@ mod zone;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use presence::time::Timestamp;
-
 use component::{Components, Property};
 use event::{Event, EventReader};
 use passed_over::PassedOver;
+use presence::time::Timestamp;
 use rule::Work;
 use timeline::{Period, merge};
 pub use user_calendar::{Meeting, UserCalendar};

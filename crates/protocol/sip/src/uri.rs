@@ -9,14 +9,13 @@ mod comparison;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
+pub use comparison::are_equivalent;
 use percent_encoding::percent_decode_str;
 
 use crate::header::lex;
 use crate::header::params::Params;
 use crate::host;
 use crate::transport::Transport;
-
-pub use comparison::are_equivalent;
 
 /// The parts of a URI, with their escapes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,7 @@
 //! only, because a manager may request an account by any of them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::iter;
+use std::{fmt, iter};
 
 use placement::{BadAddress, PresentityKey};
 

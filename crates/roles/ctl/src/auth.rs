@@ -25,13 +25,14 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::failure::Failure;
-use crate::path_flag;
 use checks::CHECKS;
 use report::Report;
 use script::Script;
 use server::Server;
 use tls::ExternalTlsFiles;
+
+use super::failure::Failure;
+use crate::path_flag;
 
 /// The script for the example billing server.
 const SAMPLE: &str = include_str!("../../auth-adapter/examples/billing/check.toml");

@@ -1,8 +1,7 @@
 //! The errors of `vedette ctl`, each displayed in one line with a remedy, and their exit status.
 
-use std::fmt;
-use std::io;
 use std::process::ExitCode;
+use std::{fmt, io};
 
 use super::table::printable;
 

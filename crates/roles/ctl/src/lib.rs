@@ -28,11 +28,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use futures_util::future::LocalBoxFuture;
-use serde::Serialize;
-
 use client::Client;
 use failure::Failure;
+use futures_util::future::LocalBoxFuture;
+use serde::Serialize;
 pub use token::token_file;
 pub use view::span;
 use web::json;

@@ -4,10 +4,9 @@
 //! (RFC 6665 section 4.4.3). The Contact in its answer must be the address that the probe used, because phones send their next
 //! requests to it. The NOTIFY must come from there too, because a NAT drops others.
 
-use std::fmt;
-use std::io;
 use std::net::{SocketAddr, UdpSocket as StdUdpSocket};
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use serde::Serialize;

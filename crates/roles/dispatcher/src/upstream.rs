@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dns::{Dns, NoDns};
 use proxy::local_addresses::LocalAddresses;
 use proxy::upstream::locate::{Destination, Search};
 use proxy::upstream::servers::ServerList;
@@ -14,7 +15,6 @@ use tracing::{info, warn};
 
 use crate::config;
 use crate::receiver::Receiver;
-use dns::{Dns, NoDns};
 
 pub mod dns;
 pub mod port_check;

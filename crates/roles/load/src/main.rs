@@ -34,10 +34,9 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Parser;
+use modes::Mode;
 use nix::sched::{CpuSet, sched_setaffinity};
 use nix::unistd::Pid;
-
-use modes::Mode;
 use options::Options;
 
 /// A load generator for SIP presence servers

@@ -14,18 +14,18 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use sip::{Message, Method, ResponseWriter};
-
-use crate::job::{Job, Outcome, PhoneId, Subject, SubscriptionId};
-use crate::tally::{Refusal, Tally};
 use client::Client;
 pub use client::{Login, Nonces, Password};
 use dialog::Dialog;
 pub use dialog::{Flow, User};
 use displays::{Displays, State};
 use phone::Phone;
+use sip::{Message, Method, ResponseWriter};
 pub use subscription::Package;
 use subscription::{Notification, Resource, Subscription};
+
+use crate::job::{Job, Outcome, PhoneId, Subject, SubscriptionId};
+use crate::tally::{Refusal, Tally};
 
 /// Performs jobs, and counts what happens to them.
 ///

@@ -8,11 +8,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
+use ports::free_address;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
-
-use ports::free_address;
 
 const GENERATOR: &str = env!("CARGO_BIN_EXE_vedette-load");
 

@@ -21,11 +21,8 @@ mod sources;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, bail};
-use presence_agent::config::Expires;
-use serde::Deserialize;
-
 pub use advertise::Advertise;
+use anyhow::{Context, bail};
 pub use auth::Auth;
 pub use dispatcher::Dispatcher;
 pub use http::{Http, Tenant};
@@ -33,7 +30,9 @@ pub use limits::Limits;
 pub use log::{Log, LogFormat};
 pub use manager::{Manager, Member};
 use networks::networks;
+use presence_agent::config::Expires;
 pub use problems::{Problems, STAND_IN};
+use serde::Deserialize;
 
 /// The variable with the settings file if there is no `--config`, also for `ctl`.
 pub const FILE: &str = ctl::CONFIG_VARIABLE;

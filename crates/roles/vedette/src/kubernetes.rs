@@ -12,12 +12,11 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use api::Api;
 use cluster::{MemberAction, MemberStatus, Members};
+use scale::{Scale, number_of};
 use tokio::time::MissedTickBehavior;
 use tracing::{info, warn};
-
-use api::Api;
-use scale::{Scale, number_of};
 
 /// The StatefulSet that this manager is a pod of.
 pub struct Kubernetes {

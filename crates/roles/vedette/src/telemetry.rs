@@ -6,6 +6,7 @@ use std::io::IsTerminal;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use json::Json;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::time::MissedTickBehavior;
 use tracing::{error, warn};
@@ -14,7 +15,6 @@ use web::health::Metrics;
 
 use crate::config::{LogFormat, Settings};
 use crate::metrics;
-use json::Json;
 
 /// Buckets from a sync on a fast disk to a time-out.
 const SECONDS: [f64; 12] = [0.000_1, 0.000_3, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0];

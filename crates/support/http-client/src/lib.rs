@@ -12,15 +12,14 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
 use http_body_util::{BodyExt, Full};
+pub use hyper::body::Bytes;
 use hyper::body::Incoming;
+pub use hyper::{HeaderMap, Method, StatusCode, Uri, header, http};
 use hyper_util::client::legacy;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tls::{Connector, Stream};
 use tokio::time::{Instant, timeout_at};
 use tower_service::Service;
-
-pub use hyper::body::Bytes;
-pub use hyper::{HeaderMap, Method, StatusCode, Uri, header, http};
 
 /// Cheap to clone; clones share their connections.
 #[derive(Clone)]

@@ -4,11 +4,10 @@
 //! client certificate is sent if configured and requested. All files are reloaded when they change, except the system's CAs.
 //! For SIP a wildcard in the certificate is not accepted (RFC 5922 section 7.2).
 
-use std::fmt;
-use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};

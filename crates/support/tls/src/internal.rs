@@ -1,11 +1,10 @@
 //! The connections between the roles of a cluster.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpListener, TcpStream};

@@ -3,10 +3,9 @@
 //! Phones authenticate by SIP digest. There is no ALPN: SIP phones send none, and browsers send that of HTTP.
 //! The caller counts failed handshakes; on a public port they are too frequent for the log.
 
-use std::fmt;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -1,7 +1,6 @@
 //! The reason why a TLS connection failed, with the remedy; its log line and metric.
 
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use metrics::counter;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};

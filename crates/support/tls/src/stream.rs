@@ -3,11 +3,10 @@
 //! A plain stream detects a peer that uses TLS, and the reverse. Writers must flush: TLS buffers what the socket did not
 //! accept at once.
 
-use std::fmt;
-use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::{fmt, io};
 
 use hyper_util::client::legacy::connect::Connection;
 use rustls::pki_types::CertificateDer;

@@ -11,7 +11,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-
 use tower_service::Service;
 
 use crate::accept::{HANDSHAKE_TIMEOUT, MAX_HANDSHAKES};

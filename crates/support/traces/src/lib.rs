@@ -14,15 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use proto::otlp::any_value::Value as AnyValue;
-use proto::otlp::{self, KeyValue, SpanStatus};
-use sip::{RequestKey, Sampling};
-use tokio::sync::{mpsc, oneshot};
-
 pub use exporter::BadCollector;
 use exporter::{Exporter, Item};
 pub use open_requests::OpenRequests;
 pub use proto::otlp::SpanKind;
+use proto::otlp::any_value::Value as AnyValue;
+use proto::otlp::{self, KeyValue, SpanStatus};
+use sip::{RequestKey, Sampling};
+use tokio::sync::{mpsc, oneshot};
 
 /// The connection of this process to the collector. Clones share it; the default one drops all spans.
 ///

@@ -7,10 +7,11 @@ mod writes;
 
 use std::fmt;
 
-use crate::world::World;
 use effects::Effects;
 use writes::Writes;
 pub use writes::{Answer, Register, Value};
+
+use crate::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {

@@ -4,32 +4,32 @@
 //! takes the answer from the cache or outputs [`Output::Authorise`], and [`Agent::handle_authorisation`] receives
 //! it.
 
+use std::time::Duration;
+
+use placement::PresentityKey;
+use presence::package;
 use proto::v1::SubscriptionState;
-use sip::{Message, Name, OwnRequests};
+use sip::{Instant, Message, Name, OwnRequests, RateLimiter, SourceNetwork};
 
 use super::context;
 use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent, Waiting};
 use crate::agent::{Agent, MetricEvent, Now, Output, Ticket, TraceStep};
 use crate::api::ApiReply;
-use crate::auth::identity::Authenticator;
-use crate::auth::identity::{self, Claim};
-use crate::auth::{Authorisation, AuthorisationRequest, Decision, Proof, Subject};
-use crate::auth::{AuthorisationCache, Invalidated, LoginFailure, LoginRefused};
+use crate::auth::identity::{self, Authenticator, Claim};
+use crate::auth::{
+    Authorisation, AuthorisationCache, AuthorisationRequest, Decision, Invalidated, LoginFailure,
+    LoginRefused, Proof, Subject,
+};
 use crate::bound::Bound;
 use crate::config::Config;
 use crate::features::addresses;
 use crate::features::calls::decision;
 use crate::features::calls::dial::DialRequest;
 use crate::notifier::RecheckQueue;
-
 use crate::requests::common::{at_most, route_flow};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{Grant, SubscribeKind};
 use crate::shard::SubscriptionId;
-use placement::PresentityKey;
-use presence::package;
-use sip::{Instant, RateLimiter, SourceNetwork};
-use std::time::Duration;
 
 /// What the agent keeps about senders and about the answers of billing.
 pub(super) struct Authoriser {

@@ -7,19 +7,17 @@ use presence::publication::TagUnmatched;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
+use sip::Method;
 
-use super::context;
-use super::{Agent, LogEntry, MetricEvent, Now, Output, Ticket, TraceStep};
+use super::{Agent, LogEntry, MetricEvent, Now, Output, Ticket, TraceStep, context};
 use crate::agent::pending::{ClientRequest, Intent, Waiting};
-use crate::api::ApiReply;
-use crate::api::Cause;
+use crate::api::{ApiReply, Cause};
 use crate::features::calls::dial;
 use crate::mutants::{Mutant, broken};
 use crate::requests::publish::PublishRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
 use crate::shard::{CommandRefusal, Effect, Outcome};
-use sip::Method;
 
 impl Agent {
     /// Applies the next log entry. Responses are output before the NOTIFYs that the entry causes.

@@ -6,6 +6,8 @@
 //! accepted, so the existing state stays correct and shrinks. Each manager checks its own resources: all replicas
 //! fill up together, and a replica that the system kills for lack of memory would be killed again at each start.
 
+use std::net::SocketAddr;
+
 use placement::PresentityKey;
 use presence::repeat::RepeatKey;
 use proto::v1;
@@ -23,7 +25,6 @@ use crate::requests::publish::PublishRequest;
 use crate::requests::register::RegisterAction;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
-use std::net::SocketAddr;
 
 /// Retry-After in seconds for an address with too many subscriptions, which end only when they expire.
 const AFTER: u32 = 60;

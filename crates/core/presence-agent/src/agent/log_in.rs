@@ -4,8 +4,7 @@ use placement::PresentityKey;
 
 use crate::agent::pending::AuthorisationPurpose;
 use crate::agent::{Agent, Now};
-use crate::api::Cause;
-use crate::api::{ApiReply, ApiTicket, LogIn};
+use crate::api::{ApiReply, ApiTicket, Cause, LogIn};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::requests::responses::Refusal;
 

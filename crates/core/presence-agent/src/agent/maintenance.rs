@@ -9,15 +9,12 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use super::{Agent, Leading, Now};
-use super::{Output, context};
+use super::{Agent, Leading, Now, Output, context};
 use crate::agent::pending::Waiting;
 use crate::bound::Bound;
 use crate::config::Config;
 use crate::features::ownership::rank_of;
-use crate::shard::Capability;
-use crate::shard::Level;
-use crate::shard::Outcome;
+use crate::shard::{Capability, Level, Outcome};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
 #[derive(Debug)]

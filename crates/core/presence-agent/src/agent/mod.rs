@@ -33,8 +33,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use authorisation::Authoriser;
 use bytes::Bytes;
 use facts::Fact;
+use maintenance::Maintenance;
+use pending::Waiting;
 use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::time::Timestamp;
@@ -42,6 +45,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::transaction::ServerTransactions;
 use sip::{Instant, Message};
+pub use tracing::{TraceStep, Traced};
 
 use crate::api::{ApiReply, ApiTicket};
 use crate::auth::{AuthorisationRequest, LoginRefused};
@@ -58,11 +62,6 @@ use crate::mutants::{Mutant, broken};
 use crate::notifier::Notifier;
 use crate::notifier::disposition::Disposition;
 use crate::shard::{BadSnapshot, HistoryEntry, Shard, ShardSnapshot};
-use authorisation::Authoriser;
-use maintenance::Maintenance;
-use pending::Waiting;
-
-pub use tracing::{TraceStep, Traced};
 
 pub struct Agent {
     // What features get as their context.

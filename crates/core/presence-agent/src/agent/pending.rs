@@ -8,6 +8,7 @@ use limits::Cache;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::package::{self, Package};
 use presence::repeat::{RepeatKey, RequestId};
+use proto::v1::command::Kind;
 use sip::transaction::TransactionKey;
 use sip::{Instant, Message, Method};
 
@@ -26,7 +27,6 @@ use crate::requests::register::RegisterRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
 use crate::shard::SubscriptionId;
-use proto::v1::command::Kind;
 
 #[derive(Debug)]
 pub(crate) struct Pending {

@@ -7,8 +7,7 @@ use presence::package;
 use proto::v1;
 use sip::{Checked, Message, Method, OwnRequests};
 
-use crate::agent::pending::AuthorisationPurpose;
-use crate::agent::pending::{ClientRequest, Intent};
+use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent};
 use crate::agent::{Agent, Now};
 use crate::auth::AuthorisationRequest;
 use crate::config::Config;

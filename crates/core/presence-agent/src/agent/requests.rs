@@ -21,16 +21,14 @@ use crate::features::calls::decision::{self, Asker, Question};
 use crate::features::calls::dial::DialRequest;
 use crate::features::calls::{dial, feature_keys};
 use crate::features::name_migration;
-use crate::requests::common::presentity;
-use crate::requests::common::{is_reliable, phone_via, sender};
+use crate::requests::common::{is_reliable, phone_via, presentity, sender};
 use crate::requests::message::MessageRequest;
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::{RegisterAction, RegisterRequest};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
 use crate::requests::{responses, subscribe};
-use crate::shard::Capability;
-use crate::shard::{CommandRefusal, Dialog, Level};
+use crate::shard::{Capability, CommandRefusal, Dialog, Level};
 
 impl Agent {
     pub fn handle_request(&mut self, link: LinkId, request: Message, now: Now) {

@@ -7,8 +7,7 @@ use presence::time::Timestamp;
 use proto::v1::command::Kind;
 use sip::{Instant, Limits, Message};
 
-use super::context;
-use super::{Agent, LinkId, LogEntry, Now, Output, Ticket};
+use super::{Agent, LinkId, LogEntry, Now, Output, Ticket, context};
 use crate::agent::pending::Waiting;
 use crate::api::{ApiReply, ApiTicket, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, AuthorisationRequest};

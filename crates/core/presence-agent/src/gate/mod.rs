@@ -10,6 +10,7 @@ mod tenants;
 
 use std::sync::Arc;
 
+use documents::Documents;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
@@ -18,16 +19,14 @@ use presence::package::{self, Package};
 use presence::policy::Handling;
 use presence::time::Timestamp;
 use proto::v1::SubscriptionState;
+use rules::{Permit, Rules, Sight};
 use sip::Instant;
+pub use tenants::{Tenant, Tenants};
 
 use crate::auth::{Authorisation, Decision};
 use crate::config::Config;
 use crate::mutants::{Mutant, broken};
 use crate::shard::Shard;
-use documents::Documents;
-use rules::{Permit, Rules, Sight};
-
-pub use tenants::{Tenant, Tenants};
 
 /// Who reads the state of a presentity.
 #[derive(Clone, Copy, Debug, PartialEq)]

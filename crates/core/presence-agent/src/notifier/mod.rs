@@ -21,13 +21,22 @@ use std::ops::Bound as Bounds;
 use std::sync::Arc;
 use std::time::Duration;
 
+use deliveries::Deliveries;
+use disposition::Disposition;
+use entry_times::EntryTimes;
 use facts::Fact;
+use lists::Lists;
+use next_hop::NextHop;
+use notify::Condition;
+use pacing::Pacing;
+use partial_documents::PartialDocuments;
 use placement::{NodeId, PresentityKey};
 use presence::format::partial;
 use presence::position::Position;
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
+pub(crate) use recheck_queue::RecheckQueue;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 
@@ -36,16 +45,6 @@ use crate::agent::{MetricEvent, Output};
 use crate::config::Config;
 use crate::context::Context;
 use crate::shard::{Effect, NodeState, Shard, Subscription, SubscriptionId};
-use deliveries::Deliveries;
-use disposition::Disposition;
-use entry_times::EntryTimes;
-use lists::Lists;
-use next_hop::NextHop;
-use notify::Condition;
-use pacing::Pacing;
-use partial_documents::PartialDocuments;
-
-pub(crate) use recheck_queue::RecheckQueue;
 
 /// The subscriptions that this node owns, and their NOTIFYs.
 pub(crate) struct Notifier {

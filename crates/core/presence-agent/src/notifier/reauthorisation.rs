@@ -12,7 +12,6 @@ use crate::agent::{MetricEvent, Output};
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::Context;
 use crate::features::addresses;
-
 use crate::requests::common::route_flow;
 use crate::shard::{Capability, Ended, SubscriptionId};
 

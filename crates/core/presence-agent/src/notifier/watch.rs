@@ -5,12 +5,10 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use presence::compositor::Composed;
-
 use proto::v1::SubscriptionState;
 
 use crate::auth::{Authorisation, Decision};
 use crate::context::Context;
-
 use crate::shard::Dialog;
 
 #[derive(Clone, Debug)]

@@ -32,7 +32,20 @@ mod subscriptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use checksums::Checksums;
+pub use dialog::Dialog;
+pub(crate) use dialog::PRESENCE_OF_LINPHONE;
+pub use dialog_fields::DialogFields;
+pub(crate) use documents::MAX_PART;
+use documents::Uploads;
 use facts::Fact;
+pub use founding::Founding;
+pub use history::{History, HistoryEntry, SourceEvent, SourceEventKind};
+use indexes::{Deadline, Indexes};
+pub use level::{Capability, Level};
+pub(crate) use lists::{IN_EXTENSIONS, MAX_ENTRIES_AS_TEXT, STORED, entry_key};
+pub use name_migration::OldName;
+pub use owners::NodeState;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
@@ -41,33 +54,19 @@ use presence::publication::TagUnmatched;
 use presence::registration::RegisterRefused;
 use presence::repeat::{RepeatKey, RequestId};
 use presence::time::{Lifetime, Timestamp};
+use presentity::{Changed, Expired};
+pub use presentity::{Presentity, Source};
 use proto::v1;
 use proto::v1::command::Kind;
-
-use crate::bound::Bound;
-use crate::mutants::{Mutant, broken};
-use checksums::Checksums;
-use documents::Uploads;
-use indexes::{Deadline, Indexes};
-use presentity::{Changed, Expired};
 use shared_text::SharedText;
-use slots::Slots;
-
-pub use dialog::Dialog;
-pub(crate) use dialog::PRESENCE_OF_LINPHONE;
-pub use dialog_fields::DialogFields;
-pub(crate) use documents::MAX_PART;
-pub use founding::Founding;
-pub use history::{History, HistoryEntry, SourceEvent, SourceEventKind};
-pub use level::{Capability, Level};
-pub(crate) use lists::{IN_EXTENSIONS, MAX_ENTRIES_AS_TEXT, STORED, entry_key};
-pub use name_migration::OldName;
-pub use owners::NodeState;
-pub use presentity::{Presentity, Source};
 pub use shared_text::SharedValues;
+use slots::Slots;
 pub use snapshot::{BadSnapshot, ShardSnapshot};
 pub use stored_documents::{StoredDocument, StoredDocuments};
 pub use subscription::{Ended, Subscription, SubscriptionId};
+
+use crate::bound::Bound;
+use crate::mutants::{Mutant, broken};
 
 /// The state of one group. Call [`Shard::begin_entry`] for each log entry, then [`Shard::apply`] for each of its
 /// commands.

@@ -10,8 +10,7 @@ use crate::deliver;
 use crate::incoming::{Request, Step};
 use crate::network::{Network, Queue};
 use crate::upstream::acknowledge::cancellation;
-use crate::upstream::branch;
-use crate::upstream::relay;
+use crate::upstream::{branch, relay};
 
 impl Proxy {
     /// Sends a request of the upstream to a phone if its user's rules allow it.

@@ -7,13 +7,12 @@ use sip::{Instant, Message, Method, Name};
 
 use super::{Proxy, Refused};
 use crate::branch::Key;
-use crate::forward;
-use crate::local_addresses;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Pong};
 use crate::network::{DropReason, Network, Note};
 use crate::pending_requests::{Output, PendingRequests};
 use crate::refusal::Refusal;
 use crate::throttle::Source;
+use crate::{forward, local_addresses};
 
 /// From this level of the cluster on, all dispatchers can return a phone's response without the manager's Via.
 const HIDES_MANAGERS: u32 = 2;

@@ -11,13 +11,12 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::{json, printable};
-use crate::LIMITS;
 use crate::deliveries::DeliveryResult;
 use crate::guard::{Client, Guard, Reply};
-use crate::reply;
 use crate::secret::Secret;
 use crate::settings::{Flaw, GraphSettings};
 use crate::template::form;
+use crate::{LIMITS, reply};
 
 /// A token is replaced this long before it expires, or after half of its lifetime if that is shorter.
 const MARGIN: Duration = Duration::from_secs(300);

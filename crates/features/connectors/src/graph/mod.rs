@@ -16,19 +16,18 @@ use http_client::Bytes;
 use http_client::header::{AUTHORIZATION, CONTENT_TYPE};
 use http_client::http::{Method, Request, StatusCode, Uri};
 use jiff::Timestamp as Date;
+use login::Login;
 use parking_lot::Mutex;
 use presence::status::Status;
 use serde_json::{Value, json};
+use session::Session;
 use tokio::time::Instant;
 
-use crate::LIMITS;
 use crate::deliveries::{Delivery, DeliveryResult};
 use crate::guard::{Client, Reply};
-use crate::reply;
 use crate::settings::{Flaw, GraphSettings};
 use crate::template::{Template, Values};
-use login::Login;
-use session::Session;
+use crate::{LIMITS, reply};
 
 /// Users whose object id is remembered. All are forgotten at the limit.
 const MAX_USERS: usize = 100_000;

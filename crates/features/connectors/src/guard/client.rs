@@ -1,11 +1,10 @@
 //! An HTTP client for URLs from tenants and users.
 
 use std::error::Error;
-use std::fmt;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};

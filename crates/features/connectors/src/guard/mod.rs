@@ -9,10 +9,9 @@ mod client;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+pub use client::{Client, Failure, HostLookup, Lookup, Reply, RequestLimits, SystemLookup};
 use http_client::Uri;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-
-pub use client::{Client, Failure, HostLookup, Lookup, Reply, RequestLimits, SystemLookup};
 
 /// The rules for addresses. Public addresses are permitted, all others are not.
 #[derive(Clone, Debug, Default)]

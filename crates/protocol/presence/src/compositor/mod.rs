@@ -43,14 +43,14 @@ mod summary;
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use services::Services;
+use sources::Sources;
+use summary::Summary;
 
 use crate::format::page::Page;
 use crate::format::pidf::{Basic, DocumentLimits};
 use crate::status::Status;
 use crate::time::Timestamp;
-use services::Services;
-use sources::Sources;
-use summary::Summary;
 
 /// The document of one source: a phone's publication, an API client, a calendar.
 #[derive(Clone, Copy, Debug, Default)]

@@ -10,9 +10,8 @@ use super::markup::{Markup, Namespace, Node};
 use super::page::Page;
 use super::schema::write_extension;
 use super::simple::{Simple, priority};
-use super::{lexis, quotable, xml};
-
 pub use super::{BadDocument, DEFAULT_DOCUMENT_BYTES, DocumentLimits, STORED_DOCUMENT_BYTES};
+use super::{lexis, quotable, xml};
 
 /// Whether a service, or any service of a presentity, accepts communication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -20,17 +20,16 @@ mod write;
 
 use std::collections::BTreeSet;
 
-use crate::format::{DocumentLimits, is_nc_name, quotable};
-use crate::time::Timestamp;
-
 use address::Party;
+pub use approval::Approval;
 use condition::Inclusion;
+pub use condition::{Condition, Except, Period, Watchers};
+pub use permissions::{AttributeList, Granted, Occurrence, Permissions, PresenceAttribute, UserInput};
 use read::Unknown;
 
 pub use crate::format::BadDocument;
-pub use approval::Approval;
-pub use condition::{Condition, Except, Period, Watchers};
-pub use permissions::{AttributeList, Granted, Occurrence, Permissions, PresenceAttribute, UserInput};
+use crate::format::{DocumentLimits, is_nc_name, quotable};
+use crate::time::Timestamp;
 
 /// The rules of one presentity or of one tenant: an `application/auth-policy+xml` document.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -10,10 +10,10 @@ mod names;
 mod source;
 mod table;
 
-use crate::format::pidf::Basic;
-
 pub use contact::{AltContact, BadContact};
 pub use source::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_source_name};
+
+use crate::format::pidf::Basic;
 
 /// A status. The variants are in the order of precedence, the highest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

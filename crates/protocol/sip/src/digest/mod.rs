@@ -9,15 +9,14 @@ mod counts;
 mod credentials;
 mod nonce;
 
-use md5::Md5;
-use sha2::{Digest, Sha256, Sha512_256};
-
-use crate::secret::hex;
-
 pub use challenge::challenges;
 pub use counts::NonceCounts;
 pub use credentials::{Credentials, body_hash, credentials, ha1, response, usernames, verify};
+use md5::Md5;
 pub use nonce::{NonceState, Nonces};
+use sha2::{Digest, Sha256, Sha512_256};
+
+use crate::secret::hex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Algorithm {

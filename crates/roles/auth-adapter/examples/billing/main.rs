@@ -27,14 +27,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use clap::Parser;
-use tokio::net::TcpListener;
-
 pub use admin::perform;
+use clap::Parser;
 pub use customers::Customers;
 pub use faults::{Faults, Lie};
 pub use rules::Secrets;
 pub use service::{Billing, serve};
+use tokio::net::TcpListener;
 
 #[derive(Parser)]
 struct Args {

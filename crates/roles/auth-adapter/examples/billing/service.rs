@@ -10,9 +10,11 @@ use std::time::Duration;
 use proto::v1::auth_server::{Auth, AuthServer};
 use proto::v1::{AuthoriseRequest, AuthoriseResponse, InvalidateAccountsRequest, InvalidatedAccounts};
 use tokio::net::TcpListener;
-use tokio::sync::broadcast::{self, error::RecvError};
+use tokio::sync::broadcast;
+use tokio::sync::broadcast::error::RecvError;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Server, server::TcpIncoming};
+use tonic::transport::Server;
+use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
 use super::customers::{Customer, Customers};

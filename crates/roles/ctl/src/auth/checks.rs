@@ -4,6 +4,7 @@
 mod answers;
 mod cases;
 
+use cases::{accepted, for_another, without_digest};
 use proto::v1::Proof;
 use sip::digest::Algorithm;
 
@@ -11,7 +12,6 @@ use super::effect::{Answer, Expected, describe};
 use super::script::Script;
 use super::server::{Server, Stream};
 use super::test_request::TestRequest;
-use cases::{accepted, for_another, without_digest};
 
 pub struct Check {
     /// Must not change: scripts of billing vendors use it.

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
+use day::{Day, Habits};
+use staff::Staff;
 
 use super::{MAX_OWN_SOCKETS, calls};
 use crate::job::{Direction, Job, PhoneId, SubscriptionId};
@@ -17,8 +19,6 @@ use crate::report::{Figures, Report, Table};
 use crate::runner::Runner;
 use crate::schedule::{Batch, Period};
 use crate::usage::{self, Usage};
-use day::{Day, Habits};
-use staff::Staff;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:

@@ -3,10 +3,10 @@
 //! The rights are those of docs/policy.md, docs/api.md, docs/pages.md, docs/calls.md and docs/connectors.md. Change a row only
 //! together with the document that grants the right.
 
+use Thing::*;
 use facts::Fact;
 
 use crate::readers::Reader::{self, *};
-use Thing::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Thing {

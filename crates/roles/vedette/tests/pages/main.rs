@@ -16,14 +16,13 @@ mod server;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use serde_json::{Value, json};
-use sip::Name;
-use tempfile::TempDir;
-
 use browser::Browser;
 use phone::{Phone, pidf, tag};
 use ports::free_address;
+use serde_json::{Value, json};
 use server::Server;
+use sip::Name;
+use tempfile::TempDir;
 
 const TOKEN: &str = "the-token-of-the-operator";
 /// A name that does not fit into a column.

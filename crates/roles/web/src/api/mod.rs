@@ -26,14 +26,14 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
+pub use call_state::CallState;
+pub use routes::routes;
 
 use crate::error::ApiError;
 use crate::refusals::Route;
 use crate::server::Peer;
 use crate::service::Service;
 use crate::{metrics, refusals};
-pub use call_state::CallState;
-pub use routes::routes;
 
 pub const REQUEST_TIME: Duration = Duration::from_secs(5);
 /// Lists, rules and calendars have a higher limit.

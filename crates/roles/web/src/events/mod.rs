@@ -18,6 +18,7 @@ use axum::extract::{Query, State as Shared};
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
+use event_id::{EventId, InvalidEventId};
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
 use presence::position::Position;
@@ -28,7 +29,6 @@ use crate::checks::{check_followed, with_plus};
 use crate::error::ApiError;
 use crate::json::PresentityState;
 use crate::service::Service;
-use event_id::{EventId, InvalidEventId};
 
 /// The interval of comments, which show the client and every proxy that the stream works.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);

@@ -20,14 +20,13 @@ mod policy;
 mod presence;
 mod typed;
 
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
-
 pub use cluster::*;
 pub use connectors::*;
 pub use policy::*;
 pub use presence::*;
+use serde::{Deserialize, Serialize};
 pub use typed::whole_in;
+use utoipa::ToSchema;
 
 /// The body of every error.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]

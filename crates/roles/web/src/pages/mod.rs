@@ -40,16 +40,16 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use sha2::{Digest, Sha256};
-
-use crate::api;
-use crate::error::ApiError;
-use crate::service::Service;
 use hub::Hub;
 use selection::{LIST_AGE, Lists};
 pub use session::Sessions;
 use session::unix_now;
+use sha2::{Digest, Sha256};
 use visitor::{Refusal, Visitor};
+
+use crate::api;
+use crate::error::ApiError;
+use crate::service::Service;
 
 /// The longest form, in bytes: the addresses of some hundred extensions.
 const MAX_FORM: usize = 64 * 1024;

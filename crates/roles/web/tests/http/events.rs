@@ -6,7 +6,6 @@ use futures_util::{Stream, StreamExt};
 use http_client::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
-
 use web::Config;
 
 use crate::client::Response;

@@ -14,9 +14,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use body::Fresh;
+pub use groups::GroupMessage;
+use groups::{Groups, Question};
 use placement::PresentityKey;
 use presence::position::Position;
+pub(crate) use rights::EntryId;
+use rights::{Decision, Turns};
 use sip::Instant;
+use stored::{Listed, StoredLists};
 
 use super::watch;
 use super::watchers::ListWatchers;
@@ -24,12 +30,6 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Subscription, SubscriptionId};
-use body::Fresh;
-pub use groups::GroupMessage;
-use groups::{Groups, Question};
-pub(crate) use rights::EntryId;
-use rights::{Decision, Turns};
-use stored::{Listed, StoredLists};
 
 /// The lists that this node notifies, and what it knows of all lists of all groups.
 #[derive(Debug)]

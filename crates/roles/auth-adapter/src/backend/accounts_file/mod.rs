@@ -13,21 +13,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+pub use format::LoadError;
+use format::Loaded;
 use proto::v1::AuthoriseResponse;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::{error, info, warn};
 
-pub use format::LoadError;
-use format::Loaded;
-
 use super::{AccountChange, Backend, Failure};
-use crate::account_rules;
 use crate::accounts::{Accounts, Changed};
-use crate::metrics;
 use crate::request::AuthorisationRequest;
 use crate::response::MAX_ADDRESSES;
+use crate::{account_rules, metrics};
 
 /// The interval of the checks. A change is applied after two of them at most.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

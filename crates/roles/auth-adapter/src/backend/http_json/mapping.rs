@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use placement::PresentityKey;
-use proto::v1::AuthoriseResponse;
+use proto::v1::{AuthoriseResponse, Proof};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -12,7 +12,6 @@ use crate::accounts::{Account, Secret};
 use crate::backend::Failure;
 use crate::request::AuthorisationRequest;
 use crate::response::CheckedResponse;
-use proto::v1::Proof;
 
 /// JSON pointers into the response. At least one for a secret is required.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -35,17 +35,16 @@ use std::time::Duration;
 use http_client::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use http_client::http::{self, Request};
 use http_client::{Bytes, HttpClient, HttpRequest, Method, StatusCode, Timeouts, Uri};
+pub use mapping::{Deny, Mapping};
 use proto::v1::AuthoriseResponse;
 use serde::Deserialize;
 use serde_json::Value;
-use tls::{ExternalTlsFiles, Protocol};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout_at};
-
-pub use mapping::{Deny, Mapping};
 pub use session::Login;
 use session::{Session, Token, without_query};
 use template::{Escape, TOKEN, Template};
+use tls::{ExternalTlsFiles, Protocol};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 use super::{AccountChange, Backend, BadBackend, Failure};
 use crate::account_rules;
