@@ -70,6 +70,7 @@ struct PendingCall {
 #[error("billing does not answer, and there is no cached answer: retry later")]
 pub struct Unavailable;
 
+#[expect(clippy::large_enum_variant, reason = "it is returned once and never stored")]
 enum Lookup {
     Cached(AuthoriseResponse),
     Pending(watch::Receiver<Option<CheckedResponse>>),

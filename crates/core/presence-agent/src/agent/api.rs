@@ -91,8 +91,8 @@ impl Agent {
 
     /// Replies with what a subscription of this user to `presence` would be granted. Both are main addresses.
     fn view(&mut self, ticket: ApiTicket, watcher: &PresentityKey, presentity: &PresentityKey, now: Now) {
-        if let Err(refusal) = self.admit_api() {
-            return self.reply(ticket, refusal);
+        if !self.admit_api(ticket) {
+            return;
         }
         if !context!(self, now).gate.may_reach(watcher.as_str(), presentity.domain()) {
             return self.reply(ticket, ApiReply::Viewed(SubscriptionState::Rejected, None));
@@ -189,14 +189,18 @@ impl Agent {
 
     /// Replies once every command committed before is applied at this replica.
     fn read(&mut self, ticket: ApiTicket) {
-        match self.admit_api() {
-            Ok(()) => self.outbox.propose(Waiting::Api(ticket), Kind::Read(v1::Read {})),
-            Err(refusal) => self.reply(ticket, refusal),
+        if self.admit_api(ticket) {
+            self.outbox.propose(Waiting::Api(ticket), Kind::Read(v1::Read {}));
         }
     }
 
-    pub(super) fn admit_api(&mut self) -> Result<(), ApiReply> {
-        if self.accepts_requests() { Ok(()) } else { Err(self.unavailable()) }
+    /// Returns whether a request of the API may wait. Otherwise replies with the cause.
+    pub(super) fn admit_api(&mut self, ticket: ApiTicket) -> bool {
+        let is_admitted = self.accepts_requests();
+        if !is_admitted {
+            self.reply(ticket, self.unavailable());
+        }
+        is_admitted
     }
 
     fn unavailable(&self) -> ApiReply {

@@ -11,8 +11,8 @@ use crate::requests::responses::Refusal;
 impl Agent {
     /// Replies with the main address of the account with these credentials, or with challenges.
     pub(super) fn log_in(&mut self, ticket: ApiTicket, request: LogIn, now: Now) {
-        if let Err(refusal) = self.admit_api() {
-            return self.reply(ticket, refusal);
+        if !self.admit_api(ticket) {
+            return;
         }
         let claim = match self.authoriser.authenticator.claim_of_program(&request, now) {
             Ok(claim) => claim,

@@ -22,8 +22,8 @@ impl Agent {
     /// Changes a source. With credentials, only if billing accepts them and they belong to the presentity, which the user may know by
     /// another address.
     pub(crate) fn set_source(&mut self, ticket: ApiTicket, mut change: SetSource, now: Now) {
-        if let Err(refusal) = self.admit_api() {
-            return self.reply(ticket, refusal);
+        if !self.admit_api(ticket) {
+            return;
         }
         change.write.deadline.get_or_insert(now.write_deadline());
         // State under an old name is being moved; the client finds the new key when it repeats the request.
@@ -138,17 +138,15 @@ impl Agent {
             _ => Capability::StoredDocuments,
         };
         let deletes = document.is_empty() || matches!(fact, Fact::HistoryDeleted | Fact::EndedSessions);
-        match (self.admit_api(), self.status.shortage.filter(|_| !deletes)) {
-            (Err(refusal), _) => return self.reply(ticket, refusal),
-            _ if !self.shard.level().has(needed) => return self.reply(ticket, ApiReply::NeedsLevel(needed)),
-            _ if fact.is_public() && self.may_be_further_address(&key, now) => {
-                return self.reply(ticket, ApiReply::Unavailable(Cause::Billing));
-            }
-            (_, Some(bound)) => {
-                self.outbox.note_full(bound);
-                return self.reply(ticket, ApiReply::Short(bound));
-            }
-            _ => {}
+        if !self.admit_api(ticket) {
+            return;
+        }
+        if !self.shard.level().has(needed) {
+            return self.reply(ticket, ApiReply::NeedsLevel(needed));
+        }
+        if let Some(bound) = self.status.shortage.filter(|_| !deletes) {
+            self.outbox.note_full(bound);
+            return self.reply(ticket, ApiReply::Short(bound));
         }
 
         if fact == Fact::Rules {

@@ -217,7 +217,7 @@ impl Gate<'_> {
         let state = self.shard.presentity_of(presentity)?;
         let published =
             state.publications.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
-        let observed = state.sources.iter().map(|(_, one)| (&*one.event, one.documented_at, &*one.document));
+        let observed = state.sources.values().map(|one| (&*one.event, one.documented_at, &*one.document));
         let mut reports: Vec<_> =
             published.chain(observed).filter(|(event, ..)| *event == package::DIALOG).collect();
         reports.sort_by_key(|(_, at, _)| std::cmp::Reverse(*at));

@@ -217,7 +217,6 @@ impl Dialog {
     pub fn address(&self) -> PresentityKey {
         let presentity = PresentityKey::restored(self.presentity());
         let further = self
-            .numbers
             .is_by_further_address
             .then(|| PresentityKey::of_uri_in(self.local_party(), presentity.domain()));
         further.flatten().unwrap_or(presentity)

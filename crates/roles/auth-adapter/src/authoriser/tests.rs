@@ -16,6 +16,7 @@ struct Scripted {
 }
 
 #[derive(Clone)]
+#[expect(clippy::large_enum_variant, reason = "a test has few steps")]
 enum Step {
     /// After this many milliseconds.
     CheckedResponse(u64, AuthoriseResponse),

@@ -90,7 +90,10 @@ impl Shell for ManagerShell {
                 self.links.send(next_hop, bytes);
             }
             Output::Reply { ticket, reply } => {
-                drop(self.replies.remove(&ticket).map(|waiting| waiting.send(reply)))
+                if let Some(waiting) = self.replies.remove(&ticket) {
+                    // The caller may have gone.
+                    let _ = waiting.send(reply);
+                }
             }
             // The presentity has another key now. The client gets it when it repeats the request.
             Output::Changed(key) if key.renamed().is_some() && !agent.holds(&key) => {

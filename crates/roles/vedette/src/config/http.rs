@@ -131,7 +131,7 @@ impl Settings {
             }
             Ok(presence_agent::Tenant {
                 name: tenant.name.clone(),
-                domains: tenant.domains.iter().cloned().collect(),
+                domains: tenant.domains.to_vec(),
                 watched_by: tenant.watched_by.iter().cloned().collect(),
             })
         };
