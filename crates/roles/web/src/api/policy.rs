@@ -100,16 +100,20 @@ pub async fn set_list(
         return Err(ApiError::bad_request(format!("{uri} has a name and is not in `entries`"), hint));
     }
     let document = facts::lists::list(&entries, address.domain());
-    // A manager of level 2 would take the XML for a wrong address.
-    if document.starts_with('<') && !service.managers.has_level_3() {
-        let error = "names, and more than 1,000 entries, need level 3, and the upgrade of the cluster is not finished";
-        return Err(ApiError::new(
-            StatusCode::CONFLICT,
-            error,
-            "finish the upgrade with `vedette ctl upgrade finish`",
-        ));
-    }
-    let stored = service.overwrite_document(&caller, &address, Fact::List.name(), document.into()).await?;
+    let is_early = document.starts_with('<') && !service.managers.has_level_3();
+    let stored = match service.overwrite_document(&caller, &address, Fact::List.name(), document.into()).await
+    {
+        // A manager of level 2 takes the XML for a wrong address.
+        Err(error) if is_early && error.reason().contains("<?xml") => {
+            let error = "names, and more than 1,000 entries, need level 3, and the upgrade of the cluster is not finished";
+            return Err(ApiError::new(
+                StatusCode::CONFLICT,
+                error,
+                "finish the upgrade with `vedette ctl upgrade finish`",
+            ));
+        }
+        stored => stored?,
+    };
     written(&address, &stored.document).map(Json)
 }
 
