@@ -212,6 +212,23 @@ fn a_subscription_to_a_number_ends_when_the_number_gets_another_owner() {
 }
 
 #[test]
+fn the_next_owner_asks_billing_about_a_watcher_whose_approval_was_removed() {
+    let mut server = Server::with_digest();
+    server.approval_pending = true;
+    server.store("alice@lab.test", "pres-rules", &rules(&[(&one("bob"), "allow", "")]));
+    let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", "alice", 1, "", PRESENCE));
+    assert!(text(&server.accept(sent)[0]).contains("Subscription-State: active"));
+    server.is_billing_silent = true;
+    server.store("alice@lab.test", "pres-rules", "");
+    server.is_billing_silent = false;
+
+    let mut sent = server.restart(config(false));
+    sent.extend(server.advance(100));
+
+    assert!(text(server.accept(sent).last().unwrap()).contains("Subscription-State: pending"));
+}
+
+#[test]
 fn a_removed_account_loses_its_phones() {
     let mut server = Server::with_digest();
     let register = "REGISTER sip:lab.test SIP/2.0\nVia: SIP/2.0/UDP 10.0.0.7:5062;branch=z9hG4bKr;rport\nMax-Forwards: 70\n\

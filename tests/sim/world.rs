@@ -99,7 +99,7 @@ impl World {
             dispatcher
         };
         let dispatchers = (0..DISPATCHERS).map(dispatcher).collect();
-        // A fifth of the runs start at the feature level of the first release and upgrade while phones are active.
+        // A fifth of the runs start at level 1 and upgrade while phones are active.
         let upgraded_at = if seed.is_multiple_of(5) { rng.between(1, 18_000) } else { 0 };
         let skews: Vec<_> = (0..places).map(|_| skew(&mut rng)).collect();
         let highest = Level::HIGHEST.recorded();
@@ -109,7 +109,7 @@ impl World {
         };
         let nodes = skews.iter().enumerate().map(start).collect();
         (0..NODES).for_each(|node| network.set_running(node, Running::Yes));
-        // Managers of the first release refuse lists.
+        // Managers of level 1 refuse lists.
         let phones = phones(&mut network, seed % 13 == 5 && upgraded_at == 0, &mut rng);
         let watchers = phones.iter().filter(|phone| matches!(phone.script, Script::Watcher(_)));
         let has_rules = seed % 11 == 4;

@@ -1,4 +1,4 @@
-//! The longest steps of an agent with a million held subscriptions, a third of them its own. While a step lasts, the manager
+//! The longest steps of an agent with a million subscriptions, a third of them its own. While a step lasts, the manager
 //! answers nothing else of this group.
 
 #![expect(clippy::disallowed_methods, reason = "the steps are measured")]
@@ -46,14 +46,14 @@ fn main() {
         let presentity = format!("user{}@lab.test", n / WATCHERS_OF_EACH);
         manager.commit(vec![Kind::Subscribe(subscribe(n, &presentity, 1 + n % REPLICAS))]);
     }
-    // The commands of the lab are those of the first release.
+    // The commands of the lab are those of level 1.
     manager.step(Box::new(|agent, _| agent.set_level(2)));
     let upto = Position::last_of(manager.index).0;
     for node in 2..=REPLICAS {
         manager.commit(vec![Kind::Delivered(v1::Delivered { node, upto, ..Default::default() })]);
     }
-    let held = manager.agent.counts().subscriptions;
-    assert_eq!(held as u64, SUBSCRIPTIONS);
+    let count = manager.agent.counts().subscriptions;
+    assert_eq!(count as u64, SUBSCRIPTIONS);
     println!("{SUBSCRIPTIONS} subscriptions: the longest step, and all steps together");
 
     manager.measure("an idle second", |_| {});

@@ -173,10 +173,12 @@ impl Agent {
     /// Returns why an invalid PUBLISH is refused. RFC 3903 section 6 checks the entity-tag before Expires and body.
     fn refused_in_order(&self, publish: PublishRequest) -> Refusal {
         let tag = EntityTag::from(publish.if_match.as_str());
-        let held = self.shard.presentity(&publish.presentity);
-        let held = held.and_then(|held| held.publications.get(&tag));
+        let presentity = self.shard.presentity(&publish.presentity);
+        let publication = presentity.and_then(|presentity| presentity.publications.get(&tag));
         let stamp = self.shard.stamp();
-        let is_good = held.is_some_and(|held| held.event == publish.package.name && stamp < held.expires_at);
+        let is_good = publication.is_some_and(|publication| {
+            publication.event == publish.package.name && stamp < publication.expires_at
+        });
         match publish.flaw {
             Some(flaw) if is_good => flaw,
             _ => Refusal::Command(CommandRefusal::TagUnmatched(TagUnmatched(tag))),

@@ -36,16 +36,16 @@ impl Agent {
         intent: &Intent,
         question: &AuthorisationRequest,
     ) -> Result<(), Refusal> {
-        let most = if self.config.open { 0 } else { self.config.limits.subscriptions_per_source };
+        let max = if self.config.open { 0 } else { self.config.limits.subscriptions_per_source };
         let Intent::Subscribe(subscribe) = intent else { return Ok(()) };
         let begins = subscribe.kind == SubscribeKind::Initial;
         // A trusted peer forwards the subscriptions of many users.
-        if most == 0 || !begins || matches!(question.proof, Proof::Asserted(_)) || self.is_recorded(intent) {
+        if max == 0 || !begins || matches!(question.proof, Proof::Asserted(_)) || self.is_recorded(intent) {
             return Ok(());
         }
         let source = subscribe.flow.map(|flow| SourceNetwork::of(flow.remote.ip()));
-        let held = source.map_or(0, |source| self.shard.subscriptions_from(source));
-        match held < most as usize {
+        let count = source.map_or(0, |source| self.shard.subscriptions_from(source));
+        match count < max as usize {
             true => Ok(()),
             false => Err(Refusal::TooMuch { bound: Bound::SubscriptionsPerSource, after: AFTER }),
         }
@@ -161,25 +161,28 @@ impl Agent {
         if !publish.if_match.is_empty() || publish.expires == 0 {
             return false;
         }
-        let (held, (call, _)) = (self.shard.presentity(&publish.presentity), client.call());
-        !held.into_iter().flat_map(|held| held.publications.iter()).any(|(_, held)| {
-            let is_its = held.source == client.source || held.client.is_some_and(|last| last.call == call);
-            held.event == publish.package.name && is_its
-        })
+        let (presentity, (call, _)) = (self.shard.presentity(&publish.presentity), client.call());
+        !presentity.into_iter().flat_map(|presentity| presentity.publications.iter()).any(
+            |(_, publication)| {
+                let is_its = publication.source == client.source
+                    || publication.client.is_some_and(|last| last.call == call);
+                publication.event == publish.package.name && is_its
+            },
+        )
     }
 
     fn is_new_binding(&self, aor: &PresentityKey, asked: &v1::Binding) -> bool {
-        let held = self.shard.presentity(aor);
+        let presentity = self.shard.presentity(aor);
         let is_its = |instance: &str, contact: &str| match asked.instance.as_str() {
             "" => contact == asked.contact,
             asked => instance == asked,
         };
-        let mut bindings = held.into_iter().flat_map(|held| held.bindings.iter());
-        asked.expires > 0 && !bindings.any(|held| is_its(&held.instance, &held.contact))
+        let mut bindings = presentity.into_iter().flat_map(|presentity| presentity.bindings.iter());
+        asked.expires > 0 && !bindings.any(|binding| is_its(&binding.instance, &binding.contact))
     }
 
     fn has_source(&self, presentity: &PresentityKey, source: &str) -> bool {
-        self.shard.presentity(presentity).is_some_and(|held| held.sources.contains_key(source))
+        self.shard.presentity(presentity).is_some_and(|state| state.sources.contains_key(source))
     }
 }
 

@@ -124,9 +124,9 @@ impl Agent {
     /// through another connection or dispatcher.
     fn is_registered_anew(&self, register: &RegisterRequest, call_id: &str) -> bool {
         let RegisterAction::Bind(removed) = &register.action else { return false };
-        let held = self.shard.presentity(&register.aor);
+        let presentity = self.shard.presentity(&register.aor);
         let is_of_another = |contact: &str| {
-            let mut bindings = held.into_iter().flat_map(|held| held.bindings.iter());
+            let mut bindings = presentity.into_iter().flat_map(|presentity| presentity.bindings.iter());
             bindings.any(|binding| binding.contact == contact && binding.call_id != call_id)
         };
         removed.iter().all(|binding| binding.expires == 0 && is_of_another(&binding.contact))

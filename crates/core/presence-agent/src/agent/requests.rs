@@ -127,7 +127,8 @@ impl Agent {
             |presentity| self.keys.tags.dialog_tag(Slot::of(presentity), &old, request.call_id(), from_tag);
         let tag = checked.to.tag().map(str::to_owned).or_else(|| presentity.as_ref().map(fresh_tag));
         let subscription = tag.and_then(|tag| self.shard.subscription_of(&tag));
-        let is_known = subscription.is_some_and(|held| held.dialog.numbers.request.key == old.key)
+        let is_known = subscription
+            .is_some_and(|subscription| subscription.dialog.numbers.request.key == old.key)
             || presentity.is_some_and(|presentity| self.shard.has_applied(&presentity, old.key));
         if is_known || self.outbox.pending.is_proposed(old.key) { old } else { id }
     }
@@ -232,7 +233,7 @@ impl Agent {
                 self.check_package(subscribe.package)?;
                 let is_plain = subscribe.package.content_types.contains(&subscribe.accept);
                 if !self.shard.level().has(Capability::Packages) && !is_plain {
-                    // Managers of the first release cannot write this form.
+                    // Managers of level 1 cannot write this form.
                     return Err(Refusal::NotAcceptable(subscribe.package.default_type()));
                 }
                 // The sender is authenticated later.
@@ -251,7 +252,7 @@ impl Agent {
         }))
     }
 
-    /// Refuses a package that managers of the first release do not know.
+    /// Refuses a package that managers of level 1 do not know.
     pub(super) fn check_package(&self, package: &Package) -> Result<(), Refusal> {
         let is_known = self.shard.level().has(Capability::Packages) || package.name == package::PRESENCE;
         is_known.then_some(()).ok_or(Refusal::UnknownEvent)
@@ -343,14 +344,14 @@ impl Agent {
         self.outbox.propose_write(Waiting::Commit { client, intent }, command, deadline, self.shard.level());
     }
 
-    /// Returns the account as the dialog has it. The first release recorded names without escapes and telephone
+    /// Returns the account as the dialog has it. Level 1 recorded names without escapes and telephone
     /// numbers without a domain; with another name the request would not match its dialog.
     fn recorded_watcher<'a>(&'a self, subscribe: &SubscribeRequest, account: &'a str) -> &'a str {
-        let held = match subscribe.kind {
+        let subscription = match subscribe.kind {
             SubscribeKind::InDialog => self.shard.subscription_of(&subscribe.local_tag),
             SubscribeKind::Initial | SubscribeKind::Fetch => None,
         };
-        let recorded = held.map_or(account, |held| held.dialog.watcher());
+        let recorded = subscription.map_or(account, |subscription| subscription.dialog.watcher());
         let is_same = || {
             let recorded = PresentityKey::restored(recorded).uri();
             let domain = account.rsplit_once('@').map_or("", |(_, domain)| domain);
@@ -441,7 +442,11 @@ impl Agent {
         now: Now,
     ) {
         let uri = register.aor.uri();
-        let bindings = self.shard.presentity(&register.aor).into_iter().flat_map(|held| held.bindings.iter());
+        let bindings = self
+            .shard
+            .presentity(&register.aor)
+            .into_iter()
+            .flat_map(|presentity| presentity.bindings.iter());
         let gruu = register.gruu.then_some(uri.as_str());
         let to_tag = self.keys.tags.response_tag(client.id.key);
         let bytes = responses::registered(&client.request, &to_tag, bindings, gruu, stamp, now.unix);

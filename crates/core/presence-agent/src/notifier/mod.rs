@@ -330,7 +330,7 @@ impl Notifier {
             self.deliveries.compare_again(id);
         }
         // Rules may have changed while no manager applied them.
-        self.apply_rules(cx, id, false);
+        self.apply_rules(cx, id, may_be_due);
     }
 
     pub fn wake_watchers(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {

@@ -143,7 +143,7 @@ impl Session {
     /// Waits for a token other than this one.
     pub async fn token_after(&self, token: &Arc<Token>) -> Result<Arc<Token>, Failure> {
         let mut state = self.state.subscribe();
-        let is_other = |state: &State| matches!(state, State::In(held) if !Arc::ptr_eq(held, token));
+        let is_other = |state: &State| matches!(state, State::In(present) if !Arc::ptr_eq(present, token));
         drop(state.wait_for(is_other).await);
         self.token().await
     }
@@ -164,7 +164,7 @@ impl Session {
     /// token.
     pub fn reject(&self, token: &Arc<Token>, account: &PresentityKey) -> bool {
         let mut rejections = self.rejections.lock();
-        if !matches!(&*self.state.borrow(), State::In(held) if Arc::ptr_eq(held, token)) {
+        if !matches!(&*self.state.borrow(), State::In(present) if Arc::ptr_eq(present, token)) {
             return true;
         }
         if *token.is_rejected.borrow() {
