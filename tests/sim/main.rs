@@ -84,6 +84,13 @@ fn run_all(seeds: Range<u64>) -> (Coverage, Vec<u64>) {
 }
 
 #[test]
+fn a_repeated_fetch_of_a_waiting_watcher_is_recorded_once() {
+    for seed in [3_118, 5_133, 6_337] {
+        assert!(world::run(seed, false).broken.is_none(), "seed {seed}");
+    }
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run() {
     let [one, other] = [0, 1].map(|_| world::run(11, false));
 

@@ -53,13 +53,15 @@ impl Shard {
         }
         // The record of a fetch whose watcher waits for approval. Its NOTIFY has been sent.
         let is_fetch = subscribe.is_informed && !subscribe.in_dialog && self.level.has(Capability::Watches);
-        if is_fetch && before.is_some() {
+        if is_fetch && (before.is_some() || state.find_tombstone(&asked).is_some()) {
             return Applied::done();
         }
         let applied = state.subscribe(id, &subscribe, dialog, has_all, moment);
         let after = state.subscriptions.get(&id).cloned();
         self.indexes.subscription_changed(id, before.as_deref(), after.as_deref());
         if is_fetch {
+            // The record of a later fetch may replace this record while copies of the request still arrive.
+            self.add_tombstone(id.slot(), asked, EntityTag::default(), moment);
             self.change_subscription(id, |fetch| fetch.end(Ended::Timeout, moment));
             if !self.keep_waiting(id, moment) {
                 self.drop_subscription(id);
