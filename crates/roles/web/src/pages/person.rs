@@ -2,6 +2,7 @@
 //! others.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use askama::Template;
 use axum::body::Bytes;
@@ -380,13 +381,13 @@ impl StatusChange {
 /// UTC.
 fn until(time: &str, zone: &str, now: u64) -> Option<u64> {
     let (hours, minutes) = time.split_once(':')?;
-    let (hours, minutes): (i64, i64) = (hours.parse().ok()?, minutes.get(..2)?.parse().ok()?);
-    let zone: i64 = zone.parse().ok().filter(|zone: &i64| zone.abs() <= 24 * 60)?;
-    let is_time = (0..24).contains(&hours) && (0..60).contains(&minutes);
+    let number = |text: &str, range: RangeInclusive<i64>| text.parse().ok().filter(|n| range.contains(n));
+    let (hours, minutes) = (number(hours, 0..=23)?, number(minutes.get(..2)?, 0..=59)?);
+    let zone = number(zone, -24 * 60..=24 * 60)?;
     let today = i64::try_from(now % DAY).ok()?;
     let left = ((hours * 60 + minutes + zone) * 60 - today).rem_euclid(DAY as i64);
     // The present minute means tomorrow.
-    is_time.then(|| u64::try_from(left).unwrap_or(0)).map(|left| if left == 0 { DAY } else { left })
+    Some(if left == 0 { DAY } else { left.unsigned_abs() })
 }
 
 pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
@@ -435,6 +436,8 @@ mod tests {
         for (time, zone) in [("", "0"), ("25:00", "0"), ("10:3", "0"), ("10:30", ""), ("10:30", "9999")] {
             assert_eq!(until(time, zone, now), None, "{time} {zone}");
         }
+        assert_eq!(until(&format!("{}:00", i64::MAX), "0", now), None);
+        assert_eq!(until("10:30", &i64::MIN.to_string(), now), None);
     }
 
     #[test]
