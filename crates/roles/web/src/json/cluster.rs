@@ -140,22 +140,9 @@ pub struct MemberSupport {
     pub error: String,
 }
 
-impl From<v1::MembersStatus> for Members {
-    fn from(status: v1::MembersStatus) -> Self {
-        let v1::MembersStatus { members, removed } = status;
-        Members { members: members.into_iter().map(Into::into).collect(), removed }
-    }
-}
-
+from_message!(MembersStatus => Members { removed } lists { members });
 from_message!(MemberStatus => MemberState { node, name, grpc, sip, state, error });
-
-impl From<v1::UpgradeStatus> for UpgradeStatus {
-    fn from(status: v1::UpgradeStatus) -> Self {
-        let v1::UpgradeStatus { level, members, prevented, next } = status;
-        UpgradeStatus { level, next, prevented, members: members.into_iter().map(Into::into).collect() }
-    }
-}
-
+from_message!(UpgradeStatus => UpgradeStatus { level, next, prevented } lists { members });
 from_message!(MemberSupport => MemberSupport { node, name, supports, error });
 
 impl From<v1::NodeStatus> for NodeStatus {
@@ -177,13 +164,7 @@ impl From<v1::NodeStatus> for NodeStatus {
 }
 
 from_message!(Diverged => Diverged { one, other });
-
-impl From<v1::Member> for Member {
-    fn from(member: v1::Member) -> Self {
-        let v1::Member { node, name, grpc, sip, .. } = member;
-        Member { node, name, grpc, sip }
-    }
-}
+from_message!(Member => Member { node, name, grpc, sip });
 
 impl From<v1::GroupStatus> for GroupStatus {
     fn from(status: v1::GroupStatus) -> Self {

@@ -3,12 +3,15 @@
 //! The field names are an interface of other programs: fields are added, never renamed. Their comments are
 //! the descriptions in `openapi.json`.
 
-/// Converts a message of the managers that has the same fields.
+/// Converts a message of the managers that has the same fields. The items of the fields in `lists` are converted too.
 macro_rules! from_message {
-    ($message:ident => $json:ident { $($field:ident),* }) => {
+    ($message:ident => $json:ident { $($field:ident),* } $(lists { $($list:ident),* })?) => {
         impl From<v1::$message> for $json {
-            fn from(v1::$message { $($field),* }: v1::$message) -> Self {
-                $json { $($field),* }
+            fn from(message: v1::$message) -> Self {
+                $json {
+                    $($field: message.$field,)*
+                    $($($list: message.$list.into_iter().map(Into::into).collect(),)*)?
+                }
             }
         }
     };

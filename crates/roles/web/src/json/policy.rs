@@ -126,10 +126,6 @@ pub struct ExplainedSubscription {
     pub is_list: bool,
 }
 
-impl From<v1::ExplainedSubscription> for ExplainedSubscription {
-    fn from(subscription: v1::ExplainedSubscription) -> Self {
-        let v1::ExplainedSubscription { state, owner_name, expires, call_id, last_notify, is_list, .. } =
-            subscription;
-        ExplainedSubscription { state, owner_name, expires, call_id, last_notify, is_list }
-    }
-}
+from_message!(ExplainedSubscription => ExplainedSubscription {
+    state, owner_name, expires, call_id, last_notify, is_list
+});

@@ -231,15 +231,9 @@ impl From<v1::PresentityState> for PresentityState {
 
 from_message!(Watcher => Watcher { watcher, event, state, expires, owner, owner_name, call_id, tenant });
 from_message!(Follower => Follower { program, owner, owner_name });
-
-impl From<v1::Source> for Source {
-    fn from(found: v1::Source) -> Self {
-        let v1::Source { source, event, status, basic, activities, note, contacts, expires, position } =
-            found;
-        let contacts = contacts.into_iter().map(Into::into).collect();
-        Source { source, event, status, basic, activities, note, contacts, expires, position }
-    }
-}
+from_message!(Source => Source {
+    source, event, status, basic, activities, note, expires, position
+} lists { contacts });
 
 impl From<v1::Contact> for Contact {
     fn from(contact: v1::Contact) -> Self {
@@ -250,13 +244,9 @@ impl From<v1::Contact> for Contact {
 impl From<v1::Change> for Change {
     fn from(change: v1::Change) -> Self {
         let v1::Change { position, at, source, what, status, basic, activities, note } = change;
-        Change { position, at: rfc3339(at), source, what, status, basic, activities, note }
+        let at = format!("{:.3}", Timestamp(at).date());
+        Change { position, at, source, what, status, basic, activities, note }
     }
-}
-
-/// Formats milliseconds since 1970. A time beyond the range of the calendar becomes the last one.
-fn rfc3339(milliseconds: u64) -> String {
-    format!("{:.3}", Timestamp(milliseconds).date())
 }
 
 impl Contact {
