@@ -3,8 +3,6 @@
 //! A spreadsheet must not execute text of clients as a formula: a cell that would begin one gets an apostrophe in
 //! front, which marks it as text. Programs that need the exact text request JSON.
 
-use std::borrow::Cow;
-
 use csv::{Terminator, WriterBuilder};
 
 use crate::json::Change;
@@ -22,8 +20,8 @@ pub fn export_head() -> String {
 }
 
 /// Returns rows of an export.
-pub fn export_rows<'a>(changes: impl Iterator<Item = (&'a str, &'a Change)>) -> String {
-    written(changes.map(|(presentity, change)| [vec![presentity.to_owned()], cells(change)].concat()))
+pub fn export_rows(changes: impl Iterator<Item = (String, Change)>) -> String {
+    written(changes.map(|(presentity, change)| [vec![presentity], cells(&change)].concat()))
 }
 
 fn cells(change: &Change) -> Vec<String> {
@@ -34,17 +32,13 @@ fn cells(change: &Change) -> Vec<String> {
 fn written(rows: impl Iterator<Item = Vec<String>>) -> String {
     let mut table = WriterBuilder::new().terminator(Terminator::CRLF).from_writer(Vec::new());
     for row in rows {
-        let cells = row.iter().map(|cell| text_cell(cell));
-        table.write_record(cells.map(|cell| cell.as_bytes().to_vec())).expect("a Vec takes all bytes");
+        table.write_record(row.into_iter().map(text_cell)).expect("a Vec takes all bytes");
     }
     String::from_utf8(table.into_inner().expect("a Vec takes all bytes")).expect("the cells are UTF-8")
 }
 
-fn text_cell(cell: &str) -> Cow<'_, str> {
-    match cell.starts_with(['=', '+', '-', '@', '\t', '\r']) {
-        true => format!("'{cell}").into(),
-        false => cell.into(),
-    }
+fn text_cell(cell: String) -> String {
+    if cell.starts_with(['=', '+', '-', '@', '\t', '\r']) { format!("'{cell}") } else { cell }
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::error::ApiError;
 use crate::json::{Change, History, whole_in};
 
 const CSV: &str = "text/csv; charset=utf-8; header=present";
-const NDJSON: &str = "application/x-ndjson";
+pub const NDJSON: &str = "application/x-ndjson";
 /// The default name of a downloaded export.
 const CSV_FILE: &str = "attachment; filename=\"history.csv\"";
 /// The maximum of changes in an answer about a presentity, and their number without a range.
@@ -78,10 +78,10 @@ enum ExportFormat {
 
 /// A line of an export.
 #[derive(Serialize)]
-struct ExportedChange<'a> {
-    presentity: &'a str,
+struct ExportedChange {
+    presentity: String,
     #[serde(flatten)]
-    change: &'a Change,
+    change: Change,
 }
 
 pub async fn history(
@@ -101,13 +101,8 @@ pub async fn history(
     })?;
     let to = end(to.as_deref())?;
     let limit = match limit.as_deref().map(whole_in) {
-        None => {
-            if has_range {
-                MAX_CHANGES
-            } else {
-                LATEST
-            }
-        }
+        None if has_range => MAX_CHANGES,
+        None => LATEST,
         Some(Some(limit @ 1..)) => u32::try_from(limit).unwrap_or(u32::MAX).min(MAX_CHANGES),
         Some(_) => {
             let hint = format!("write a number from 1 to {MAX_CHANGES}");
@@ -122,8 +117,8 @@ pub async fn history(
     changes.drain(..changes.len().saturating_sub(limit as usize));
     Ok(match format {
         Format::Json => Json(History { presentity: presentity.uri(), changes }).into_response(),
-        Format::Ndjson => typed(NDJSON, lines(&changes)),
-        Format::Csv => typed(CSV, csv::table(&changes)),
+        Format::Ndjson => ([(header::CONTENT_TYPE, NDJSON)], lines(changes.iter())).into_response(),
+        Format::Csv => ([(header::CONTENT_TYPE, CSV)], csv::table(&changes)).into_response(),
     })
 }
 
@@ -144,10 +139,7 @@ pub async fn export(
 ) -> Result<Response, ApiError> {
     let hint = "there are `domain=`, `format=csv` or `ndjson`, `from=` and `to=` with times";
     let ExportQuery { format, domain, from, to } = parameters(query, hint)?;
-    let from = match from.as_deref() {
-        None => 0,
-        Some(text) => time(text, DayEdge::Begin).ok_or_else(|| no_time("from"))?,
-    };
+    let from = from.map_or(Some(0), |text| time(&text, DayEdge::Begin)).ok_or_else(|| no_time("from"))?;
     let to = end(to.as_deref())?;
     let pieces = service.export(&caller, domain.as_deref(), from, to).await?;
     let (media_type, head) = match format {
@@ -167,14 +159,10 @@ pub async fn export(
 fn exported(piece: v1::ExportPiece, format: ExportFormat) -> String {
     let changes = piece.changes.into_iter();
     let changes = changes.map(|change| (change.presentity, Change::from(change.change.unwrap_or_default())));
-    let changes: Vec<_> = changes.collect();
-    let rows = changes.iter().map(|(presentity, change)| (presentity.as_str(), change));
     match format {
-        ExportFormat::Csv => csv::export_rows(rows),
+        ExportFormat::Csv => csv::export_rows(changes),
         ExportFormat::Ndjson => {
-            let line =
-                |(presentity, change)| serde_json::to_string(&ExportedChange { presentity, change }).ok();
-            rows.filter_map(line).map(|line| line + "\n").collect()
+            lines(changes.map(|(presentity, change)| ExportedChange { presentity, change }))
         }
     }
 }
@@ -189,12 +177,9 @@ fn no_time(parameter: &str) -> ApiError {
     ApiError::bad_request(format!("`{parameter}` is not a time"), hint)
 }
 
-fn typed(media_type: &'static str, text: String) -> Response {
-    ([(header::CONTENT_TYPE, media_type)], text).into_response()
-}
-
-fn lines(changes: &[Change]) -> String {
-    changes.iter().filter_map(|change| serde_json::to_string(change).ok()).map(|line| line + "\n").collect()
+/// Writes a line of JSON for each item.
+fn lines(items: impl Iterator<Item = impl Serialize>) -> String {
+    items.filter_map(|item| serde_json::to_string(&item).ok()).map(|line| line + "\n").collect()
 }
 
 /// The start of the range.

@@ -3,12 +3,12 @@
 use facts::Fact;
 use serde_json::json;
 
+use super::history::NDJSON;
 use super::{CallState, calendars, calls, cluster, connectors, history, policy, presence, rules};
 use crate::events;
 use crate::json::{self as types, Object};
 use crate::openapi::{self, Route, TEXT};
 
-const NDJSON: &str = "application/x-ndjson";
 const CSV: &str = "text/csv";
 
 pub fn routes(call_state: CallState) -> Vec<Route> {
