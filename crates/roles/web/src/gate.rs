@@ -99,11 +99,18 @@ impl Service {
     }
 
     /// Refuses to make a list of an account's address, because its watchers would get the list instead of the user.
-    pub async fn check_no_account(&self, address: &PresentityKey) -> Result<(), ApiError> {
-        match self.readers.resolve(RequestKind::Write, address).await?.is_account {
-            true => Err(account_is_no_list(address)),
-            false => Ok(()),
+    pub async fn check_no_account(&self, caller: &Caller, address: &PresentityKey) -> Result<(), ApiError> {
+        // A user's rights cover only the user, also where billing knows no accounts.
+        let is_user = matches!(caller.rights, Some(Rights::User(_)));
+        if is_user || self.readers.resolve(RequestKind::Write, address).await?.is_account {
+            let error = format!("{} is the address of a user, so it cannot be a list", address.uri());
+            return Err(ApiError::new(
+                StatusCode::CONFLICT,
+                error,
+                "give the list an address that no account has",
+            ));
         }
+        Ok(())
     }
 
     async fn owners(
@@ -123,9 +130,4 @@ impl Operation {
     fn kind(self) -> RequestKind {
         if self == Operation::Write { RequestKind::Write } else { RequestKind::Read }
     }
-}
-
-pub fn account_is_no_list(address: &PresentityKey) -> ApiError {
-    let error = format!("{} is the address of a user, so it cannot be a list", address.uri());
-    ApiError::new(StatusCode::CONFLICT, error, "give the list an address that no account has")
 }

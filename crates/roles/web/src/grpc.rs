@@ -25,6 +25,7 @@ use tonic::{Code, Request, Response, Status};
 use crate::api::{MAX_BODY, REQUEST_TIME};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::gate::Operation;
 use crate::service::Service;
 use crate::{metrics, refusals};
 
@@ -160,7 +161,9 @@ impl Presence for Grpc {
 
     async fn get_document(&self, request: Request<GetDocumentRequest>) -> Answer<Document> {
         self.answer("GetDocument", request, async |caller, message| {
-            self.0.document(&caller, &self.0.owner(&message.presentity)?, &message.name).await
+            let owner =
+                self.0.admit(Operation::ReadPrivate, &caller, &self.0.owner(&message.presentity)?).await?;
+            self.0.named_document(&owner, &message.name).await
         })
         .await
     }

@@ -22,7 +22,7 @@ use crate::caller::{Access, Caller};
 use crate::checks::{check_note, check_publication, check_source, presentity};
 use crate::error::{ApiError, LEVEL, cause};
 use crate::events::follower::Follower;
-use crate::gate::{Grant, Operation, account_is_no_list};
+use crate::gate::{Grant, Operation};
 use crate::managers::{ManagerClients, Managers};
 use crate::readers::Readers;
 use crate::rights::Rights;
@@ -254,14 +254,18 @@ impl Service {
         &self,
         caller: &Caller,
         owner: &PresentityKey,
-        name: &str,
+        fact: Fact,
     ) -> Result<v1::Document, ApiError> {
-        let owner = &self.admit(Operation::ReadPrivate, caller, owner).await?;
-        self.stored_document(owner, name).await
+        self.stored_document(&self.admit(Operation::ReadPrivate, caller, owner).await?, fact).await
     }
 
     /// Returns such a document to a caller whose rights were checked.
-    pub async fn stored_document(&self, owner: &PresentityKey, name: &str) -> Result<v1::Document, ApiError> {
+    pub async fn stored_document(&self, owner: &PresentityKey, fact: Fact) -> Result<v1::Document, ApiError> {
+        self.named_document(owner, fact.name()).await
+    }
+
+    /// As [`Self::stored_document`], for a name from a client. The managers decide which names exist.
+    pub async fn named_document(&self, owner: &PresentityKey, name: &str) -> Result<v1::Document, ApiError> {
         let request = v1::GetDocumentRequest { presentity: address(owner), name: name.to_owned() };
         Ok(self.managers.read(async |manager| manager.presence().get_document(request.clone()).await).await?)
     }
@@ -278,32 +282,30 @@ impl Service {
     }
 
     /// Changes such a document. `change` makes the new one from the present one, again if another change came between.
-    pub async fn change_document<T, E: From<ApiError>>(
+    pub async fn change_document<E: From<ApiError>>(
         &self,
         caller: &Caller,
         owner: &PresentityKey,
-        name: &str,
-        mut change: impl FnMut(&v1::Document) -> Result<(Bytes, T), E>,
-    ) -> Result<(v1::Document, T), E> {
+        fact: Fact,
+        mut change: impl FnMut(&v1::Document) -> Result<Bytes, E>,
+    ) -> Result<v1::Document, E> {
         let owner = &self.admit(Operation::Write, caller, owner).await?;
-        let mut present = self.stored_document(owner, name).await?;
+        let mut present = self.stored_document(owner, fact).await?;
         for _ in 0..CHANGE_ATTEMPTS {
-            let (document, result) = change(&present)?;
-            let replaces = present.position;
             let request = v1::SetDocumentRequest {
                 presentity: address(owner),
-                name: name.to_owned(),
-                document,
-                replaces: replaces.clone(),
+                name: fact.name().to_owned(),
+                document: change(&present)?,
+                replaces: present.position.clone(),
             };
             let refusal = match self.store(caller, owner, request).await? {
-                Ok(document) => return Ok((document, result)),
+                Ok(document) => return Ok(document),
                 Err(status) if status.code() == Code::FailedPrecondition && cause(&status) != LEVEL => status,
                 Err(status) => return Err(ApiError::from(status).into()),
             };
-            present = self.stored_document(owner, name).await?;
+            let replaced = std::mem::replace(&mut present, self.stored_document(owner, fact).await?);
             // A limit is refused with the same code as a changed document.
-            if present.position == replaces {
+            if present.position == replaced.position {
                 return Err(ApiError::from(refusal).into());
             }
         }
@@ -315,11 +317,10 @@ impl Service {
         &self,
         caller: &Caller,
         owner: &PresentityKey,
-        name: &str,
+        fact: Fact,
         document: Bytes,
     ) -> Result<v1::Document, ApiError> {
-        let change = |_: &_| Ok::<_, ApiError>((document.clone(), ()));
-        Ok(self.change_document(caller, owner, name, change).await?.0)
+        self.change_document(caller, owner, fact, |_| Ok(document.clone())).await
     }
 
     /// Explains why a watcher sees of a presentity what it sees.
@@ -445,11 +446,7 @@ impl Service {
         request: v1::SetDocumentRequest,
     ) -> Result<Result<v1::Document, Status>, ApiError> {
         if request.name == Fact::List.name() && !request.document.is_empty() {
-            // A user's rights cover only the user, also where billing knows no accounts.
-            if matches!(caller.rights, Some(Rights::User(_))) {
-                return Err(account_is_no_list(owner));
-            }
-            self.check_no_account(owner).await?;
+            self.check_no_account(caller, owner).await?;
         }
         let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
         Ok(self.managers.write(async |manager| manager.presence().set_document(request.clone()).await).await)
@@ -472,6 +469,6 @@ fn user_in(domain: &str, text: &str, example: &str) -> Result<PresentityKey, Api
 }
 
 /// Returns an address, or a domain as `@example.com`.
-fn address(owner: &PresentityKey) -> String {
+pub fn address(owner: &PresentityKey) -> String {
     if owner.is_domain() { owner.to_string() } else { owner.uri() }
 }

@@ -124,7 +124,7 @@ type Lists = [Bytes; 2];
 
 impl Exchange<'_> {
     async fn read(&self) -> Result<Response, Failure> {
-        let stored = self.service.document(self.caller, self.owner, self.fact.name()).await?;
+        let stored = self.service.document(self.caller, self.owner, self.fact).await?;
         let document = Stored::parse(&stored.document).existing(self.target)?;
         respond(document, &entity_tag(&stored), self.target, self.headers)
     }
@@ -143,18 +143,19 @@ impl Exchange<'_> {
         if self.fact == Fact::RlsServices && body.is_some() {
             self.check_new_services(body, owner).await?;
         }
+        let mut status = StatusCode::OK;
         let change = |present: &v1::Document| {
-            let (document, status) = self.changed(present, body)?;
+            let document;
+            (document, status) = self.changed(present, body)?;
             let stored = Stored { document: &document, name: Some(self.target.document.clone()) };
             let stored = Bytes::from(stored.to_bytes());
             // A removal is never refused because of what remains.
             if body.is_some() {
                 self.check(&stored, lists.as_ref(), owner)?;
             }
-            Ok::<_, Failure>((stored, status))
+            Ok::<_, Failure>(stored)
         };
-        let (stored, status) =
-            self.service.change_document(self.caller, self.owner, self.fact.name(), change).await?;
+        let stored = self.service.change_document(self.caller, self.owner, self.fact, change).await?;
         if lists.is_some() {
             // The task outlives a request that times out, because the document is stored already.
             let task = finish_own_lists(self.service.clone(), self.caller.clone(), user);
@@ -198,14 +199,13 @@ impl Exchange<'_> {
     /// Refuses a new service at the address of another user or of a list for everybody (RFC 4826 section 4.4.5). OMA clients use
     /// their own address with a parameter.
     async fn check_new_services(&self, body: Option<&[u8]>, owner: &Owner<'_>) -> Result<(), Failure> {
-        let present = self.service.document(self.caller, self.owner, self.fact.name()).await?;
+        let present = self.service.document(self.caller, self.owner, self.fact).await?;
         let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
             .map(|services| facts::lists::service_addresses(services, owner));
         for address in new.difference(&old).filter(|address| address.domain() == owner.key.domain()) {
             let user =
                 self.service.readers.resolve(RequestKind::Write, address).await.map_err(ApiError::from)?;
-            let is_list =
-                !self.service.stored_document(address, Fact::List.name()).await?.document.is_empty();
+            let is_list = !self.service.stored_document(address, Fact::List).await?.document.is_empty();
             if is_list || user.is_account && user.main != *owner.key {
                 return Err(Refusal::NotUnique {
                     path: "rls-services/service/@uri".to_owned(),
@@ -240,7 +240,7 @@ async fn finish_own_lists(
 async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) -> Result<(), Failure> {
     let owner = user.key;
     let store = async |document: String| {
-        service.overwrite_document(caller, owner, Fact::OwnLists.name(), document.into()).await
+        service.overwrite_document(caller, owner, Fact::OwnLists, document.into()).await
     };
     let mut used = lists(service, caller, owner).await?;
     loop {
@@ -259,7 +259,7 @@ async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) 
 }
 
 async fn lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Result<Lists, ApiError> {
-    let read = async |fact: Fact| service.document(caller, owner, fact.name()).await;
+    let read = async |fact: Fact| service.document(caller, owner, fact).await;
     Ok([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document])
 }
 

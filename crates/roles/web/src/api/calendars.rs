@@ -15,8 +15,6 @@ use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, flag, para
 use crate::caller::Caller;
 use crate::error::ApiError;
 
-const CALENDAR: &str = Fact::Calendar.name();
-
 /// What a calendar file does not say.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -48,7 +46,7 @@ pub struct Stored {
 }
 
 pub async fn calendar(service: Shared, caller: Caller, Presentity(owner): Presentity) -> Reply<UserCalendar> {
-    let stored = service.document(&caller, &owner, CALENDAR).await?;
+    let stored = service.document(&caller, &owner, Fact::Calendar).await?;
     if stored.document.is_empty() {
         let error = format!("{} has no calendar", owner.uri());
         return Err(ApiError::new(StatusCode::NOT_FOUND, error, "`PUT /v1/calendars/{uri}` sets one"));
@@ -78,7 +76,7 @@ pub async fn set_calendar(
         }
     };
     let document = calendar.document();
-    let stored = service.overwrite_document(&caller, &owner, CALENDAR, document.into()).await?;
+    let stored = service.overwrite_document(&caller, &owner, Fact::Calendar, document.into()).await?;
     Ok(Json(Stored { calendar: read(&stored.document)?, passed_over }))
 }
 
@@ -87,7 +85,7 @@ pub async fn remove_calendar(
     caller: Caller,
     Presentity(owner): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &owner, CALENDAR, Bytes::new()).await?;
+    service.overwrite_document(&caller, &owner, Fact::Calendar, Bytes::new()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

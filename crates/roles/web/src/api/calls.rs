@@ -16,8 +16,6 @@ use crate::checks::with_plus;
 use crate::error::ApiError;
 use crate::json;
 
-pub const RULES: &str = Fact::CallRules.name();
-
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct Call {
@@ -35,7 +33,7 @@ pub async fn decide(service: Shared, client: Caller, query: Parameters<Call>) ->
 }
 
 pub async fn rules(service: Shared, caller: Caller, Presentity(owner): Presentity) -> Reply<Value> {
-    written(&service.document(&caller, &owner, RULES).await?.document)
+    written(&service.document(&caller, &owner, Fact::CallRules).await?.document)
 }
 
 pub async fn set_rules(
@@ -46,7 +44,7 @@ pub async fn set_rules(
 ) -> Reply<Value> {
     let hint = r#"send {"forward": {"default": {"busy": "201", "no_answer": "201"}}}"#;
     let rules = checked(&body::<Value>(sent, hint)?, &owner)?;
-    let stored = service.overwrite_document(&caller, &owner, RULES, rules.to_json().into()).await?;
+    let stored = service.overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into()).await?;
     written(&stored.document)
 }
 
@@ -55,7 +53,7 @@ pub async fn remove_rules(
     caller: Caller,
     Presentity(owner): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &owner, RULES, Bytes::new()).await?;
+    service.overwrite_document(&caller, &owner, Fact::CallRules, Bytes::new()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -66,7 +66,7 @@ pub async fn list(
     query: Parameters<ListQuery>,
 ) -> Reply<json::List> {
     let ListQuery { names } = parameters(query, "there is `names=true`")?;
-    let found = service.document(&caller, &address, Fact::List.name()).await?;
+    let found = service.document(&caller, &address, Fact::List).await?;
     if found.document.is_empty() {
         let hint = "`PUT /v1/lists/{uri}` makes one";
         return Err(ApiError::new(StatusCode::NOT_FOUND, format!("{} is no list", address.uri()), hint));
@@ -101,8 +101,7 @@ pub async fn set_list(
     }
     let document = facts::lists::list(&entries, address.domain());
     let is_early = document.starts_with('<') && !service.managers.has_level_3();
-    let stored = match service.overwrite_document(&caller, &address, Fact::List.name(), document.into()).await
-    {
+    let stored = match service.overwrite_document(&caller, &address, Fact::List, document.into()).await {
         // A manager of level 2 takes the XML for a wrong address.
         Err(error) if is_early && error.reason().contains("<?xml") => {
             let error = "names, and more than 1,000 entries, need level 3, and the upgrade of the cluster is not finished";
@@ -122,7 +121,7 @@ pub async fn remove_list(
     caller: Caller,
     Presentity(address): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &address, Fact::List.name(), Bytes::new()).await?;
+    service.overwrite_document(&caller, &address, Fact::List, Bytes::new()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

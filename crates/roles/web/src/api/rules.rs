@@ -19,7 +19,7 @@ use super::input::{Reply, Segments, Sent, Shared, body};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::json;
-use crate::service::Service;
+use crate::service::{self, Service};
 
 const EVERYTHING: &str = "everything";
 /// Whether the presentity can be reached, and how.
@@ -28,7 +28,7 @@ const LOCATION: &str = "location";
 
 pub async fn rules(service: Shared, caller: Caller, Segments(owner): Segments<String>) -> Reply<json::Rules> {
     let owner = service.owner(&owner)?;
-    let stored = service.document(&caller, &owner, Fact::Rules.name()).await?;
+    let stored = service.document(&caller, &owner, Fact::Rules).await?;
     Ok(Json(listed(&owner, &parsed(&stored.document)?)))
 }
 
@@ -77,15 +77,17 @@ pub async fn change(
     owner: &PresentityKey,
     edit: impl Fn(&Ruleset) -> Result<Ruleset, ApiError>,
 ) -> Result<Ruleset, ApiError> {
+    let mut rules = Ruleset::default();
     let change = |present: &proto::v1::Document| {
-        let rules = edit(&parsed(&present.document)?)?;
+        rules = edit(&parsed(&present.document)?)?;
         // The document of a client stays without rules too: without it every watcher would see everything.
         let is_needed = rules.is_from_client() || !rules.rules().is_empty();
         let document = if is_needed { rules.document() } else { String::new() };
         let stored = Stored { document: document.as_bytes(), ..Stored::parse(&present.document) };
-        Ok::<_, ApiError>((Bytes::from(stored.to_bytes()), rules))
+        Ok::<_, ApiError>(Bytes::from(stored.to_bytes()))
     };
-    Ok(service.change_document(caller, owner, Fact::Rules.name(), change).await?.1)
+    service.change_document(caller, owner, Fact::Rules, change).await?;
+    Ok(rules)
 }
 
 pub fn parsed(document: &[u8]) -> Result<Ruleset, ApiError> {
@@ -111,9 +113,8 @@ pub fn refused(bad: BadDocument) -> ApiError {
 }
 
 fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
-    let address = if owner.is_domain() { owner.to_string() } else { owner.uri() };
     json::Rules {
-        owner: address,
+        owner: service::address(owner),
         from_client: rules.is_from_client(),
         rules: rules.rules().iter().map(written).collect(),
     }

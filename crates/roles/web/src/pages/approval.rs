@@ -20,7 +20,7 @@ pub async fn named(
     caller: &Caller,
     owner: &PresentityKey,
 ) -> Result<Vec<(PresentityKey, Handling)>, ApiError> {
-    let stored = service.document(caller, owner, Fact::Rules.name()).await?;
+    let stored = service.document(caller, owner, Fact::Rules).await?;
     let mut named = BTreeMap::new();
     for (uri, handling) in parsed(&stored.document)?.handlings_by_name() {
         if let Some(watcher) = PresentityKey::of(uri) {
@@ -39,7 +39,7 @@ pub async fn set(
     approval: Approval,
 ) -> Result<(), ApiError> {
     let domain = PresentityKey::of_domain(owner.domain());
-    let defaults = parsed(&service.stored_document(&domain, Fact::Rules.name()).await?.document)?;
+    let defaults = parsed(&service.stored_document(&domain, Fact::Rules).await?.document)?;
     let now = Timestamp(jiff::Timestamp::now().as_millisecond().unsigned_abs());
     let user = service.readers.resolve(RequestKind::Write, watcher).await?;
     let others: Vec<_> =

@@ -5,6 +5,7 @@
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
+use facts::Fact;
 use placement::PresentityKey;
 use presence::status::Status;
 use proto::v1;
@@ -14,7 +15,7 @@ use super::Shared;
 use super::person::{back, owner, refused};
 use super::view::{CHOICES, label};
 use super::visitor::{Answer, Fields, Visitor, see_other};
-use crate::api::calls::{RULES, checked};
+use crate::api::calls::checked;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::service::Service;
@@ -50,7 +51,7 @@ pub async fn read(
     caller: &Caller,
     who: &PresentityKey,
 ) -> Result<Vec<Forwards>, ApiError> {
-    Ok(listed(&parsed(&service.document(caller, who, RULES).await?)))
+    Ok(listed(&parsed(&service.document(caller, who, Fact::CallRules).await?)))
 }
 
 /// Shows a refused form again.
@@ -104,9 +105,9 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let change = |stored: &v1::Document| {
         let rules = changed(parsed(stored), &fields);
         let document = checked(&rules, &who)?.to_json();
-        Ok::<_, ApiError>((Bytes::from(if document == "{}" { String::new() } else { document }), ()))
+        Ok::<_, ApiError>(Bytes::from(if document == "{}" { String::new() } else { document }))
     };
-    match pages.service.change_document(caller, &who, RULES, change).await {
+    match pages.service.change_document(caller, &who, Fact::CallRules, change).await {
         Ok(_) => Ok(see_other(&back(caller, &who, "forwards"))),
         Err(error) if error.status() == StatusCode::BAD_REQUEST => {
             refused(&pages, &visitor, &who, fields, error).await

@@ -217,9 +217,9 @@ async fn change_list(
             true => resource_lists::write(&entries.into_values().collect::<Vec<_>>()),
             false => entries.keys().map(PresentityKey::as_str).collect::<Vec<_>>().join(" "),
         };
-        Ok((Bytes::from(document), ()))
+        Ok(Bytes::from(document))
     };
-    pages.service.change_document(caller, &list, Fact::List.name(), changed).await?;
+    pages.service.change_document(caller, &list, Fact::List, changed).await?;
     pages.lists.forget(&list);
     Ok(())
 }

@@ -65,7 +65,7 @@ impl Selection {
             .map(|address| pages.service.user_for(caller, address))
             .collect::<Result<Vec<_>, _>>()?;
         if let Some(Rights::User(user)) = &caller.rights {
-            let lists = pages.service.document(caller, user, Fact::OwnLists.name()).await?.document;
+            let lists = pages.service.document(caller, user, Fact::OwnLists).await?.document;
             for list in parse_own(&lists).map_err(unreadable)? {
                 let address = PresentityKey::restored(&list.address);
                 let is_named =
@@ -229,7 +229,7 @@ impl Pages {
         }
         let read = async {
             self.service.count(RequestKind::Read, caller)?;
-            let document = self.service.stored_document(address, Fact::List.name()).await?.document;
+            let document = self.service.stored_document(address, Fact::List).await?.document;
             let entries = parse_stored(&document).map_err(unreadable)?;
             let entries: Arc<[_]> = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
             Ok(Some(entries).filter(|entries| !entries.is_empty()))
