@@ -4,6 +4,7 @@
 //! is refused, and a valid one limits the request to its rights, also where none is needed.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -54,25 +55,26 @@ impl Access {
         throttle: &Throttle,
     ) -> Result<Caller, ApiError> {
         // Without configured tokens the header is ignored. Where one is needed, the error says that there are none.
-        let Some(authorization) = headers.get(header::AUTHORIZATION).filter(|_| !self.tokens.is_empty())
-        else {
+        if self.tokens.is_empty() || !headers.contains_key(header::AUTHORIZATION) {
             return Ok(guest);
-        };
-        let presented = authorization.to_str().ok().and_then(bearer);
-        match presented.and_then(|presented| self.tokens.find(presented)) {
-            Some((id, rights)) => Ok(Caller { rights: Some(rights.clone()), token: Some(id), ..guest }),
-            None => {
-                throttle.wrong_token(guest.ip())?;
-                refused("token");
-                Err(ApiError::unauthorized("this is not a token of this server"))
-            }
         }
+        self.identify_by(bearer(headers).unwrap_or_default(), guest, throttle)
+    }
+
+    /// Identifies the holder of a token. Counts and refuses a wrong token.
+    pub fn identify_by(&self, token: &str, guest: Caller, throttle: &Throttle) -> Result<Caller, ApiError> {
+        // An empty token is wrong also if its hash is configured.
+        let Some((id, rights)) = self.tokens.find(token).filter(|_| !token.is_empty()) else {
+            throttle.wrong_token(guest.ip())?;
+            refused("token");
+            return Err(ApiError::unauthorized("this is not a token of this server"));
+        };
+        Ok(Caller { rights: Some(rights.clone()), token: Some(id), ..guest })
     }
 
     /// Returns whether the headers have a valid token, without counting a wrong token.
     pub fn has_token(&self, headers: &HeaderMap) -> bool {
-        let presented = headers.get(header::AUTHORIZATION).and_then(|value| bearer(value.to_str().ok()?));
-        presented.is_some_and(|presented| self.tokens.find(presented).is_some())
+        bearer(headers).is_some_and(|token| self.tokens.find(token).is_some())
     }
 
     /// Returns whether the client may read without a token.
@@ -175,13 +177,10 @@ impl Caller {
     }
 }
 
-impl FromRequestParts<std::sync::Arc<Service>> for Caller {
+impl FromRequestParts<Arc<Service>> for Caller {
     type Rejection = ApiError;
 
-    async fn from_request_parts(
-        parts: &mut Parts,
-        service: &std::sync::Arc<Service>,
-    ) -> Result<Caller, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Caller, ApiError> {
         service.identify(&parts.headers, Caller::guest(&parts.extensions)?)
     }
 }
@@ -192,8 +191,8 @@ pub fn outside(rights: &Rights, error: &str) -> ApiError {
     ApiError::forbidden(error, &format!("it is good for {}", rights.describe()))
 }
 
-fn bearer(authorization: &str) -> Option<&str> {
-    let (scheme, token) = authorization.split_once(' ')?;
+fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 

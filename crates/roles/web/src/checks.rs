@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use axum::http::StatusCode;
 use placement::PresentityKey;
 use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_source_name};
 use proto::v1;
@@ -93,7 +92,7 @@ pub fn check_followed(presentities: usize) -> Result<(), ApiError> {
         _ => {
             let hint = format!("at most {MAX_FOLLOWED} in a stream; open several streams");
             let error = format!("{presentities} presentities are too many for one stream");
-            Err(ApiError::new(StatusCode::BAD_REQUEST, error, hint))
+            Err(ApiError::bad_request(error, hint))
         }
     }
 }

@@ -80,6 +80,11 @@ struct Manager {
 #[derive(Clone)]
 pub struct ManagerClients(Link);
 
+/// The future that a method of a gRPC client returns.
+pub trait Answer<T>: Future<Output = Result<Response<T>, Status>> {}
+
+impl<T, F: Future<Output = Result<Response<T>, Status>>> Answer<T> for F {}
+
 type Link = InterceptedService<Channel, Stamping>;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -129,27 +134,18 @@ impl Managers {
     }
 
     /// Reads from one manager after another until one answers.
-    pub async fn read<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+    pub async fn read<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
         self.call(CallKind::Read, call).await
     }
 
     /// Reads as [`Self::read`] does, for calls that a manager refuses while billing does not answer.
-    pub async fn authorize<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+    pub async fn authorize<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
         self.call(CallKind::Authorize, call).await
     }
 
     /// Writes through one manager after another, with one [`Stamp`] for all attempts. After an attempt with an unknown
     /// result the only error is DEADLINE_EXCEEDED, and it is returned when the write is settled.
-    pub async fn write<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+    pub async fn write<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
         let stamp = Stamp::new(*self.clock.lock());
         let (mut failures, mut is_unknown) = (Failures::default(), false);
         for manager in self.in_turn().iter().take_while(|_| Instant::now() < stamp.deadline) {
@@ -177,18 +173,12 @@ impl Managers {
     }
 
     /// Performs a call about the cluster.
-    pub async fn operate<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+    pub async fn operate<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
         self.call(CallKind::Operate, call).await
     }
 
     /// Calls every serving manager and returns the answers that arrive in time.
-    pub async fn each<T, F>(&self, call: impl Fn(ManagerClients) -> F) -> Vec<T>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+    pub async fn each<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Vec<T> {
         let used = self.used();
         let serving = used.iter().filter(|manager| manager.is_serving());
         let answers = serving.map(|manager| timeout(PROBE_TIMEOUT, call(manager.clients(None))));
@@ -331,10 +321,11 @@ impl Managers {
         addresses.join(", ")
     }
 
-    async fn call<T, F>(&self, kind: CallKind, call: impl Fn(ManagerClients) -> F) -> Result<T, Status>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+    async fn call<T, F: Answer<T>>(
+        &self,
+        kind: CallKind,
+        call: impl Fn(ManagerClients) -> F,
+    ) -> Result<T, Status> {
         let limit = if kind == CallKind::Operate { OPERATE_TIMEOUT } else { READ_TIMEOUT };
         let mut failures = Failures::default();
         for manager in self.in_turn() {

@@ -16,7 +16,7 @@ use proto::v1;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::error::{LEVEL, cause};
+use crate::error::{ApiError, LEVEL, cause};
 use crate::managers::{ManagerClients, Managers};
 use crate::throttle::RequestKind;
 
@@ -71,7 +71,7 @@ impl Readers {
         Readers { managers, owners: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
     }
 
-    pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<Owner, Status> {
+    pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<Owner, ApiError> {
         let itself =
             Owner { main: address.clone(), addresses: Vec::new(), is_account: false, is_denied: false };
         if address.is_domain() {
@@ -95,7 +95,7 @@ impl Readers {
                 Err(status) if matches!(status.code(), Code::Unimplemented | Code::InvalidArgument) => {
                     Ok(itself)
                 }
-                Err(status) => Err(status),
+                Err(status) => Err(status.into()),
             }
         };
         self.owners.get(kind, address, ask).await
@@ -108,7 +108,7 @@ impl Readers {
         id: u128,
         account: Option<&PresentityKey>,
         proof: &Bytes,
-    ) -> Result<bool, Status> {
+    ) -> Result<bool, ApiError> {
         let ask = async {
             let request = v1::CheckSessionRequest { id: id_bytes(id), proof: proof.clone() };
             let ask = async |manager: ManagerClients| manager.readers().check_session(request.clone()).await;
@@ -121,7 +121,7 @@ impl Readers {
                 (Err(status), _) => match status.code() {
                     Code::Unimplemented => Ok(true),
                     Code::Unauthenticated | Code::PermissionDenied => Ok(false),
-                    _ => Err(status),
+                    _ => Err(status.into()),
                 },
             }
         };

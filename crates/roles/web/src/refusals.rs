@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use axum::http::Method;
 use axum::response::Response;
 use tls::LogLimit;
-use tonic::{Code, Status};
+use tonic::Status;
 use tracing::{Level, debug, enabled, info};
 
 /// By client, path or gRPC method, and status.
@@ -42,9 +42,7 @@ pub fn grpc(method: &'static str, client: Option<SocketAddr>, refusal: &Status) 
     let (code, why) = (refusal.code(), refusal.message());
     if enabled!(Level::DEBUG) {
         debug!(method, ?code, why, client = client.map(tracing::field::display), "Refused a gRPC call");
-    } else if code != Code::Ok
-        && LOGGED.admits((client.map(|client| client.ip()), method, format!("{code:?}")))
-    {
+    } else if LOGGED.admits((client.map(|client| client.ip()), method, format!("{code:?}"))) {
         info!(method, ?code, client = client.map(tracing::field::display), "Refused a gRPC call");
     }
 }

@@ -39,7 +39,7 @@ pub struct Service {
     pub closing: CancellationToken,
     pub access: Access,
     pub readers: Readers,
-    throttle: Throttle,
+    pub throttle: Throttle,
     /// A permit for each followed presentity.
     followed: Arc<Semaphore>,
     /// The served domains.
@@ -402,22 +402,8 @@ impl Service {
         Ok(done?)
     }
 
-    /// Checks the digest credentials of a request for something of `owner`. Returns the challenges if there are none, or
-    /// outdated ones.
-    pub async fn log_in(
-        &self,
-        peer: SocketAddr,
-        owner: &PresentityKey,
-        authorization: &str,
-        method: &str,
-    ) -> Result<Result<Caller, Vec<String>>, ApiError> {
-        let found = self.check_digest(peer, owner, authorization, method).await?;
-        Ok(PresentityKey::of(&found.account)
-            .map(|account| Caller::user(peer, account))
-            .ok_or(found.challenges))
-    }
-
-    /// Returns the manager's answer for [`Self::log_in`], with the proof for a session.
+    /// Checks the digest credentials of a request for something of `owner`. The answer has the account and the proof for
+    /// a session, or challenges if the credentials are missing or outdated.
     pub async fn check_digest(
         &self,
         peer: SocketAddr,

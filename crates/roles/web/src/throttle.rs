@@ -129,9 +129,7 @@ impl Throttle {
     }
 
     fn open(&self) -> (MutexGuard<'_, Tables>, Instant) {
-        // A panic cannot leave the counts in an invalid state.
-        let tables = self.tables.lock();
-        (tables, Instant::default() + self.started.elapsed())
+        (self.tables.lock(), Instant::default() + self.started.elapsed())
     }
 }
 

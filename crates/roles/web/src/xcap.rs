@@ -100,13 +100,14 @@ async fn identify(
         return Ok(service.identify(headers, guest)?);
     }
     let log_in =
-        async |authorization| service.log_in(guest.peer, owner, authorization, method.as_str()).await;
-    let caller = match log_in(authorization).await {
+        async |authorization| service.check_digest(guest.peer, owner, authorization, method.as_str()).await;
+    let found = match log_in(authorization).await {
         // Wrong credentials get a new challenge (RFC 9110 section 15.5.2), so that the client asks its user for the password.
         Err(error) if error.status() == StatusCode::FORBIDDEN => log_in("").await?,
-        caller => caller?,
+        found => found?,
     };
-    caller.map_err(Failure::Unauthorized)
+    let account = PresentityKey::of(&found.account).ok_or(Failure::Unauthorized(found.challenges))?;
+    Ok(Caller::user(guest.peer, account))
 }
 
 /// One request for a document of a user.
@@ -137,8 +138,7 @@ impl Exchange<'_> {
             }
             _ => None,
         };
-        let user =
-            self.service.readers.resolve(RequestKind::Write, self.owner).await.map_err(ApiError::from)?;
+        let user = self.service.readers.resolve(RequestKind::Write, self.owner).await?;
         let owner = &Owner { key: &user.main, addresses: &user.addresses };
         if self.fact == Fact::RlsServices && body.is_some() {
             self.check_new_services(body, owner).await?;
@@ -203,15 +203,11 @@ impl Exchange<'_> {
         let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
             .map(|services| facts::lists::service_addresses(services, owner));
         for address in new.difference(&old).filter(|address| address.domain() == owner.key.domain()) {
-            let user =
-                self.service.readers.resolve(RequestKind::Write, address).await.map_err(ApiError::from)?;
+            let user = self.service.readers.resolve(RequestKind::Write, address).await?;
             let is_list = !self.service.stored_document(address, Fact::List).await?.document.is_empty();
             if is_list || user.is_account && user.main != *owner.key {
-                return Err(Refusal::NotUnique {
-                    path: "rls-services/service/@uri".to_owned(),
-                    value: address.uri(),
-                }
-                .into());
+                let path = "rls-services/service/@uri".to_owned();
+                return Err(Refusal::NotUnique { path, value: address.uri() }.into());
             }
         }
         Ok(())

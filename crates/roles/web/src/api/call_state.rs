@@ -5,11 +5,9 @@
 //! these systems send it so; therefore neither URLs nor parameters are logged here, and answers do not quote them.
 //! Watchers do not see the number, unless the operator adds it to the note.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, Request, State as Shared};
+use axum::extract::Query;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use placement::PresentityKey;
@@ -19,6 +17,7 @@ use serde::Deserialize;
 use tonic::Status;
 use utoipa::IntoParams;
 
+use super::input::{Parameters, Shared};
 use crate::checks::with_plus;
 use crate::error::ApiError;
 use crate::json::whole_in;
@@ -79,26 +78,29 @@ struct Call {
 impl CallState {
     pub async fn handle(
         self,
-        service: Shared<Arc<Service>>,
+        service: Shared,
         peer: Peer,
-        query: Result<Query<Question>, QueryRejection>,
-        request: Request,
+        query: Parameters<Question>,
+        method: Method,
     ) -> Response {
-        match self.report(service, peer, query, request).await {
+        match self.report(&service, peer, query, method).await {
             Ok(result) => format!("{result}\n").into_response(),
-            Err(error) => plainly(error),
+            Err(error) => {
+                let text = format!("{error}\n");
+                error.with_body(text)
+            }
         }
     }
 
     async fn report(
         self,
-        Shared(service): Shared<Arc<Service>>,
+        service: &Service,
         peer: Peer,
-        query: Result<Query<Question>, QueryRejection>,
-        request: Request,
+        query: Parameters<Question>,
+        method: Method,
     ) -> Result<&'static str, ApiError> {
         // HEAD changes nothing.
-        if request.method() != Method::GET {
+        if method != Method::GET {
             return Err(ApiError::new(
                 StatusCode::METHOD_NOT_ALLOWED,
                 "only GET is understood",
@@ -184,11 +186,6 @@ fn in_own_words(status: Status) -> Status {
         _ => "the managers refuse this",
     };
     Status::new(status.code(), words)
-}
-
-fn plainly(error: ApiError) -> Response {
-    let text = format!("{error}\n");
-    error.with_body(text)
 }
 
 #[cfg(test)]

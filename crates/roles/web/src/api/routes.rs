@@ -63,7 +63,7 @@ fn of_presence(call_state: CallState) -> Vec<Route> {
             .segment("code", "What was dialled, percent-encoded: `%2A48`, or `%2A485` with the digit.")
             .takes::<types::FeatureCode>(json!({ "account": "alice@vedette.test", "digit": "5" }))
             .returns::<types::Dialled>("The status is set."),
-        Route::new("GET /call_state.htm callState", async move |service, peer, query, request| call_state.handle(service, peer, query, request).await,
+        Route::new("GET /call_state.htm callState", async move |service, peer, query, method| call_state.handle(service, peer, query, method).await,
             "A PBX reports a call: ?domain=&user=&password=&number=\n\
             With a number the user is on the phone; without one, or with an empty one, the call has ended. Watchers do not see the \
             number unless the operator permits it. Answers are one line of text.")

@@ -12,13 +12,12 @@ use sip::digest::{self, Credentials};
 use tracing::info;
 
 use super::session::{LIFETIME, User, removal, unix_now};
-use super::visitor::{
-    Answer, Fields, Frame, Refusal, Visitor, bearer, explained, refusal_page, rendered, see_other,
-};
+use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, explained, refusal_page, rendered, see_other};
 use super::{Pages, Shared};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::rights::Rights;
+use crate::service::Service;
 use crate::throttle::RequestKind;
 use crate::tokens;
 
@@ -129,11 +128,11 @@ fn local(next: &str) -> &str {
 }
 
 fn by_token(pages: &Pages, visitor: &Visitor, token: &str) -> Result<(User, Caller), ApiError> {
-    let caller =
-        pages.service.identify(&bearer(token), Caller { rights: None, token: None, ..visitor.caller })?;
-    if caller.rights.is_none() {
+    let Service { access, throttle, .. } = &*pages.service;
+    if access.tokens.is_empty() {
         return Err(ApiError::no_tokens());
     }
+    let caller = access.identify_by(token, visitor.caller.clone(), throttle)?;
     info!(client = %visitor.caller.ip(), "A browser logged in with a token");
     Ok((User::Token(pages.sessions.fingerprint(&tokens::hash(token))), caller))
 }

@@ -121,16 +121,8 @@ pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> 
             // The table shows the owner of an entry.
             let mut entries = Vec::new();
             for person in &chosen {
-                entries.extend(
-                    pages
-                        .service
-                        .readers
-                        .resolve(RequestKind::Read, person)
-                        .await
-                        .map_err(ApiError::from)?
-                        .all_addresses()
-                        .cloned(),
-                );
+                let owner = pages.service.readers.resolve(RequestKind::Read, person).await?;
+                entries.extend(owner.all_addresses().cloned());
             }
             change_list(&pages, caller, &fields, &[], &[entries, chosen].concat()).await?;
             "list"

@@ -9,7 +9,7 @@ use askama::Template;
 use axum::body::Bytes;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{Method, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use tls::LogLimit;
 use tokio::time::timeout;
@@ -158,7 +158,7 @@ pub async fn lasts(
         (User::Token(_), Some(Rights::User(account))) => (Some(account), Bytes::new()),
         (User::Token(_), _) => (None, Bytes::new()),
     };
-    Ok(service.readers.check_session(kind, session.id, account, &proof).await?)
+    service.readers.check_session(kind, session.id, account, &proof).await
 }
 
 /// Returns the caller of a session; `None` if its token is no longer configured.
@@ -300,11 +300,4 @@ pub fn rendered(page: &impl Template) -> Html<String> {
 /// Redirects after a form, so that reloading the page does not send it again.
 pub fn see_other(path: &str) -> Response {
     Redirect::to(path).into_response()
-}
-
-/// Returns the headers of a log-in with a token, for [`crate::service::Service::identify`].
-pub fn bearer(token: &str) -> HeaderMap {
-    // A character that is invalid in a header is in no token either.
-    let value = format!("Bearer {token}").parse().unwrap_or(header::HeaderValue::from_static("Bearer ?"));
-    [(header::AUTHORIZATION, value)].into_iter().collect()
 }
