@@ -19,7 +19,7 @@ pub async fn named(
     service: &Service,
     caller: &Caller,
     owner: &PresentityKey,
-) -> Result<Vec<(PresentityKey, Handling)>, ApiError> {
+) -> Result<BTreeMap<PresentityKey, Handling>, ApiError> {
     let stored = service.document(caller, owner, Fact::Rules).await?;
     let mut named = BTreeMap::new();
     for (uri, handling) in parsed(&stored.document)?.handlings_by_name() {
@@ -28,7 +28,7 @@ pub async fn named(
             *highest = handling.max(*highest);
         }
     }
-    Ok(named.into_iter().collect())
+    Ok(named)
 }
 
 pub async fn set(

@@ -134,7 +134,7 @@ fn changed(rules: Value, fields: &Fields) -> Value {
     let mut rules = if rules.is_object() { rules } else { json!({}) };
     for Target { field, .. } in listed(&rules).into_iter().flat_map(|forwards| forwards.targets) {
         // Another program may have changed the rules since the page was shown.
-        let (wanted, shown) = (fields.get(&field).trim(), fields.get(&format!("was-{field}")).trim());
+        let (wanted, shown) = (fields.get(&field), fields.get(&format!("was-{field}")));
         let Some((status, cause)) = field.split_once('-').filter(|_| wanted != shown) else { continue };
         let forwards = object(object(&mut rules, "forward"), status);
         match &mut forwards[cause] {

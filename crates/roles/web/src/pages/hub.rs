@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use futures_util::StreamExt;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use placement::PresentityKey;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -57,10 +57,13 @@ pub struct Update {
     pub json: Bytes,
 }
 
+/// Statuses by the places of their people.
+pub type Updates = BTreeMap<usize, Arc<Update>>;
+
 /// What a page has not sent yet, by the place of the person.
 #[derive(Default)]
 struct Inbox {
-    unsent: Mutex<BTreeMap<usize, Arc<Update>>>,
+    unsent: Mutex<Updates>,
     changed: Notify,
 }
 
@@ -92,7 +95,7 @@ impl Hub {
     /// Begins to follow people for a page. The caller has checked its rights.
     pub fn join(self: &Arc<Self>, people: Arc<[PresentityKey]>) -> Result<Joined, ApiError> {
         let (id, inbox) = (self.next_page.fetch_add(1, Ordering::Relaxed), Arc::<Inbox>::default());
-        let mut followed = self.open();
+        let mut followed = self.followed.lock();
         let new = people.iter().filter(|&person| !followed.contains_key(person)).count();
         if followed.len() + new > MAX_PEOPLE {
             return Err(ApiError::busy("this server follows too many people", "use another server"));
@@ -153,7 +156,7 @@ impl Hub {
                 }
             }
         }
-        self.open().remove(&person);
+        self.followed.lock().remove(&person);
     }
 
     async fn owner(&self, address: &PresentityKey) -> Option<PresentityKey> {
@@ -161,8 +164,8 @@ impl Hub {
     }
 
     fn publish(&self, person: &PresentityKey, shown: Shown) {
-        let update = Arc::new(Update::new(shown));
-        let mut followed = self.open();
+        let update = Update::new(shown);
+        let mut followed = self.followed.lock();
         let Some(entry) = followed.get_mut(person) else { return };
         if entry.newest.as_ref().is_some_and(|newest| newest.shown == update.shown) {
             return;
@@ -175,7 +178,7 @@ impl Hub {
 
     /// Removes a person that no page has shown since the last call. Returns whether it did.
     fn drop_unused(&self, person: &PresentityKey) -> bool {
-        let mut followed = self.open();
+        let mut followed = self.followed.lock();
         let Some(entry) = followed.get_mut(person) else { return true };
         if !entry.pages.is_empty() {
             return false;
@@ -186,17 +189,13 @@ impl Hub {
         }
         false
     }
-
-    fn open(&self) -> MutexGuard<'_, HashMap<PresentityKey, Followed>> {
-        self.followed.lock()
-    }
 }
 
 impl Update {
-    pub fn new(shown: Shown) -> Update {
+    pub fn new(shown: Shown) -> Arc<Update> {
         // Serialisation of this type cannot fail.
         let json = serde_json::to_vec(&shown).unwrap_or_default().into();
-        Update { shown, json }
+        Arc::new(Update { shown, json })
     }
 }
 
@@ -214,26 +213,27 @@ impl Joined {
     }
 
     /// Returns the newest status of each person that has changed since the last call.
-    pub fn take(&self) -> BTreeMap<usize, Arc<Update>> {
+    pub fn take(&self) -> Updates {
         std::mem::take(&mut self.inbox.unsent.lock())
     }
 
-    /// Returns the statuses of all people, in their order. Waits for `patience` at most; who is missing then is
+    /// Returns the statuses of all people. Waits for `patience` at most; who is missing then is
     /// unknown.
-    pub async fn all(&self, patience: Duration) -> Vec<Arc<Update>> {
+    pub async fn all(&self, patience: Duration) -> Updates {
         let (mut known, deadline) = (self.take(), Instant::now() + patience);
         while known.len() < self.people.len() && timeout_at(deadline, self.changed()).await.is_ok() {
             known.extend(self.take());
         }
-        let missing = |person| Arc::new(Update::new(Shown::unknown(person, "no answer yet")));
-        let people = self.people.iter().enumerate();
-        people.map(|(place, person)| known.remove(&place).unwrap_or_else(|| missing(person))).collect()
+        for (place, person) in self.people.iter().enumerate() {
+            known.entry(place).or_insert_with(|| Update::new(Shown::unknown(person, "no answer yet")));
+        }
+        known
     }
 }
 
 impl Drop for Joined {
     fn drop(&mut self) {
-        let mut followed = self.hub.open();
+        let mut followed = self.hub.followed.lock();
         for person in &*self.people {
             if let Some(entry) = followed.get_mut(person) {
                 entry.pages.remove(&self.id);

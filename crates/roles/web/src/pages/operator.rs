@@ -54,7 +54,8 @@ struct ExtensionsPage {
 pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let caller = visitor.logged_in()?;
     if !visitor.is_operator() {
-        return Err(not_for_accounts().into());
+        let error = "this page needs the token of an operator or a tenant";
+        return Err(ApiError::forbidden(error, "log out, and log in with a token").into());
     }
     visitor.log_exception("extensions");
     let default = pages.service.user_for(caller, EXTENSIONS)?;
@@ -105,15 +106,13 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
 pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
-    let chosen = fields.all("who").map(|who| pages.service.user_for(caller, who));
-    let chosen = chosen.collect::<Result<Vec<_>, _>>()?;
+    let users = |names: Vec<&str>| {
+        names.into_iter().map(|name| pages.service.user_for(caller, name)).collect::<Result<Vec<_>, _>>()
+    };
+    let chosen = users(fields.all("who").collect())?;
     let done = match fields.get("do") {
         "add" => {
-            let new = named(fields.get("address"))?;
-            let new = new
-                .into_iter()
-                .map(|address| pages.service.user_for(caller, address))
-                .collect::<Result<Vec<_>, _>>()?;
+            let new = users(named(fields.get("address"))?)?;
             change_list(&pages, caller, &fields, &new, &[]).await?;
             "list"
         }
@@ -233,22 +232,16 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
     let caller = visitor.logged_in()?;
     let of = query.get("of");
     let (mut found, mut owners, mut problem) = (v1::WatchersResponse::default(), Vec::new(), String::new());
-    let answer = async {
-        if of.is_empty() {
-            return Ok(());
-        }
-        found = pages.service.watchers(caller, &pages.service.user_for(caller, of)?).await?;
-        Ok(())
-    };
-    if let Err(error) = answer.await {
-        let error: ApiError = error;
-        problem = explained(&error).1;
-    }
     if of.is_empty() {
         // A tenant may not see the state of the cluster.
         let status = pages.service.status(caller).await.unwrap_or_default();
         let answered = status.into_iter().filter_map(|(_, answer)| answer.ok());
-        owners.extend(answered.map(|node| (node.name.clone(), counts(&node).owned)));
+        owners.extend(answered.map(|node| (node.name.clone(), sum(&node, |counts| counts.owned))));
+    } else {
+        match async { pages.service.watchers(caller, &pages.service.user_for(caller, of)?).await }.await {
+            Ok(watchers) => found = watchers,
+            Err(error) => problem = explained(&error).1,
+        }
     }
     let page = SubscriptionsPage {
         frame: visitor.frame(),
@@ -273,6 +266,7 @@ struct ClusterPage {
     level: String,
 }
 
+#[derive(Default)]
 struct Manager {
     name: String,
     address: String,
@@ -346,29 +340,25 @@ fn manager(address: &str, answer: &Result<v1::NodeStatus, String>, members: &[v1
             state: state.to_owned(),
             answers: true,
             uptime: span(node.uptime),
-            presentities: counts(node).presentities,
-            subscriptions: counts(node).owned,
+            presentities: sum(node, |counts| counts.presentities),
+            subscriptions: sum(node, |counts| counts.owned),
         },
         Err(_) => Manager {
             name: named.unwrap_or_else(|| address.to_owned()),
             address: address.to_owned(),
             state: "no answer".to_owned(),
-            answers: false,
-            uptime: String::new(),
-            presentities: 0,
-            subscriptions: 0,
+            ..Manager::default()
         },
     }
 }
 
 /// Returns each Raft group with its replicas.
 fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
-    let mut numbers: Vec<_> = nodes.iter().flat_map(|node| &node.groups).map(|group| group.group).collect();
-    numbers.sort_unstable();
-    numbers.dedup();
-    let groups = numbers.into_iter().map(|number| {
-        let copies = nodes.iter().flat_map(|node| node.groups.iter().map(move |group| (*node, group)));
-        let copies: Vec<_> = copies.filter(|(_, group)| group.group == number).collect();
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for node in nodes {
+        node.groups.iter().for_each(|group| groups.entry(group.group).or_default().push((node, group)));
+    }
+    let groups = groups.into_iter().map(|(number, copies)| {
         let committed = copies.iter().map(|(_, group)| group.committed).max().unwrap_or_default();
         let newest = copies.iter().max_by_key(|(_, group)| (group.term, group.leader != 0));
         let leader = newest.map_or(0, |(_, group)| group.leader);
@@ -390,14 +380,9 @@ fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
     groups.collect()
 }
 
-fn counts(node: &v1::NodeStatus) -> v1::Counts {
-    node.groups.iter().filter_map(|group| group.counts.as_ref()).fold(v1::Counts::default(), |sum, counts| {
-        v1::Counts {
-            presentities: sum.presentities + counts.presentities,
-            owned: sum.owned + counts.owned,
-            ..sum
-        }
-    })
+/// Returns the sum of a count over the groups of a manager.
+fn sum(node: &v1::NodeStatus, count: fn(&v1::Counts) -> u64) -> u64 {
+    node.groups.iter().filter_map(|group| group.counts.as_ref()).map(count).sum()
 }
 
 #[derive(Template)]
@@ -459,13 +444,10 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
         "confirm" => format!("{watcher} waits until {presentity} allows it, and sees nothing"),
         _ => format!("{watcher} is refused"),
     };
+    let needs_approval = found.handling == "allow" && is_pending
+        || found.handling == "confirm" && found.decided_by == "billing";
     let because = match &*found.decided_by {
-        _ if found.handling == "allow" && is_pending => {
-            "billing requires that the user allows each watcher by a rule"
-        }
-        "billing" if found.handling == "confirm" => {
-            "billing requires that the user allows each watcher by a rule"
-        }
+        _ if needs_approval => "billing requires that the user allows each watcher by a rule",
         "billing" => "billing refuses it",
         "self" => "users always see themselves",
         "tenant" => "the two belong to different tenants, and `watched_by` does not allow it",
@@ -484,13 +466,6 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
         },
         subscriptions: found.subscriptions,
     }
-}
-
-fn not_for_accounts() -> ApiError {
-    ApiError::forbidden(
-        "this page needs the token of an operator or a tenant",
-        "log out, and log in with a token",
-    )
 }
 
 #[cfg(test)]

@@ -105,30 +105,25 @@ pub async fn me(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         // A token of an operator or a tenant has no status of its own.
         return Ok(see_other("/operator"));
     };
-    let page = page(&pages, &visitor, me, query.get("done"), Problem::default()).await?;
+    let page = page(&pages, &visitor, me, query.get("done"), String::new(), Fields::default()).await?;
     Ok(rendered(&page).into_response())
 }
 
 pub async fn other(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let who = pages.service.user_for(visitor.logged_in()?, query.get("of"))?;
     visitor.log_exception("person");
-    let page = page(&pages, &visitor, &who, query.get("done"), Problem::default()).await?;
+    let page = page(&pages, &visitor, &who, query.get("done"), String::new(), Fields::default()).await?;
     Ok(rendered(&page).into_response())
 }
 
-/// A refused form, which is shown again with what was typed.
-#[derive(Default)]
-struct Problem {
-    text: String,
-    typed: Fields,
-}
-
+/// `problem` and `typed` are those of a refused form, which is shown again.
 async fn page(
     pages: &Pages,
     visitor: &Visitor,
     who: &PresentityKey,
     done: &str,
-    problem: Problem,
+    problem: String,
+    typed: Fields,
 ) -> Result<PersonPage, ApiError> {
     let (service, caller) = (&pages.service, &visitor.caller);
     // Directly after a change another manager might still have the old state.
@@ -140,22 +135,17 @@ async fn page(
         approval::named(service, caller, who),
         forwarding::read(service, caller, who),
     )?;
-    let Problem { text: problem, typed } = problem;
     forwarding::restore(&mut forwards, &typed);
     let shown = Shown::of(&state);
     // Also by a feature code.
     let choices_of_person =
         sources.sources.iter().filter(|source| Origin::of_source(&source.source) == Origin::Person);
     let chosen = choices_of_person.max_by_key(|source| Position::parse(&source.position));
-    let is_typed = !typed.get("status").is_empty();
-    let status = match typed.get("status") {
-        "" => chosen.and_then(|source| Status::parse(&source.status)).unwrap_or(Status::Available),
-        status => Status::parse(status).unwrap_or(Status::Available),
+    let (status, note) = match typed.get("status") {
+        "" => chosen.map_or(("", ""), |source| (&*source.status, &*source.note)),
+        status => (status, typed.get("note")),
     };
-    let note = match is_typed {
-        true => Some(typed.get("note").to_owned()),
-        false => chosen.map(|source| source.note.clone()),
-    };
+    let status = Status::parse(status).unwrap_or(Status::Available);
     let until = chosen.filter(|source| source.expires > 0 && !source.status.is_empty()).map(|source| {
         let left = u64::from(source.expires);
         (span(left), Moment::in_seconds(left))
@@ -173,8 +163,7 @@ async fn page(
     {
         durations.push(Duration { seconds, text: span(seconds), is_chosen: true });
     }
-    let handling =
-        |who: &str| named.iter().find(|(known, _)| known.as_str() == who).map(|(_, handling)| *handling);
+    let handling = |who: &str| named.get(who).copied();
     // The managers apply an answer some milliseconds after they stored it.
     let (answered, waiting): (Vec<_>, Vec<_>) = of_presence("pending")
         .into_iter()
@@ -183,7 +172,7 @@ async fn page(
     let watching: BTreeSet<_> = of_presence("active").into_iter().chain(allowed).collect();
     let watching =
         watching.into_iter().map(|who| Watching { is_named: handling(&who) == Some(Handling::Allow), who });
-    let blocked = named.iter().filter(|(_, handling)| *handling != Handling::Allow);
+    let blocked = named.iter().filter(|(_, handling)| **handling != Handling::Allow);
     let is_own = caller.rights == Some(Rights::User(who.clone()));
     Ok(PersonPage {
         frame: Frame { events: events_path([who.as_str()]), ..visitor.frame() },
@@ -191,7 +180,7 @@ async fn page(
         is_own,
         until,
         choices: choices(Some(status)),
-        note: own_note(status, note.unwrap_or_default()),
+        note: own_note(status, note),
         durations,
         forwards,
         done: match done {
@@ -248,8 +237,8 @@ pub fn durations(chosen: &str) -> Vec<Duration> {
 }
 
 /// Returns the note as it was typed: sources return it behind the name of the status.
-fn own_note(status: Status, note: String) -> String {
-    let shown = Shown::new(String::new(), status, [&*note].into_iter());
+fn own_note(status: Status, note: &str) -> String {
+    let shown = Shown::new(String::new(), status, [note].into_iter());
     if status == Status::Custom {
         if shown.label == label(status) { String::new() } else { shown.label }
     } else {
@@ -264,7 +253,7 @@ fn device(source: &v1::Source) -> Device {
         ("", _) => "Nothing about a status",
         (status, _) => status,
     };
-    let shown = Status::parse(&source.status).map(|status| own_note(status, source.note.clone()));
+    let shown = Status::parse(&source.status).map(|status| own_note(status, &source.note));
     Device {
         name: source_label(&source.source),
         is_phone: source.source.starts_with("phone "),
@@ -282,7 +271,7 @@ fn past(change: v1::Change) -> Past {
         _ if status.is_empty() => "Changed",
         _ => status,
     };
-    let note = Status::parse(&change.status).map(|status| own_note(status, change.note.clone()));
+    let note = Status::parse(&change.status).map(|status| own_note(status, &change.note));
     Past {
         at: Moment::of(change.at),
         source: source_label(&change.source),
@@ -295,17 +284,14 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
     let who = owner(&pages, caller, &fields)?;
-    let change = match StatusChange::parse(&fields) {
-        Ok(change) => change,
-        Err(error) => return refused(&pages, &visitor, &who, fields, error).await,
+    let change = async {
+        let change = StatusChange::parse(&fields)?;
+        change.apply(&pages, caller, &who).await.map(|()| change.status)
     };
-    match change.apply(&pages, caller, &who).await {
-        Ok(()) if change.status == Status::Available => Ok(see_other(&back(caller, &who, "available"))),
-        Ok(()) => Ok(see_other(&back(caller, &who, "status"))),
-        Err(error)
-            if error.status() == StatusCode::BAD_REQUEST
-                || error.status() == StatusCode::PAYLOAD_TOO_LARGE =>
-        {
+    match change.await {
+        Ok(Status::Available) => Ok(see_other(&back(caller, &who, "available"))),
+        Ok(_) => Ok(see_other(&back(caller, &who, "status"))),
+        Err(error) if matches!(error.status(), StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) => {
             refused(&pages, &visitor, &who, fields, error).await
         }
         Err(error) => Err(error.into()),
@@ -320,8 +306,8 @@ pub async fn refused(
     typed: Fields,
     error: ApiError,
 ) -> Answer {
-    let problem = Problem { text: explained(&error).1, typed };
-    Ok(error.with_body(rendered(&page(pages, visitor, who, "", problem).await?)))
+    let page = page(pages, visitor, who, "", explained(&error).1, typed).await?;
+    Ok(error.with_body(rendered(&page)))
 }
 
 /// A status as a form sets it.
@@ -412,10 +398,7 @@ pub fn owner(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<Presenti
 pub fn back(caller: &Caller, who: &PresentityKey, done: &str) -> String {
     match &caller.rights {
         Some(Rights::User(me)) if me == who => format!("/me?done={done}"),
-        _ => {
-            let who: String = form_urlencoded::byte_serialize(who.as_str().as_bytes()).collect();
-            format!("/operator/person?of={who}&done={done}")
-        }
+        _ => format!("/operator/person?of={}&done={done}", session::escape(who.as_str())),
     }
 }
 
@@ -457,7 +440,7 @@ mod tests {
             (Status::Custom, "", ""),
             (Status::Available, "Available", ""),
         ] {
-            assert_eq!(own_note(status, stored.to_owned()), typed);
+            assert_eq!(own_note(status, stored), typed);
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Holders of a token see what it covers, as with the API. A user sees of others what a subscription of the user would be
 //! granted.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use placement::PresentityKey;
 use presence::format::resource_lists::{Entry, parse_own, parse_stored};
 
 use super::Pages;
-use super::hub::Update;
+use super::hub::{Update, Updates};
 use super::view::Shown;
 use crate::caller::Caller;
 use crate::error::ApiError;
@@ -46,9 +46,6 @@ pub struct Group {
     pub title: String,
     pub places: Vec<usize>,
 }
-
-/// Statuses by the places of their people.
-pub type Updates = BTreeMap<usize, Arc<Update>>;
 
 type Entries = Option<Arc<[PresentityKey]>>;
 
@@ -106,7 +103,7 @@ impl Selection {
             // The state names its owner, who may have changed since the page was opened.
             let owner = PresentityKey::restored(&update.shown.who);
             if self.rights.as_ref().is_some_and(|rights| !rights.cover(&owner)) {
-                *update = Arc::new(Update::new(shown(&self.people[*place], View::Rejected)));
+                *update = shown(&self.people[*place], View::Rejected);
             }
         }
         let Some(user) = self.watcher() else { return Ok(updates) };
@@ -116,7 +113,7 @@ impl Selection {
         places.dedup();
         let others = places.iter().map(|place| self.people[*place].clone()).collect();
         for (place, view) in places.into_iter().zip(pages.service.readers.views(user, others).await?) {
-            updates.insert(place, Arc::new(Update::new(shown(&self.people[place], view))));
+            updates.insert(place, shown(&self.people[place], view));
         }
         Ok(updates)
     }
@@ -130,12 +127,12 @@ impl Selection {
 }
 
 /// Shows a view under the address that the page has, which may be a further address of the person.
-fn shown(person: &PresentityKey, view: View) -> Shown {
-    match view {
+fn shown(person: &PresentityKey, view: View) -> Arc<Update> {
+    Update::new(match view {
         View::Active(state) => Shown { who: person.to_string(), ..Shown::of(&state) },
         View::Pending => Shown::unknown(person, "not allowed yet"),
         View::Rejected => Shown::unknown(person, "not visible"),
-    }
+    })
 }
 
 /// The groups of a page while they are collected.

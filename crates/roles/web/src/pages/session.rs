@@ -200,8 +200,8 @@ fn stretch(root: &Secret) -> String {
     hex(&key)
 }
 
-/// Escapes the characters that a cookie cannot contain.
-fn escape(text: &str) -> String {
+/// Escapes the characters that a cookie or a value in a query cannot contain.
+pub fn escape(text: &str) -> String {
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::Pages;
-use super::session::{Session, User, has_cookie, unix_now};
+use super::session::{Session, User, escape, has_cookie, unix_now};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::managers::NO_ANSWER;
@@ -239,10 +239,7 @@ struct RefusalPage {
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         match self {
-            Refusal::LogIn(next) => {
-                let next: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
-                Redirect::to(&format!("/login?next={next}")).into_response()
-            }
+            Refusal::LogIn(next) => see_other(&format!("/login?next={}", escape(&next))),
             Refusal::Forged => {
                 let text = "The form did not come from a page of this browser, the page was open for too long, or the \
                             browser refuses cookies. Nothing was changed. Go back, load the page again and repeat the change.";

@@ -21,8 +21,8 @@ use placement::PresentityKey;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 
-use super::hub::{Joined, Update};
-use super::selection::{Selection, Updates};
+use super::hub::{Joined, Update, Updates};
+use super::selection::Selection;
 use super::session::{User, unix_now};
 use super::visitor::{Answer, Fields, Frame, Visitor, lasts, rendered};
 use super::{Pages, Shared};
@@ -135,10 +135,7 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         found: found(&groups),
         groups,
         count,
-        size: match count {
-            0..=40 => "few",
-            _ => "many",
-        },
+        size: if count <= 40 { "few" } else { "many" },
         of: of.join(" "),
         search: search.to_owned(),
         hidden: selection.hidden.iter().map(ToString::to_string).collect(),
@@ -163,8 +160,7 @@ pub async fn groups(
     status: &str,
 ) -> Result<Vec<ShownGroup>, ApiError> {
     let joined = pages.hub.join(selection.people.clone())?;
-    let all = joined.all(PATIENCE).await.into_iter().enumerate().collect();
-    let all = selection.seen(pages, all, []).await?;
+    let all = selection.seen(pages, joined.all(PATIENCE).await, []).await?;
     let groups = selection.groups.iter().map(|group| {
         let people = group.places.iter().map(|place| Row::new(all[place].clone(), search, status));
         ShownGroup { title: group.title.clone(), people: people.collect() }
@@ -179,8 +175,7 @@ pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let selection = Selection::of(&pages, &visitor.caller, &addresses(&query)).await?;
     let lifetime = visitor.session.seconds_left(unix_now()).min(LONGEST);
     let joined = pages.hub.join(selection.people.clone())?;
-    let all = joined.all(PATIENCE).await.into_iter().enumerate().collect();
-    let sent = selection.seen(&pages, all, []).await?;
+    let sent = selection.seen(&pages, joined.all(PATIENCE).await, []).await?;
     let retry = format!("retry: {}\n", rand::random_range(RETRY_RANGE));
     let first = Bytes::from([retry.as_bytes(), &people("all", &sent)].concat());
     let now = Instant::now();
@@ -286,17 +281,8 @@ impl Live {
 
 /// Writes an event with the JSON of each person, which is rendered once for all pages.
 fn people(event: &str, updates: &Updates) -> Vec<u8> {
-    let length = updates.values().map(|update| update.json.len() + 1).sum::<usize>();
-    let mut text = Vec::with_capacity(length + 32);
-    text.extend(format!("event: {event}\ndata: [").bytes());
-    for (place, update) in updates.values().enumerate() {
-        if place > 0 {
-            text.push(b',');
-        }
-        text.extend(&*update.json);
-    }
-    text.extend(b"]\n\n");
-    text
+    let people: Vec<&[u8]> = updates.values().map(|update| &*update.json).collect();
+    [format!("event: {event}\ndata: [").as_bytes(), &people.join(&b','), b"]\n\n"].concat()
 }
 
 #[cfg(test)]
@@ -312,7 +298,7 @@ mod tests {
             label: "Away".into(),
             note: "Lunch".into(),
         };
-        Row::new(Arc::new(Update::new(shown)), search, status).is_found
+        Row::new(Update::new(shown), search, status).is_found
     }
 
     #[test]
