@@ -453,6 +453,7 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
         "tenant" => "the two belong to different tenants, and `watched_by` does not allow it",
         "rule" => "a rule of the user decides it",
         "default-rule" => "no rule of the user matches, and one of the domain decides it",
+        _ if found.handling == "confirm" => "no rule matches, and an XCAP client stored the user's rules",
         _ => "no rule matches, so everything is shown",
     };
     Explained {
@@ -471,6 +472,17 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_watcher_who_waits_without_a_rule_is_not_said_to_see_everything() {
+        let [bob, alice] = ["bob@lab.test", "alice@lab.test"].map(PresentityKey::restored);
+        let (decided_by, handling) = ("no-rule".into(), "confirm".into());
+
+        let explained =
+            explanation(&bob, &alice, v1::Explanation { decided_by, handling, ..Default::default() });
+
+        assert!(explained.decision.contains("an XCAP client stored"), "{}", explained.decision);
+    }
 
     #[test]
     fn the_lag_of_a_replica_is_measured_from_the_newest_committed_entry() {
