@@ -166,9 +166,7 @@ const DAY: u32 = 86_400;
 
 impl RoleArgs {
     pub fn load(&self) -> anyhow::Result<Settings> {
-        let (settings, problems) = self.read()?;
-        problems.end()?;
-        Ok(settings)
+        load(self.config.as_ref(), &self.set)
     }
 
     /// Reads the valid settings, and returns the problems of the others.

@@ -50,7 +50,7 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let (kubernetes, data, stop) =
         (kubernetes.transpose()?, config.node.data.clone(), CancellationToken::new());
     let manager = Manager::bind(config).await?;
-    let http = serve_http(&settings, Api::Needed, Arc::new(manager.ready()), metrics, &stop).await?;
+    let http = serve_http(&settings, Api::Needed, without_warning(manager.ready()), metrics, &stop).await?;
     info!(name = own.name, "The manager is starting");
     let leaving = tokio::spawn(leave_or_stop(kubernetes, manager.members(), shutdown, stop.clone()));
     manager.serve(stop).await?;
@@ -99,7 +99,8 @@ pub async fn auth(args: RoleArgs) -> anyhow::Result<()> {
     let listen = config.listen;
     warn_if_exposed("auth.listen", listen, &settings);
     let adapter = AuthAdapter::bind(config).await?;
-    let http = serve_http(&settings, Api::Needed, Arc::new(adapter.ready()), metrics, &shutdown).await?;
+    let http =
+        serve_http(&settings, Api::Needed, without_warning(adapter.ready()), metrics, &shutdown).await?;
     info!(%listen, "The auth-adapter is serving");
     adapter.serve(shutdown).await?;
     http.await.context("HTTP")
@@ -170,15 +171,14 @@ async fn serve_http(
     Ok(tokio::spawn(web.serve(shutdown)))
 }
 
+fn without_warning(ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Ready {
+    Arc::new(move || ready().map(|()| None))
+}
+
 /// The readiness of a dispatcher. An unreachable upstream only adds a warning.
 fn dispatcher_ready(dispatcher: &Dispatcher) -> Ready {
     let status = dispatcher.status();
-    Arc::new(move || {
-        if let Some(warning) = status.warning() {
-            web::health::add_warning(warning);
-        }
-        status.ready()
-    })
+    Arc::new(move || status.ready().map(|()| status.warning()))
 }
 
 /// The readiness of a whole cluster: a manager must accept the dispatcher's requests.

@@ -73,7 +73,7 @@ impl Default for Config {
             call_state: CallState::default(),
             event_streams: 1024,
             domains: Vec::new(),
-            ready: Arc::new(|| Ok(())),
+            ready: Arc::new(|| Ok(None)),
             needs_manager: true,
             metrics: Arc::new(String::new),
         }

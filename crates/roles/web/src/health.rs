@@ -3,7 +3,6 @@
 //! `/healthz` succeeds as long as the process runs its tasks: a process that waits for others must not be restarted.
 //! `/readyz` tells whether requests should be sent here, and if not, the reason.
 
-use std::cell::Cell;
 use std::sync::Arc;
 
 use axum::Router;
@@ -12,16 +11,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 
 /// Returns the reason why the process should get no requests now. Called by every probe, so it must not block.
-pub type Ready = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
-thread_local! {
-    static WARNING: Cell<Option<String>> = const { Cell::new(None) };
-}
-
-/// Called by a [`Ready`] that returns `Ok`: adds a line to the response about a problem that does not affect
-/// readiness.
-pub fn add_warning(text: String) {
-    WARNING.set(Some(text));
-}
+/// `Ok` may have a warning about a problem that does not affect readiness.
+pub type Ready = Arc<dyn Fn() -> Result<Option<String>, String> + Send + Sync>;
 
 /// Renders all metrics in the Prometheus text format.
 pub type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
@@ -41,13 +32,9 @@ pub fn router(ready: Ready, metrics: Metrics) -> Router {
 }
 
 fn readiness(ready: &Ready) -> Response {
-    // Removes a warning that was set outside of a probe.
-    WARNING.take();
     match ready() {
-        Ok(()) => match WARNING.take() {
-            Some(warning) => format!("ready\n{warning}\n").into_response(),
-            None => "ready\n".into_response(),
-        },
+        Ok(None) => "ready\n".into_response(),
+        Ok(Some(warning)) => format!("ready\n{warning}\n").into_response(),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response(),
     }
 }

@@ -176,9 +176,9 @@ impl Rates {
 
 fn both(ready: health::Ready, managers: Arc<Managers>) -> health::Ready {
     Arc::new(move || {
-        ready()?;
+        let warning = ready()?;
         if managers.any_serving() {
-            Ok(())
+            Ok(warning)
         } else {
             Err(format!("no manager serves: asked {}", managers.addresses()))
         }

@@ -225,18 +225,18 @@ fn advertised(
     advertise: Option<&Advertise>,
     sip: SocketAddr,
 ) -> anyhow::Result<String> {
-    if let (None, Some(advertise)) = (address, advertise) {
-        return advertise.at("manager.sip", sip);
-    }
-    match address {
-        Some(address) if host_port::is_valid(address) => Ok(address.to_owned()),
-        Some(address) => bail!("`manager.advertise_sip`: {address:?} is no address: write it as host:port"),
-        None if sip.ip().is_unspecified() => {
+    match (address, advertise) {
+        (Some(address), _) if host_port::is_valid(address) => Ok(address.to_owned()),
+        (Some(address), _) => {
+            bail!("`manager.advertise_sip`: {address:?} is no address: write it as host:port")
+        }
+        (None, Some(advertise)) => advertise.at("manager.sip", sip),
+        (None, None) if sip.ip().is_unspecified() => {
             bail!(
                 "`manager.sip` is {sip}, to which no dispatcher can connect: set `advertise` to the address or host of this machine"
             )
         }
-        None => Ok(sip.to_string()),
+        (None, None) => Ok(sip.to_string()),
     }
 }
 

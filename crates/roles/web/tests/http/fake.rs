@@ -651,7 +651,7 @@ pub fn config(managers: &[&str]) -> Config {
         call_state: CallState::default(),
         event_streams: 2,
         domains: vec!["vedette.test".into()],
-        ready: Arc::new(|| Ok(())),
+        ready: Arc::new(|| Ok(None)),
         needs_manager: true,
         metrics: Arc::new(|| "vedette_up 1\n".into()),
     }
