@@ -34,21 +34,15 @@ pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut impl Wri
         None => client.call_rules(&uri).await?,
     };
     let decision = client.decide_call(&uri, &from).await?;
-    if as_json {
-        return super::answer(
-            out,
-            true,
-            &serde_json::json!({ "rules": rules, "decision": decision }),
-            |_| String::new(),
-        );
-    }
+    let all = serde_json::json!({ "rules": rules, "decision": decision });
     let from = if from.is_empty() { String::new() } else { format!(" from {}", printable(&from)) };
     let rules = match rules.as_object().is_some_and(serde_json::Map::is_empty) {
-        true => "no rules\n".to_owned(),
-        false => format!("rules: {}\n", serde_json::to_string_pretty(&rules)?),
+        true => "no rules".to_owned(),
+        false => format!("rules: {}", serde_json::to_string_pretty(&rules)?),
     };
-    writeln!(out, "a call to {}{from} {}\n\n{}", printable(&uri), view(&decision), rules.trim_end())?;
-    Ok(())
+    super::answer(out, as_json, &all, |_| {
+        format!("a call to {}{from} {}\n\n{rules}", printable(&uri), view(&decision))
+    })
 }
 
 /// Reads a file; - is the standard input.

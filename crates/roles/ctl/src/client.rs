@@ -282,19 +282,16 @@ impl Client {
         if response.status.is_success() {
             return Ok(response);
         }
-        match (self.refusal(response).await, &self.token) {
-            (Failure::Refused { status: 401, error, .. }, Ok(token)) => {
-                let hint = format!(
-                    "the token is from {}; set VEDETTE_TOKEN to a token of this server",
-                    token.origin
-                );
-                Err(Failure::Refused { status: 401, error, hint })
-            }
-            (Failure::Refused { status: 401, error, .. }, Err(missing)) => {
-                Err(Failure::Refused { status: 401, error, hint: missing.clone() })
-            }
-            (failure, _) => Err(failure),
+        let mut failure = self.refusal(response).await;
+        if let Failure::Refused { status: 401, hint, .. } = &mut failure {
+            *hint = match &self.token {
+                Ok(Token { origin, .. }) => {
+                    format!("the token is from {origin}; set VEDETTE_TOKEN to a token of this server")
+                }
+                Err(missing) => missing.clone(),
+            };
         }
+        Err(failure)
     }
 
     /// Credentials go to the server of `--api` only.

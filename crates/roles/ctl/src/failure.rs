@@ -1,37 +1,35 @@
 //! The errors of `vedette ctl`, each displayed in one line with a remedy, and their exit status.
 
+use std::io;
 use std::process::ExitCode;
-use std::{fmt, io};
 
 use super::table::printable;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Failure {
+    #[error("{0}")]
     Usage(String),
-    Unreachable {
-        api: String,
-        reason: String,
-    },
-    NotVedette {
-        api: String,
-        reason: String,
-    },
-    Refused {
-        status: u16,
-        error: String,
-        hint: String,
-    },
-    ChecksFailed {
-        failed: usize,
-        of: usize,
-    },
+    #[error(
+        "no server answers at {api} ({reason}): start one with `vedette up`, or set --api URL or VEDETTE_API to another"
+    )]
+    Unreachable { api: String, reason: String },
+    #[error("the server at {api} is not Vedette's API ({reason}): set --api URL or VEDETTE_API to the API")]
+    NotVedette { api: String, reason: String },
+    #[error("refused ({status}): {}; {}", printable(.error), printable(.hint))]
+    Refused { status: u16, error: String, hint: String },
+    #[error("{failed} of {of} checks failed")]
+    ChecksFailed { failed: usize, of: usize },
     /// A SIP round trip failed.
+    #[error("{0}")]
     Probe(String),
-    /// A backup is incomplete.
+    #[error("the backup failed: {0}")]
     Incomplete(String),
     /// The cluster cannot perform the command now.
+    #[error("{0}")]
     NotDone(String),
+    #[error("cannot write the answer: {0}")]
     Output(io::Error),
+    #[error("the reader of the output has ended")]
     ReaderGone,
 }
 
@@ -55,32 +53,6 @@ impl Failure {
             Failure::Unreachable { .. } => true,
             Failure::Refused { status, .. } => *status >= 500 || *status == 429,
             _ => false,
-        }
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Failure::Usage(text) | Failure::Probe(text) | Failure::NotDone(text) => write!(f, "{text}"),
-            Failure::Unreachable { api, reason } => write!(
-                f,
-                "no server answers at {api} ({reason}): start one with `vedette up`, \
-                 or set --api URL or VEDETTE_API to another"
-            ),
-            Failure::NotVedette { api, reason } => {
-                write!(
-                    f,
-                    "the server at {api} is not Vedette's API ({reason}): set --api URL or VEDETTE_API to the API"
-                )
-            }
-            Failure::Refused { status, error, hint } => {
-                write!(f, "refused ({status}): {}; {}", printable(error), printable(hint))
-            }
-            Failure::ChecksFailed { failed, of } => write!(f, "{failed} of {of} checks failed"),
-            Failure::Incomplete(reason) => write!(f, "the backup failed: {reason}"),
-            Failure::Output(error) => write!(f, "cannot write the answer: {error}"),
-            Failure::ReaderGone => write!(f, "the reader of the output has ended"),
         }
     }
 }

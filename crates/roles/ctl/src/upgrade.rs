@@ -2,7 +2,6 @@
 
 use std::io::Write;
 
-use serde::Serialize;
 use web::json::{ClusterStatus, Diverged, MemberState, Members, UpgradeStatus};
 
 use super::client::Client;
@@ -26,11 +25,6 @@ struct State {
     members: Option<Members>,
 }
 
-#[derive(Serialize)]
-struct Checked {
-    managers: usize,
-}
-
 pub async fn run(
     client: &Client,
     step: Option<Step>,
@@ -49,7 +43,7 @@ pub async fn run(
                 let text = format!("an upgrade cannot begin now:\n  {}", obstacles.join("\n  "));
                 return Err(Failure::NotDone(text));
             }
-            let checked = Checked { managers: state.status.managers.len() };
+            let checked = serde_json::json!({ "managers": state.status.managers.len() });
             super::answer(out, as_json, &checked, |_| "an upgrade can begin".to_owned())
         }
     }

@@ -5,7 +5,7 @@ mod answers;
 mod cases;
 
 use cases::{accepted, for_another, without_digest};
-use proto::v1::Proof;
+use proto::v1::{AuthoriseResponse, Proof};
 use sip::digest::Algorithm;
 
 use super::effect::{Answer, Expected, describe};
@@ -137,34 +137,20 @@ async fn repeat(cases: Vec<Case>, server: &mut Server) -> Outcome {
     let Some((request, _)) = cases.into_iter().next() else {
         return Outcome::Skipped(NOT_IN_SCRIPT);
     };
-    let mut first: Option<Answer> = None;
-    for _ in 0..REPEATS {
+    let first = server.ask(request.clone()).await;
+    let text = describe(&request, &first);
+    for _ in 1..REPEATS {
         let answer = server.ask(request.clone()).await;
-        match &first {
-            Some(first) if !are_same(first, &answer) => {
-                let (first, then) = (describe(&request, first), describe(&request, &answer));
-                return Outcome::Failed(format!("{first}, then {then}"));
-            }
-            Some(_) => {}
-            None => first = Some(answer),
+        if !are_same(&first, &answer) {
+            return Outcome::Failed(format!("{text}, then {}", describe(&request, &answer)));
         }
     }
-    match first {
-        Some(first) if first.is_ok() => Outcome::Passed(describe(&request, &first)),
-        other => Outcome::Failed(other.map_or(String::new(), |answer| describe(&request, &answer))),
-    }
+    if first.is_ok() { Outcome::Passed(text) } else { Outcome::Failed(text) }
 }
 
 /// Compares two answers; `cache_seconds` may decrease between them.
 fn are_same(first: &Answer, then: &Answer) -> bool {
-    let decided = |answer: &Answer| match answer {
-        Ok(response) => {
-            let mut response = response.clone();
-            response.cache_seconds = 0;
-            Some(response)
-        }
-        Err(_) => None,
-    };
+    let decided = |answer: &Answer| Some(AuthoriseResponse { cache_seconds: 0, ..answer.clone().ok()? });
     decided(first) == decided(then)
 }
 

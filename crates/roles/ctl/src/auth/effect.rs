@@ -50,16 +50,19 @@ pub fn effect(response: &AuthoriseResponse, login: Option<&Login>) -> Effect {
         Decision::Deny => return Effect::Denied,
         Decision::Unspecified => return Effect::Invalid,
     };
-    let has_ha1 = Algorithm::ALL.into_iter().any(|algorithm| !ha1_by(response, algorithm).is_empty());
     match login {
-        Some(login) if has_ha1 => {
+        Some(login) if has_ha1(response) => {
             let ha1 = ha1_by(response, login.algorithm);
             if !ha1.is_empty() && login.matches(ha1) { granted } else { Effect::NotVerified }
         }
-        None if has_ha1 => Effect::NotVerified,
+        None if has_ha1(response) => Effect::NotVerified,
         _ if response.decision() == Decision::Verify => Effect::NotVerified,
         _ => granted,
     }
+}
+
+pub fn has_ha1(response: &AuthoriseResponse) -> bool {
+    Algorithm::ALL.into_iter().any(|algorithm| !ha1_by(response, algorithm).is_empty())
 }
 
 pub fn ha1_by(response: &AuthoriseResponse, algorithm: Algorithm) -> &str {
@@ -110,15 +113,13 @@ pub fn describe(request: &TestRequest, answer: &Answer) -> String {
             0 => " 403".to_owned(),
             status => format!(" {status}"),
         },
-        Effect::NotVerified if request.login.is_none() => String::new(),
         Effect::NotVerified => match request.login.as_ref().map(|login| ha1_by(response, login.algorithm)) {
-            Some("") | None => ", no HA1 for this algorithm".to_owned(),
+            None => String::new(),
+            Some("") => ", no HA1 for this algorithm".to_owned(),
             Some(_) => ", HA1 does not match".to_owned(),
         },
-        Effect::Granted | Effect::Pending => {
-            let bare = Algorithm::ALL.into_iter().all(|algorithm| ha1_by(response, algorithm).is_empty());
-            if bare { String::new() } else { ", HA1 matches".to_owned() }
-        }
+        Effect::Granted | Effect::Pending if has_ha1(response) => ", HA1 matches".to_owned(),
+        Effect::Granted | Effect::Pending => String::new(),
         Effect::Invalid => ", which is no valid decision".to_owned(),
     };
     let reason = cut(&printable(&response.sip_reason), 40);

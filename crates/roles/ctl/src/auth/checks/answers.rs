@@ -2,9 +2,8 @@
 
 use placement::PresentityKey;
 use proto::v1::{AuthoriseResponse, Decision};
-use sip::digest::Algorithm;
 
-use super::super::effect::{Answer, Effect, effect, ha1_by};
+use super::super::effect::{Answer, Effect, effect, ha1_by, has_ha1};
 use super::super::login::Login;
 use super::super::script::Script;
 use super::super::test_request::TestRequest;
@@ -79,8 +78,7 @@ pub fn ha1_form(_: &Script, exchanges: &Exchanges) -> Outcome {
 pub fn denial_without_ha1(_: &Script, exchanges: &Exchanges) -> Outcome {
     all(denials(exchanges), "nothing was denied", |request, response| {
         let is_own = |login: &Login| login.matches(ha1_by(response, login.algorithm));
-        let is_bare = Algorithm::ALL.into_iter().all(|algorithm| ha1_by(response, algorithm).is_empty());
-        let is_right = is_bare || request.login.as_ref().is_some_and(is_own);
+        let is_right = !has_ha1(response) || request.login.as_ref().is_some_and(is_own);
         is_right.then_some(()).ok_or_else(|| "a DENY with the HA1 of another account".to_owned())
     })
 }
