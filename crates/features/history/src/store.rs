@@ -160,13 +160,6 @@ impl Store {
         Ok(store)
     }
 
-    /// Adds the changes of a part of a log. Those that are known are skipped.
-    pub fn apply(&mut self, applied: Applied) -> io::Result<()> {
-        self.begin_removal(&applied)?;
-        while self.remove_next()? {}
-        self.write(applied)
-    }
-
     /// Begins to delete the histories that are deleted in this part of a log, unless that was done before. Call
     /// [`Self::remove_next`] until it returns `false`, then [`Self::write`].
     pub(crate) fn begin_removal(&mut self, applied: &Applied) -> io::Result<()> {
@@ -219,7 +212,7 @@ impl Store {
         Ok(true)
     }
 
-    /// Writes the changes to the journal.
+    /// Writes the changes to the journal. Those that are known are skipped.
     pub(crate) fn write(&mut self, applied: Applied) -> io::Result<()> {
         if self.removal.is_some() {
             return Err(io::Error::other("a history could not be deleted"));

@@ -19,12 +19,9 @@ const MAX_SEARCHED_BYTES: usize = 1 << 27;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {
     pub uri: String,
-    /// The event packages; none for any.
-    pub packages: Vec<String>,
-    /// The addresses in the list, each once, in the order of the documents.
+    /// The addresses in the list, each once, in the order of the documents. References to other users, to other servers or to
+    /// nothing are skipped.
     pub entries: Vec<Entry>,
-    /// References to other users, to other servers or to nothing.
-    pub unresolved: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,12 +110,8 @@ impl<'t> Reader<'t> {
             }
             let attribute = |name: &str| element.value(name).unwrap_or_default().trim().to_owned();
             let (reference, name) = match element.local_name() {
-                "service" | "list" | "packages" => {
+                "service" | "list" => {
                     pending.extend(element.children().rev());
-                    continue;
-                }
-                "package" => {
-                    service.packages.push(element.text());
                     continue;
                 }
                 "entry" => {
@@ -139,11 +132,8 @@ impl<'t> Reader<'t> {
                 _ => continue,
             };
             self.elements += reference.len() / 128;
-            match self.resolve(&reference, name)? {
-                Some(target) if visited.insert(target.range().start) => pending.push(target),
-                Some(_) => {}
-                None => service.unresolved.push(reference),
-            }
+            let target = self.resolve(&reference, name)?;
+            pending.extend(target.filter(|target| visited.insert(target.range().start)));
         }
         Ok(service)
     }
@@ -197,10 +187,10 @@ mod tests {
     }
 
     #[track_caller]
-    fn read_as(user: &str, services: &str, lists: &str) -> Vec<(Vec<String>, Vec<String>)> {
+    fn read_as(user: &str, services: &str, lists: &str) -> Vec<Vec<String>> {
         let services = services_of(&[user], rls(services).as_bytes(), lists.as_bytes()).unwrap();
         let uris = |entries: Vec<Entry>| entries.into_iter().map(|entry| entry.uri).collect();
-        services.into_iter().map(|service| (uris(service.entries), service.unresolved)).collect()
+        services.into_iter().map(|service| uris(service.entries)).collect()
     }
 
     #[test]
@@ -224,15 +214,11 @@ mod tests {
             [
                 Service {
                     uri: "sip:mybuddies@example.com".into(),
-                    packages: vec!["presence".into()],
                     entries: vec![named("sip:ann@example.com", "Ann")],
-                    unresolved: vec![],
                 },
                 Service {
                     uri: "sip:marketing@example.com".into(),
-                    packages: vec![],
                     entries: vec![named("sip:joe@example.com", ""), named("sip:sudhir@example.com", "")],
-                    unresolved: vec![],
                 },
             ]
         );
@@ -253,11 +239,11 @@ mod tests {
         let service = format!("<service uri='sip:l'><resource-list>{}</resource-list></service>", to("one"));
 
         let expected = ["sip:1", "sip:2", "sip:4", "sip:3"].map(str::to_owned).to_vec();
-        assert_eq!(read_as("sip:a@x.test", &service, &lists), [(expected, vec![])]);
+        assert_eq!(read_as("sip:a@x.test", &service, &lists), [expected]);
     }
 
     #[test]
-    fn references_to_others_or_to_nothing_are_named() {
+    fn references_to_others_or_to_nothing_are_skipped() {
         let lists = lists("<list name='one'><entry uri='sip:1'/></list>");
         for reference in [
             &format!("{ROOT}/sip:b@x.test/index/~~/resource-lists/list"),
@@ -273,8 +259,7 @@ mod tests {
                 "<service uri='sip:l'><list><rl:external anchor='{reference}'/><rl:entry uri='sip:2'/></list></service>"
             );
 
-            let expected = (vec!["sip:2".to_owned()], vec![reference.to_owned()]);
-            assert_eq!(read_as("sip:a@x.test", &service, &lists), [expected], "{reference}");
+            assert_eq!(read_as("sip:a@x.test", &service, &lists), [["sip:2"]], "{reference}");
         }
     }
 

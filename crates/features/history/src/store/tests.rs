@@ -5,6 +5,15 @@ const ALICE: &str = "alice@lab.test";
 const BOB: &str = "bob@lab.test";
 const TODAY: u64 = 20_000;
 
+impl Store {
+    /// Performs the steps that the thread of the recorder performs.
+    fn apply(&mut self, applied: Applied) -> io::Result<()> {
+        self.begin_removal(&applied)?;
+        while self.remove_next()? {}
+        self.write(applied)
+    }
+}
+
 fn change(presentity: &str, day: u64, position: u64) -> Change {
     let (presentity, source, kind) = (presentity.into(), "portal".into(), ChangeKind::Removed);
     Change { presentity, at: day * DAY + position, group: 1, position, source, kind }
