@@ -12,7 +12,7 @@ use presence::repeat::RepeatKey;
 use presence::status::Status;
 use presence::time::Timestamp;
 use presence_agent::Config;
-use presence_agent::api::{ApiReply, ApiRequest, SetDocument, SetSource, SourceState, Write};
+use presence_agent::api::{ApiReply, ApiRequest, Cause, SetDocument, SetSource, SourceState, Write};
 use presence_agent::auth::{Decision as Billing, Invalidated};
 use presence_agent::driver::Input;
 use presence_agent::shard::{Capability, CommandRefusal};
@@ -209,6 +209,23 @@ fn a_subscription_to_a_number_ends_when_the_number_gets_another_owner() {
 
         assert!(text(notify(&sent)).contains("terminated;reason=deactivated"), "{before:?} {sent:?}");
     }
+}
+
+#[test]
+fn a_subscription_from_level_2_follows_its_number_after_a_refresh() {
+    let mut server = Server::with(Config { level: 2, ..config(false) });
+    let owners = with_numbers(&mut server, &[("201", "alice")]);
+    let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", "201", 1, "", PRESENCE));
+    let tag = to_tag(&sent[0]);
+    server.accept(sent);
+    server.raise_level(3);
+    server.exchange(&watch("bob", "201", 100, &tag, PRESENCE));
+
+    owners.borrow_mut().insert(key("201"), key("carol"));
+    let mut sent = server.handle(Input::Invalidated(Invalidated::All));
+    sent.extend((0..10).flat_map(|_| server.advance(100)));
+
+    assert!(text(notify(&sent)).contains("terminated;reason=deactivated"), "{sent:?}");
 }
 
 #[test]
@@ -421,6 +438,31 @@ fn a_write_that_reaches_the_log_after_its_deadline_is_not_stored() {
         Some(ApiReply::Refused(CommandRefusal::Late))
     );
     assert_eq!(status(&mut server), Status::Away);
+}
+
+#[test]
+fn a_late_copy_of_a_stored_write_is_reported_as_stored() {
+    let mut server = Server::with_digest();
+    let write = Write { repeat_key: Some(RepeatKey([7; 16])), deadline: Some(Timestamp(1_003_500)) };
+    set_status(&mut server, Status::Away, write);
+    server.advance(4_000);
+
+    assert!(matches!(set_status(&mut server, Status::Away, write), Some(ApiReply::Done(_))));
+}
+
+#[test]
+fn while_billing_is_down_nothing_is_stored_under_what_may_be_a_further_address() {
+    let mut server = Server::with_digest();
+    with_numbers(&mut server, &[("201", "bob")]);
+    assert_eq!(owner(&mut server, "201"), key("bob"));
+    server.billing = Box::new(|_, answer| answer.decision = Billing::Unavailable);
+    assert_eq!(owner(&mut server, "alice"), key("alice"));
+
+    server.store("alice@lab.test", "pres-rules", &rules(&[(&one("eve"), "block", "")]));
+
+    let refused = Some(ApiReply::Unavailable(Cause::Billing));
+    assert_eq!(server.reply, refused);
+    assert_eq!(set_status(&mut server, Status::Away, Write::default()), refused);
 }
 
 #[test]

@@ -96,7 +96,7 @@ impl World {
         self.seen.count(Seen::AccountChanged);
         self.trace(|| format!("billing decides {decision:?} for {}", Address::Main(user)));
         self.billing.decisions[user].push(self.now, decision);
-        self.invalidate(&[user]);
+        self.invalidate(&[user], false);
     }
 
     pub fn move_hotline(&mut self, user: User) {
@@ -104,7 +104,7 @@ impl World {
         self.trace(|| format!("billing gives {} to {}", Address::Hotline, Address::Main(user)));
         let former = self.billing.hotline.last();
         self.billing.hotline.push(self.now, user);
-        self.invalidate(&[former, user]);
+        self.invalidate(&[former, user], true);
     }
 
     /// Connects a node's stream of invalidations, which begins with `All` because earlier ones may be lost.
@@ -113,7 +113,8 @@ impl World {
         self.send_invalidated(node, delay, &Invalidated::All);
     }
 
-    fn invalidate(&mut self, users: &[User]) {
+    /// After an address has moved, `All` follows the names, as `docs/billing.md` asks.
+    fn invalidate(&mut self, users: &[User], has_moved: bool) {
         let addresses =
             users.iter().flat_map(|&user| self.billing.further_addresses(user).chain([Address::Main(user)]));
         let invalidated = Invalidated::Accounts(addresses.map(Address::key).collect());
@@ -124,6 +125,9 @@ impl World {
             } else {
                 let delay = self.rng.between(1, 100);
                 self.send_invalidated(node, delay, &invalidated);
+                if has_moved {
+                    self.send_invalidated(node, delay + 1, &Invalidated::All);
+                }
             }
         }
     }

@@ -38,7 +38,7 @@ use world::Options;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Enough seeds for every line of the coverage table to be counted at least once.
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 60;
 
 #[test]
 fn every_seed_keeps_the_invariants() {

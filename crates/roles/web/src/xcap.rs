@@ -223,7 +223,9 @@ async fn finish_own_lists(
     let owner = Owner { key: &user.main, addresses: &user.addresses };
     for _ in 0..OWN_LISTS_ATTEMPTS {
         match update_own_lists(&service, &caller, &owner).await {
-            Err(Failure::Api(error)) if error.status().is_server_error() => {
+            Err(Failure::Api(error))
+                if error.status().is_server_error() || error.status() == StatusCode::TOO_MANY_REQUESTS =>
+            {
                 tokio::time::sleep(OWN_LISTS_PAUSE).await
             }
             result => return result,
@@ -243,7 +245,9 @@ async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) 
         let own = facts::lists::own(&used[0], &used[1], user)?;
         match store(own.complete).await {
             // Below level 3 the managers refuse display names.
-            Err(error) if error.status().is_client_error() => store(own.addresses_only).await?,
+            Err(error) if matches!(error.status(), StatusCode::BAD_REQUEST | StatusCode::CONFLICT) => {
+                store(own.addresses_only).await?
+            }
             stored => stored?,
         };
         // Another client may have changed one of the documents meanwhile.

@@ -130,8 +130,9 @@ impl World {
             let is_listed = entries.contains(address) || inner.contains(address);
             let may_see = |user: User| is_listed && self.may_see(dialog.user, user, u64::MAX, u64::MAX);
             let markers = shown.markers.get(address).map_or(&[][..], Vec::as_slice);
-            // A watch may stay with a former owner of the address, whom a cached answer of billing names.
-            let owners = self.billing.owners(*address, 0);
+            // A plain subscription from below level 3 may stay with a former owner of the address.
+            let is_plain = shown.version.is_none();
+            let owners = self.billing.owners(*address, if is_plain { 0 } else { u64::MAX });
             let expected = |user: User| if may_see(user) { &states[user].markers[..] } else { &[] };
             let Some(&last) = owners.last() else { continue };
             match owners.iter().find(|user| expected(**user) == markers) {

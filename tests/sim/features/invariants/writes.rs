@@ -120,6 +120,7 @@ impl Writes {
         };
         let is_value = |write: &Write| write.answer == Some(Answer::Stored) && !write.is_removal();
         self.of(register).next_back().is_some_and(|(_, last)| is_value(last))
+            && self.last_value(register).is_some()
             && !self.of(register).any(|(_, write)| write.is_removal() && is_in_doubt(write))
     }
 

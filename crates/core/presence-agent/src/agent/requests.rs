@@ -247,6 +247,13 @@ impl Agent {
                     return Err(Refusal::UnknownExtension(crate::requests::list_body::BODY_LISTS.to_owned()));
                 }
                 subscribe.flow = subscribe::flow(request, &self.keys.flow)?;
+                if known.is_some() && subscribe.expires > 0 && !subscribe.is_list() {
+                    self.addresses.note_refresh(
+                        &context!(self, now),
+                        &mut subscribe.presentity,
+                        checked.to.uri,
+                    );
+                }
                 Intent::Subscribe(Box::new(subscribe))
             }
         }))

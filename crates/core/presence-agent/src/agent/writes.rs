@@ -144,6 +144,9 @@ impl Agent {
         if !self.shard.level().has(needed) {
             return self.reply(ticket, ApiReply::NeedsLevel(needed));
         }
+        if fact.is_public() && self.may_be_further_address(&key, now) {
+            return self.reply(ticket, ApiReply::Unavailable(Cause::Billing));
+        }
         if let Some(bound) = self.status.shortage.filter(|_| !deletes) {
             self.outbox.note_full(bound);
             return self.reply(ticket, ApiReply::Short(bound));

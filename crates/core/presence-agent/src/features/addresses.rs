@@ -52,6 +52,21 @@ impl Addresses {
         self.verify(cx, added.filter(|address| cx.config.serves(address.domain())));
     }
 
+    /// Finds the further address of a dialog that does not record one, because it began below level 3. Replaces `presentity` by the
+    /// address in To if that is known to be its address, and otherwise asks billing for the next refresh.
+    pub fn note_refresh(&mut self, cx: &Context<'_>, presentity: &mut PresentityKey, to: &str) {
+        let is_same = to.strip_prefix("sip:") == Some(presentity.as_str());
+        if is_same || !cx.shard.level().has(Capability::AddressOwners) {
+            return;
+        }
+        match PresentityKey::of_uri_in(to, presentity.domain())
+            .filter(|to| to != presentity && cx.config.serves(to.domain()))
+        {
+            Some(to) if cx.shard.main_address(to.as_str()) == Some(presentity) => *presentity = to,
+            to => self.verify(cx, to),
+        }
+    }
+
     pub fn handle_invalidated(&mut self, cx: &Context<'_>, invalidated: &Invalidated) {
         let Invalidated::Accounts(accounts) = invalidated else {
             return self.verify(cx, cx.shard.all_further_addresses().cloned());

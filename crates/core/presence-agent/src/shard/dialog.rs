@@ -129,19 +129,18 @@ impl Dialog {
             numbers.state = requested.numbers.state;
         }
         let extensions = self.refreshed_extensions(&requested);
+        let is_by_further_address =
+            self.is_by_further_address || is_authorised && requested.is_by_further_address;
         // Most refreshes repeat the previous request.
         let repeats = self.shared == requested.shared
             && self.routes == requested.routes
             && self.ends == requested.ends
             && self.text == requested.text;
         if !repeats && let Some((fields, routes, shared)) = self.changed(&requested, is_authorised) {
-            return Dialog::made_of(&fields, routes, shared, numbers, self.is_by_further_address)
+            return Dialog::made_of(&fields, routes, shared, numbers, is_by_further_address)
                 .map(|dialog| dialog.with_extensions(extensions));
         }
-        Some(
-            Dialog { numbers, is_by_further_address: self.is_by_further_address, ..requested }
-                .with_extensions(extensions),
-        )
+        Some(Dialog { numbers, is_by_further_address, ..requested }.with_extensions(extensions))
     }
 
     /// Returns the merged fields and shared text, or `None` if they are those of the request.

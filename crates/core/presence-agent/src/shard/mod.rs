@@ -393,7 +393,11 @@ impl Shard {
         if self.find_tombstone(slot, &request).is_some() {
             return Applied::done();
         }
-        if moment.is_after(source.deadline) {
+        // A late copy of the stored change must not be reported as not stored.
+        let stored = || self.presentity(&key)?.sources.get(&source.source);
+        if moment.is_after(source.deadline)
+            && stored().is_none_or(|stored| !stored.changed_by.is_repeated_by(&request))
+        {
             return Applied::refused(CommandRefusal::Late);
         }
         // Several dispatchers may observe a call. The end has its own tombstone, as if it were a request.

@@ -90,7 +90,7 @@ impl Status {
             Activity::Named(name) => page.empty(Namespace::Rpid, name),
             Activity::Other(text) => {
                 // A comment that is the name of another status would be read as that status.
-                let comment = own(comment).filter(|comment| !names::is_word_of_status(comment));
+                let comment = own(comment).filter(|comment| names::of_other(comment).is_none());
                 page.simple(Namespace::Rpid, "other", text.or(comment).unwrap_or_default());
             }
             Activity::Note => page.simple(Namespace::Rpid, "note", self.row().note.unwrap_or_default()),
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn a_comment_does_not_turn_a_custom_status_into_another() {
-        for comment in ["chat", "Chat", " CHAT "] {
+        for comment in ["chat", "Chat", " CHAT ", "available", "offline"] {
             let document = Status::document(Some(Status::Custom), ALICE, Some(comment), &[]);
 
             assert_eq!(summarize(&document).status, Some(Status::Custom), "{comment}");

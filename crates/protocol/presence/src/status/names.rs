@@ -40,16 +40,18 @@ impl Status {
     /// Returns the status of an RPID activity in a document with this basic status. `text` is that of `<rpid:other>`.
     pub(crate) fn from_activity(name: &str, text: &str, basic: Basic) -> Option<Status> {
         let has = |row: &Row| row.activities.contains(&name);
-        let other = |row: &Row| matches!(row.activity, Activity::Other(Some(known)) if same(known, text));
-        find(|row| name == "other" && other(row))
+        of_other(text)
+            .filter(|status| name == "other" && (*status == Status::Chat || status.row().basic == basic))
             .or_else(|| find(|row| has(row) && row.basic == basic))
             .or_else(|| find(has))
     }
 }
 
-/// Returns whether `<rpid:other>` with this text is a status of its own.
-pub(super) fn is_word_of_status(text: &str) -> bool {
-    find(|row| matches!(row.activity, Activity::Other(Some(known)) if same(known, text))).is_some()
+/// Returns the status that `<rpid:other>` with this text names. Blink writes the two statuses without an activity so.
+pub(super) fn of_other(text: &str) -> Option<Status> {
+    let of_blink = [("available", Status::Available), ("offline", Status::Unreachable)];
+    find(|row| matches!(row.activity, Activity::Other(Some(known)) if same(known, text)))
+        .or_else(|| of_blink.into_iter().find_map(|(word, status)| same(word, text).then_some(status)))
 }
 
 fn find(is: impl Fn(&Row) -> bool) -> Option<Status> {
@@ -179,6 +181,9 @@ mod tests {
         assert_eq!(Status::from_activity("busy", "", Basic::Open), Some(Status::Occupied));
         assert_eq!(Status::from_activity("meeting", "", Basic::Closed), Some(Status::InConference));
         assert_eq!(Status::from_activity("other", " Chat", Basic::Open), Some(Status::Chat));
+        assert_eq!(Status::from_activity("other", "offline", Basic::Closed), Some(Status::Unreachable));
+        assert_eq!(Status::from_activity("other", "available", Basic::Open), Some(Status::Available));
+        assert_eq!(Status::from_activity("other", "offline", Basic::Open), Some(Status::Custom));
         assert_eq!(Status::from_activity("other", "chatting", Basic::Open), Some(Status::Custom));
         assert_eq!(Status::from_activity("unknown", "", Basic::Open), None);
     }
