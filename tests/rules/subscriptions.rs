@@ -12,6 +12,17 @@ const LAMP: &str = "Event: dialog\nExpires: 600\n";
 const FETCH: &str = "Event: presence\nExpires: 0\n";
 
 #[test]
+fn the_last_seconds_of_a_subscription_are_rounded_down() {
+    let mut server = Server::open();
+    server.exchange(&watch("bob", "alice", 1, "", "Event: presence\nExpires: 600\n"));
+    server.advance(597_800);
+
+    let (_, sent) = server.exchange(&note("alice", 1, "late"));
+
+    assert_eq!(header(&sent[0], Name::SubscriptionState), "active;expires=2");
+}
+
+#[test]
 fn versions_begin_at_0_rise_by_one_and_jump_above_every_earlier_cseq_after_a_takeover() {
     let mut server = Server::open();
     server.store("alice@lab.test", "pres-rules", &rules(&[("", "confirm", "")]));

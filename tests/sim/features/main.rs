@@ -61,6 +61,13 @@ fn every_seed_keeps_the_invariants() {
 }
 
 #[test]
+fn a_late_answer_of_another_group_does_not_show_the_former_owner_of_an_address() {
+    for seed in [487, 2_805] {
+        assert!(world::run(seed, Options::default()).violation.is_none(), "seed {seed}");
+    }
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run() {
     let [one, other] = [0, 1].map(|_| world::run(11, Options::default()));
 

@@ -89,7 +89,7 @@ impl Mailboxes {
         let leads = term.is_some();
         if leads != std::mem::replace(&mut self.leads, leads) {
             (self.mailboxes, self.due) = Default::default();
-            if term > Some(1) && cx.shard.users_with_messages().next().is_some() {
+            if term > Some(1) {
                 self.sends_from = cx.now.monotonic + HANDOVER;
             }
             cx.shard

@@ -123,7 +123,11 @@ impl Notify<'_> {
         let Some(reason) = self.ended else {
             let state = if self.subscription.is_pending() { "pending" } else { "active" };
             push(bytes, &["Subscription-State: ", state]);
-            let left = self.subscription.expires_at.seconds_after(self.now);
+            // Phones refresh after nine tenths of this time, which is too late if a short time is rounded up.
+            let left = match self.subscription.expires_at.0.saturating_sub(self.now.0) {
+                millis @ 1_000..10_000 => (millis / 1_000) as u32,
+                _ => self.subscription.expires_at.seconds_after(self.now),
+            };
             number(bytes, ";expires=", left.into(), "");
             return push(bytes, &[rates, "\r\n"]);
         };

@@ -212,14 +212,16 @@ impl Lists {
             else {
                 continue;
             };
-            if cx.config.holds(&main) {
+            if list.awaited.contains(&place) {
+                // The answer may be about a former owner of the address.
+                list.stale.insert(place);
+            } else if cx.config.holds(&main) {
                 let state =
                     watch::state(cx, &list.subscription.dialog, &list.addresses, main.as_str(), billing);
                 list.set_state(place, state);
-            } else if list.awaited.insert(place) {
-                elsewhere.push((place, main, billing));
             } else {
-                list.stale.insert(place);
+                list.awaited.insert(place);
+                elsewhere.push((place, main, billing));
             }
         }
         if !elsewhere.is_empty() {
