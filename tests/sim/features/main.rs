@@ -68,6 +68,11 @@ fn a_late_answer_of_another_group_does_not_show_the_former_owner_of_an_address()
 }
 
 #[test]
+fn a_rule_about_a_number_applies_in_another_group_while_billing_is_down() {
+    assert!(world::run(5_395, Options::default()).violation.is_none());
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run() {
     let [one, other] = [0, 1].map(|_| world::run(11, Options::default()));
 

@@ -225,7 +225,15 @@ impl Lists {
             }
         }
         if !elsewhere.is_empty() {
-            let (subscription, addresses) = (list.subscription.clone(), list.addresses.clone());
+            let subscription = list.subscription.clone();
+            // Billing may not have answered this owner yet, and the other group may lack the copies.
+            let copied = cx.shard.further_addresses(subscription.dialog.watcher());
+            let addresses = list
+                .addresses
+                .iter()
+                .chain(copied.filter(|copy| !list.addresses.contains(copy)))
+                .cloned()
+                .collect();
             let needs_read = elsewhere.iter().any(|(place, ..)| list.watches[usize::from(*place)].sent == 0);
             let question = Question {
                 id,
