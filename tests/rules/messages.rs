@@ -81,6 +81,34 @@ fn a_new_leader_gives_the_previous_one_a_second_to_remove_accepted_messages() {
 }
 
 #[test]
+fn a_new_message_does_not_repeat_the_message_in_flight() {
+    let mut server = Server::with_digest();
+    leave(&mut server, "m1", "lunch?");
+    let first = register(&mut server, "r1");
+
+    let (_, mut sent) = send(&mut server, "m2", "Content-Type: text/plain\n", "or tea?");
+    sent.extend(messages(server.advance(100)));
+    sent.extend(messages(server.receive_response(&udp(DESK), &first[0], 200)));
+    sent.extend(messages(server.advance(100)));
+
+    assert_eq!(sent.iter().map(body).collect::<Vec<_>>(), ["or tea?"]);
+}
+
+#[test]
+fn a_leader_that_shuts_down_waits_for_the_message_in_flight_and_sends_no_other() {
+    let mut server = Server::with_digest();
+    leave(&mut server, "m1", "lunch?");
+    leave(&mut server, "m2", "or tea?");
+    let first = register(&mut server, "r1");
+
+    assert!(!server.drain());
+    let mut sent = server.receive_response(&udp(DESK), &first[0], 200);
+    sent.extend(server.advance(100));
+
+    assert!(messages(sent).is_empty() && server.drain());
+}
+
+#[test]
 fn a_message_that_a_phone_refuses_delays_no_other_one_and_waits_for_another_phone() {
     let mut server = Server::with_digest();
     leave(&mut server, "encrypted", "...");

@@ -303,6 +303,12 @@ impl Server {
         self.settle();
     }
 
+    /// Begins the shutdown of the manager. Returns whether it can stop.
+    pub fn drain(&mut self) -> bool {
+        self.agent.drain();
+        self.agent.is_idle()
+    }
+
     pub fn subscriptions(&self) -> u64 {
         self.agent.counts().subscriptions as u64
     }

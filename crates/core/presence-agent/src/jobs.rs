@@ -257,6 +257,11 @@ impl Jobs {
         self.mailboxes.handle_response(cx, response)
     }
 
+    /// Returns whether the node can stop without causing a repeat.
+    pub fn is_idle(&self) -> bool {
+        self.mailboxes.is_idle()
+    }
+
     pub fn mailboxes(&mut self) -> &mut Mailboxes {
         &mut self.mailboxes
     }

@@ -423,11 +423,12 @@ impl Agent {
     /// Refuses new requests from now on; pending ones are completed.
     pub fn drain(&mut self) {
         self.status.draining = true;
+        self.jobs.mailboxes().drain();
     }
 
-    /// Returns whether no request is pending.
+    /// Returns whether no request and no delivery of a kept message is pending.
     pub fn is_idle(&self) -> bool {
-        self.outbox.pending.requests() == 0
+        self.outbox.pending.requests() == 0 && self.jobs.is_idle()
     }
 
     /// Returns whether this agent has stopped; see [`Output::Stop`].

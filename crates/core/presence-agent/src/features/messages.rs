@@ -39,6 +39,12 @@ pub(crate) struct Mailboxes {
     /// The accepted messages whose removal failed.
     unremoved: Vec<(PresentityKey, Position)>,
     clients: ClientTransactions<Sent>,
+    /// The number of open transactions of each kept message.
+    unanswered: BTreeMap<Position, usize>,
+    /// Until then the response to the last kept message is expected.
+    awaited_until: Option<Instant>,
+    /// The node shuts down, and could not remove a message that a phone accepts.
+    is_draining: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -81,12 +87,16 @@ impl Mailboxes {
             accepted: BTreeSet::new(),
             unremoved: Vec::new(),
             clients,
+            unanswered: BTreeMap::new(),
+            awaited_until: None,
+            is_draining: false,
         }
     }
 
     /// Follows the leadership, and sends the messages that are due. Without the lease another node may lead, so they wait.
     pub fn tick(&mut self, cx: &mut Context<'_>, term: Option<u64>) {
-        let leads = term.is_some();
+        let leads = term.is_some() && !self.is_draining;
+        self.awaited_until.take_if(|until| *until <= cx.now.monotonic);
         if leads != std::mem::replace(&mut self.leads, leads) {
             (self.mailboxes, self.due) = Default::default();
             if term > Some(1) {
@@ -110,6 +120,16 @@ impl Mailboxes {
         }
     }
 
+    /// Sends no more kept messages.
+    pub fn drain(&mut self) {
+        self.is_draining = true;
+    }
+
+    /// Returns whether the node can stop without the next leader repeating a message that a phone has accepted.
+    pub fn is_idle(&self) -> bool {
+        self.accepted.is_empty() && (self.unanswered.is_empty() || self.awaited_until.is_none())
+    }
+
     /// Sends a message that is not kept to the phones of a user. Returns whether it was sent to a phone.
     pub fn relay(&mut self, cx: &mut Context<'_>, user: &PresentityKey, message: &v1::KeptMessage) -> bool {
         let before = self.clients.len();
@@ -125,7 +145,11 @@ impl Mailboxes {
 
     /// Handles a message that was added or removed.
     pub fn handle_change(&mut self, cx: &mut Context<'_>, user: &PresentityKey) {
-        if next_message(cx, user, before(cx.shard.position())).is_some() {
+        let answered = self.mailboxes.get(user).map(|mailbox| mailbox.answered).unwrap_or_default();
+        // The response to an earlier message continues the attempt.
+        let is_sending =
+            next_message(cx, user, answered).is_some_and(|(next, ..)| self.unanswered.contains_key(&next));
+        if !is_sending && next_message(cx, user, before(cx.shard.position())).is_some() {
             self.schedule(user, cx.now.monotonic, FIRST_PAUSE, true);
             cx.outbox.tick_now();
         }
@@ -146,6 +170,7 @@ impl Mailboxes {
             return false;
         };
         let Some((user, message)) = tag.kept else { return true };
+        self.end_transaction(message);
         let now = cx.now.monotonic;
         let refused_at = self.mailboxes.get(&user).and_then(|mailbox| mailbox.refused_at);
         match status {
@@ -171,10 +196,14 @@ impl Mailboxes {
     pub fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.clients.handle_timeout(cx.now.monotonic);
         while let Some(output) = self.clients.poll_output() {
-            if let ClientOutput::Retransmit(bytes, sent) = output
-                && cx.now.has_lease()
-            {
-                cx.outbox.push(Output::Send { next_hop: sent.next_hop, bytes });
+            match output {
+                ClientOutput::Retransmit(bytes, sent) if cx.now.has_lease() => {
+                    cx.outbox.push(Output::Send { next_hop: sent.next_hop, bytes })
+                }
+                ClientOutput::TimedOut(Sent { kept: Some((_, message)), .. }) => {
+                    self.end_transaction(message)
+                }
+                _ => {}
             }
         }
     }
@@ -233,7 +262,18 @@ impl Mailboxes {
             let sent = Sent { next_hop, kept: kept.map(|position| (user.clone(), position)) };
             if self.clients.start(branch, bytes.clone(), is_reliable, sent, now.monotonic).is_ok() {
                 cx.outbox.push(Output::Send { next_hop, bytes });
+                if let Some(position) = kept {
+                    *self.unanswered.entry(position).or_default() += 1;
+                    self.awaited_until = Some(now.monotonic + HANDOVER);
+                }
             }
+        }
+    }
+
+    fn end_transaction(&mut self, message: Position) {
+        match self.unanswered.get_mut(&message) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(self.unanswered.remove(&message)),
         }
     }
 
