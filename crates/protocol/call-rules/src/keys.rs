@@ -26,20 +26,20 @@ impl CallRules {
         })
     }
 
-    /// Returns the rules after a key was pressed in a status. `owner` is the URI of the user.
-    pub fn pressed(mut self, key: &Key, status: Status, owner: &str) -> Result<CallRules, BadRules> {
+    /// Returns the rules after a key was pressed in a status. `own` are the URIs of the user.
+    pub fn pressed(mut self, key: &Key, status: Status, own: &[String]) -> Result<CallRules, BadRules> {
         let forwards = &mut self.document.forward;
         let forwarding = forwards.by_status.get_mut(&status).unwrap_or(&mut forwards.default);
         let present = forwarding.without_hours(key.kind).cloned();
-        let wanted = key.is_active.then(|| forward(key, present.as_ref(), owner)).transpose()?;
+        let wanted = key.is_active.then(|| forward(key, present.as_ref(), own)).transpose()?;
         if wanted != present {
             let list = forwarding.list_mut(key.kind);
             list.retain(Forward::has_hours);
             // The first forward applies, so the key outweighs the forwards with hours.
             list.splice(..0, wanted);
         }
-        // A status without forwards has the default ones, unless these would undo the press.
-        if forwards.default.list(key.kind).is_empty()
+        // A status without forwards has the default ones, which the press must not switch on.
+        if forwards.default == Forwarding::default()
             && forwards.by_status.get(&status) == Some(&Forwarding::default())
         {
             forwards.by_status.remove(&status);
@@ -48,8 +48,8 @@ impl CallRules {
     }
 
     /// Adds the forward of a key that level 2 stores beside the rules. It applies in each status where the rules have none.
-    pub fn adopt(&mut self, key: &Key, owner: &str) {
-        let Some(forward) = forward(key, None, owner).ok().filter(|_| key.is_active) else { return };
+    pub fn adopt(&mut self, key: &Key, own: &[String]) {
+        let Some(forward) = forward(key, None, own).ok().filter(|_| key.is_active) else { return };
         let forwards = &mut self.document.forward;
         for forwarding in forwards.by_status.values_mut().chain([&mut forwards.default]) {
             if forwarding.without_hours(key.kind).is_none() {
@@ -88,12 +88,12 @@ impl Forward {
 }
 
 /// Returns the forward of a key that is on. What the key leaves out or repeats stays as in the `present` forward.
-fn forward(key: &Key, present: Option<&Forward>, owner: &str) -> Result<Forward, BadRules> {
+fn forward(key: &Key, present: Option<&Forward>, own: &[String]) -> Result<Forward, BadRules> {
     let to: Target = match present {
         Some(present) if key.to.is_empty() => present.to.clone(),
         _ => key.to.parse().map_err(BadRules::Value)?,
     };
-    if to.is_one_of(&[Party::parse(owner)]) {
+    if to.is_one_of(&own.iter().map(|uri| Party::parse(uri)).collect::<Vec<_>>()) {
         return Err(BadRules::OwnAddress(to.to_string()));
     }
     let is_new =
@@ -115,8 +115,6 @@ mod tests {
 
     use super::*;
 
-    const OWNER: &str = "sip:101@lab.test";
-
     #[test]
     fn a_key_shows_and_changes_the_forwards_of_the_present_status() {
         let both = r#"{"away": {"always": "200"}, "default": {"always": "201"}}"#;
@@ -130,6 +128,13 @@ mod tests {
     }
 
     #[test]
+    fn switching_off_the_last_forward_of_a_status_switches_on_no_default_forward() {
+        let pressed = press(r#"{"away": {"busy": "700"}, "default": {"always": "600"}}"#, off(Busy), Away);
+
+        assert!(pressed.keys(Away).iter().all(|key| !key.is_active), "{pressed:?}");
+    }
+
+    #[test]
     fn a_key_outweighs_forwards_with_hours_and_leaves_them() {
         let weekend = r#"{"default": {"always": {"to": "200", "hours": "Sat-Sun"}}}"#;
 
@@ -137,7 +142,7 @@ mod tests {
 
         assert!(!rules(weekend).keys(Available)[0].is_active);
         assert_eq!(pressed, rules(r#"{"default": {"always": ["201", {"to": "200", "hours": "Sat-Sun"}]}}"#));
-        assert_eq!(pressed.pressed(&off(Always), Available, OWNER), Ok(rules(weekend)));
+        assert_eq!(pressed.pressed(&off(Always), Available, &own()), Ok(rules(weekend)));
     }
 
     #[test]
@@ -154,8 +159,8 @@ mod tests {
 
     #[test]
     fn a_key_with_an_invalid_or_own_target_is_refused() {
-        for to in ["", "voicemail", "101", "101@lab.test"] {
-            assert!(CallRules::default().pressed(&on(Always, to), Available, OWNER).is_err(), "{to}");
+        for to in ["", "voicemail", "101", "101@lab.test", "alice@lab.test"] {
+            assert!(CallRules::default().pressed(&on(Always, to), Available, &own()).is_err(), "{to}");
         }
     }
 
@@ -170,12 +175,16 @@ mod tests {
             on(NoAnswer, "101"),
             Key { to: "303".into(), ..off(NoAnswer) },
         ] {
-            merged.adopt(&key, OWNER);
+            merged.adopt(&key, &own());
         }
 
         let expected = r#"{"away": {"always": [{"to": "200", "hours": "Sat"}, "301"], "busy": "302"},
             "default": {"always": "301", "busy": "201"}}"#;
         assert_eq!(merged, rules(expected));
+    }
+
+    fn own() -> [String; 2] {
+        ["sip:101@lab.test".into(), "sip:alice@lab.test".into()]
     }
 
     fn rules(forward: &str) -> CallRules {
@@ -184,7 +193,7 @@ mod tests {
     }
 
     fn press(forward: &str, key: Key, status: Status) -> CallRules {
-        rules(forward).pressed(&key, status, OWNER).unwrap()
+        rules(forward).pressed(&key, status, &own()).unwrap()
     }
 
     fn on(kind: ForwardKind, to: &str) -> Key {

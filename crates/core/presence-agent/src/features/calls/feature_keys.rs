@@ -79,7 +79,9 @@ fn set_forward(
     key: &Forward,
     repeat_key: Bytes,
 ) -> Result<Kind, BadRules> {
-    let (state, owner) = (cx.shard.presentity(user), user.uri());
+    let state = cx.shard.presentity(user);
+    let own: Vec<_> =
+        cx.shard.further_addresses(user.as_str()).chain([user]).map(PresentityKey::uri).collect();
     let status = cx.gate.show(Reader::Operator, user.as_str(), package::presence()).status_for_calls;
     let stored = rules::without_keys(state)?;
     // A source applies in every status, so the press replaces it in every status.
@@ -90,18 +92,18 @@ fn set_forward(
         match source.kind == key.kind {
             true if key.to.is_empty() => key.to = source.to,
             true => {}
-            false => merged.adopt(&source, &owner),
+            false => merged.adopt(&source, &own),
         }
     }
-    let pressed = merged.pressed(&key, status, &owner)?;
+    let pressed = merged.pressed(&key, status, &own)?;
     if cx.shard.level().has(Capability::CallRulesOnKeys) {
         return Ok(set_rules(user, state, &pressed, repeat_key));
     }
 
     // Managers of level 2 show the sources on the keys, and follow them only where the rules have no forward.
-    let cleared = stored.clone().pressed(&Forward { is_active: false, ..key.clone() }, status, &owner)?;
+    let cleared = stored.clone().pressed(&Forward { is_active: false, ..key.clone() }, status, &own)?;
     if cleared != stored {
-        let rules = stored.pressed(&key, status, &owner)?;
+        let rules = stored.pressed(&key, status, &own)?;
         cx.outbox.propose(Waiting::Nothing, set_rules(user, state, &rules, Bytes::new()));
     }
     let document = key.document(user.as_str()).into();

@@ -17,7 +17,7 @@ use crate::shard::{Presentity, Source};
 pub(crate) fn parsed(user: &PresentityKey, state: Option<&Presentity>) -> Result<CallRules, BadRules> {
     let mut rules = without_keys(state)?;
     for key in key_sources(state).filter_map(|(_, source)| Forward::parse(&source.document)) {
-        rules.adopt(&key, &user.uri());
+        rules.adopt(&key, &[user.uri()]);
     }
     Ok(rules)
 }
