@@ -3,9 +3,11 @@
 use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
+use presence::compositor::Origin;
 use presence::format::message_summary::MessageSummary;
 use presence::package;
 use presence::status::Status;
+use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 
@@ -89,6 +91,8 @@ impl Agent {
             // Managers of level 1 would take it for a status.
             return self.reply(ticket, ApiReply::NeedsLevel(Capability::Packages));
         }
+        let ends_choice = Origin::of_source(&change.source) == Origin::Person
+            && change.state.as_ref().is_some_and(|state| state.status == Some(Status::Available));
         let event = if mailbox.is_some() { package::MAILBOX } else { "" };
         let (document, expires) = match change.state {
             Some(state) if mailbox.is_some() => {
@@ -121,12 +125,34 @@ impl Agent {
             event: event.to_owned(),
             ..Default::default()
         };
+        if ends_choice {
+            self.end_earlier_choice(&change.presentity, &command, deadline);
+        }
         self.outbox.propose_write(
             Waiting::Api(ticket),
             Kind::SetSource(command),
             deadline,
             self.shard.level(),
         );
+    }
+
+    /// Ends the choice in another source as the feature code does. It would count again when `available` expires or is replaced.
+    fn end_earlier_choice(&mut self, user: &PresentityKey, available: &v1::SetSource, deadline: Timestamp) {
+        let mut names = self.shard.presentity(user).into_iter().flat_map(|state| state.sources.keys());
+        if available.source == SOURCE
+            || !names.any(|name| *name != available.source && Origin::of_source(name) == Origin::Person)
+        {
+            return;
+        }
+        let repeat_key = self.keys.tags.own_key(&format!("available {:?}", available.repeat_key));
+        let command = v1::SetSource {
+            presentity: user.to_string(),
+            source: SOURCE.to_owned(),
+            document: dial::dialled(&self.shard, user, Status::Available, None),
+            repeat_key: Bytes::copy_from_slice(&repeat_key.0),
+            ..Default::default()
+        };
+        self.outbox.propose_write(Waiting::Nothing, Kind::SetSource(command), deadline, self.shard.level());
     }
 
     /// Sets or removes a document about a presentity or a domain. The document has passed [`Fact::check`].
@@ -276,6 +302,20 @@ mod tests {
         // "available" does not make an unregistered user reachable.
         let state = set(SOURCE, Status::Available);
         assert_eq!((state.status, state.open, state.sources), (Status::Unreachable, false, 2));
+    }
+
+    #[test]
+    fn a_choice_that_available_has_ended_does_not_return_when_available_ends() {
+        for earlier in [SOURCE, "portal:web"] {
+            let mut manager = Manager::start(config(false), None);
+            manager.set_source(earlier, Some(Status::DoNotDisturb));
+
+            manager.set_source("ctl", Some(Status::Available));
+            manager.set_source("ctl", None);
+
+            let state = manager.agent.presentity(&PresentityKey::restored("alice@lab.test"));
+            assert_eq!(state.status, Status::Unreachable, "{earlier}");
+        }
     }
 
     #[test]
