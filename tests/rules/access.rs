@@ -311,6 +311,17 @@ fn an_explanation_includes_the_decision_of_billing() {
 }
 
 #[test]
+fn no_decision_is_explained_while_billing_does_not_answer() {
+    let mut server = Server::with_digest();
+    server.billing = Box::new(|_, answer| answer.decision = Billing::Unavailable);
+
+    let (watcher, presentity, package) = (key("bob"), key("alice"), presence::package::presence());
+    let reply = server.ask(ApiRequest::Explain { watcher, presentity, package, is_owner: false });
+
+    assert_eq!(reply, Some(ApiReply::Unavailable(Cause::Billing)));
+}
+
+#[test]
 fn without_a_report_of_billing_an_owner_counts_for_the_cache_time() {
     let mut server = Server::with_digest();
     let owners = with_numbers(&mut server, &[("201", "alice")]);

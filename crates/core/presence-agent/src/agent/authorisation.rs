@@ -14,7 +14,7 @@ use sip::{Instant, Message, Name, OwnRequests, RateLimiter, SourceNetwork};
 use super::context;
 use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent, Waiting};
 use crate::agent::{Agent, MetricEvent, Now, Output, Ticket, TraceStep};
-use crate::api::ApiReply;
+use crate::api::{ApiReply, Cause};
 use crate::auth::identity::{self, Authenticator, Claim};
 use crate::auth::{
     Authorisation, AuthorisationCache, AuthorisationRequest, Decision, Invalidated, LoginFailure,
@@ -280,6 +280,11 @@ impl Agent {
                 self.answer_resolve(ticket, &address, authorisation, now)
             }
             AuthorisationPurpose::View(ticket) => self.answer_view(ticket, question, authorisation, now),
+            AuthorisationPurpose::Explain { ticket, .. }
+                if authorisation.decision == Decision::Unavailable =>
+            {
+                self.reply(ticket, ApiReply::Unavailable(Cause::Billing));
+            }
             AuthorisationPurpose::Explain { ticket, package, is_owner } => {
                 let explained = self.explain(&question.subject, authorisation, package, is_owner, now);
                 self.reply(ticket, ApiReply::Explained(explained));

@@ -164,6 +164,11 @@ impl HttpJson {
         if !fault.starts_with('/') {
             return Err(BadConfig::FaultPointer(fault).into());
         }
+        if config.answer.tenant.is_some() && config.answer.presentity_tenant.is_none() {
+            tracing::warn!(
+                "`auth.http.answer` has `tenant` without `presentity_tenant`, so users of one domain see each other whatever their tenants"
+            );
+        }
         let body = Template::parse(&config.body, Escape::Json)
             .map_err(|name| BadConfig::Placeholder("body", name))?;
         let mut http = HttpJson {
