@@ -30,6 +30,8 @@ use crate::rights::Rights;
 
 /// The source that holds what was chosen here.
 const SOURCE: &str = "portal";
+/// The source in which `available` needs no status of its own.
+const FEATURE_CODE: &str = "feature-code";
 const DAY: u64 = 86_400;
 /// The durations of a status, in seconds.
 const DURATIONS: [u64; 7] = [900, 1_800, 3_600, 7_200, 14_400, DAY, 7 * DAY];
@@ -341,25 +343,32 @@ impl StatusChange {
         Ok(StatusChange { status, note, expires })
     }
 
-    /// Publishes the status. Available without a note is no status of its own: it removes what the person chose
-    /// before, here, with `vedette ctl` or with a feature code, and ends the present meeting.
+    /// Publishes the status, and removes what the person chose with `vedette ctl` or a feature code, which would count again later.
+    /// Available without a note is no status of its own: it removes all choices, and ends the present meeting.
     pub async fn apply(&self, pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(), ApiError> {
-        if self.status == Status::Available && self.note.is_empty() {
-            for source in pages.service.sources(caller, who).await?.sources {
-                if Origin::of_source(&source.source).ends_with_available() {
-                    pages.service.remove(caller, who, &source.source).await?;
-                }
-            }
-            return Ok(());
-        }
-        let request = v1::PublishRequest {
-            source: SOURCE.to_owned(),
-            status: self.status.name().to_owned(),
-            note: self.note.clone(),
-            expires: crate::checks::lifetime(self.expires)?,
-            ..v1::PublishRequest::default()
+        let (is_plain, sources) = (
+            self.status == Status::Available && self.note.is_empty(),
+            pages.service.sources(caller, who).await?.sources,
+        );
+        let of = |origin| {
+            sources.iter().map(|source| &*source.source).filter(move |name| Origin::of_source(name) == origin)
         };
-        pages.service.publish(caller, who, request).await.map(drop)
+        // A calendar sets its source again after a restart, so only a stored choice ends the meeting.
+        let written = if is_plain { of(Origin::Calendar).next().map(|_| FEATURE_CODE) } else { Some(SOURCE) };
+        if let Some(source) = written {
+            let request = v1::PublishRequest {
+                source: source.to_owned(),
+                status: self.status.name().to_owned(),
+                note: self.note.clone(),
+                expires: if is_plain { 0 } else { crate::checks::lifetime(self.expires)? },
+                ..v1::PublishRequest::default()
+            };
+            pages.service.publish(caller, who, request).await?;
+        }
+        for earlier in of(Origin::Person).filter(|name| Some(*name) != written) {
+            pages.service.remove(caller, who, earlier).await?;
+        }
+        Ok(())
     }
 }
 

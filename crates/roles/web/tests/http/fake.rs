@@ -66,6 +66,8 @@ pub struct People {
     /// The subscription state and the note that any user is granted; other people reject the user.
     pub views: BTreeMap<&'static str, (&'static str, &'static str)>,
     pub has_new_password: bool,
+    /// The sources of alice besides `portal`.
+    pub more_sources: Vec<&'static str>,
     ended_sessions: BTreeSet<Bytes>,
 }
 
@@ -261,7 +263,9 @@ impl Presence for Fake {
             expires: 0,
             position: "5.0".into(),
         };
-        Ok(Response::new(SourcesResponse { sources: vec![source] }))
+        let more = self.people.lock().unwrap().more_sources.clone();
+        let more = more.into_iter().map(|name| Source { source: name.into(), ..source.clone() });
+        Ok(Response::new(SourcesResponse { sources: more.chain([source.clone()]).collect() }))
     }
 
     /// One subscription, which every manager has, and one API client that follows here.

@@ -135,6 +135,26 @@ async fn forwards_set_in_the_page_are_stored_and_shown_again() {
 }
 
 #[tokio::test]
+async fn a_status_set_in_the_page_leaves_no_earlier_choice_or_meeting_that_could_return() {
+    let (manager, api) = Api::with_manager().await;
+    manager.people().more_sources = vec!["ctl", "icalendar", "crm"];
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+
+    browser.send("/me", "/me/status", &[("status", "away"), ("for", "60")]).await;
+    browser.send("/me", "/me/status", &[("status", "available")]).await;
+
+    let expected = [
+        "portal away \"\" 60",
+        "ctl removed",
+        "feature-code available \"\" 0",
+        "ctl removed",
+        "portal removed",
+    ];
+    assert_eq!(manager.writes(), expected.map(|write| format!("sip:alice@vedette.test {write}")));
+}
+
+#[tokio::test]
 async fn a_status_set_in_the_page_reaches_the_manager() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
