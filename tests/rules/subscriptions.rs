@@ -23,6 +23,18 @@ fn the_last_seconds_of_a_subscription_are_rounded_down() {
 }
 
 #[test]
+fn a_change_in_the_last_second_waits_for_the_refresh() {
+    let mut server = Server::open();
+    let (tag, _) = server.exchange(&watch("bob", "alice", 1, "", PRESENCE));
+    server.advance(599_400);
+
+    let (_, early) = server.exchange(&note("alice", 1, "late"));
+    let (_, sent) = server.exchange(&watch("bob", "alice", 2, &tag, PRESENCE));
+
+    assert!(early.is_empty() && body(&sent[0]).contains("late"), "{early:?} {sent:?}");
+}
+
+#[test]
 fn versions_begin_at_0_rise_by_one_and_jump_above_every_earlier_cseq_after_a_takeover() {
     let mut server = Server::open();
     server.store("alice@lab.test", "pres-rules", &rules(&[("", "confirm", "")]));

@@ -153,6 +153,10 @@ impl Notifier {
         let due = cx.shard.due_position_with(subscription, presentity);
         // The answer to a request of the watcher, and a change of the subscription's state, are sent in any case and at once.
         let is_due = watcher.delivered < subscription.asked_at;
+        // A NOTIFY states whole seconds, and a phone would refresh too late. The refresh or the end brings the change.
+        if let (false, left @ 1..1_000) = (is_due, subscription.expires_at.0.saturating_sub(cx.now.log.0)) {
+            return self.retry_later(cx, id, Some(Duration::from_millis(left)));
+        }
         let rates = self.pacing.rates(id, subscription);
         if !is_due && rates.is_some_and(|rates| self.pacing.holds(id, rates, cx.now.monotonic)) {
             return;
