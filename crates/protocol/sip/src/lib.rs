@@ -22,6 +22,7 @@ mod message;
 mod method;
 mod partial_head;
 mod rate_limiter;
+pub mod remote;
 mod request_key;
 mod secret;
 mod source_network;

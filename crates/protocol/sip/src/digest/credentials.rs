@@ -106,7 +106,7 @@ impl<'a> Credentials<'a> {
 }
 
 /// Parses `name=value` pairs between commas.
-struct Parameters<'a>(&'a str);
+pub(super) struct Parameters<'a>(pub &'a str);
 
 impl<'a> Parameters<'a> {
     fn raw(&self, name: &str) -> Option<&'a str> {
@@ -115,12 +115,12 @@ impl<'a> Parameters<'a> {
         named.next().map(|(_, value)| value.trim())
     }
 
-    fn text(&self, name: &str) -> Option<Cow<'a, str>> {
+    pub fn text(&self, name: &str) -> Option<Cow<'a, str>> {
         self.raw(name).map(lex::unquote)
     }
 
     /// Returns the text between the quotes, for parameters that need no escapes.
-    fn plain(&self, name: &str) -> Option<&'a str> {
+    pub fn plain(&self, name: &str) -> Option<&'a str> {
         self.raw(name).map(|value| value.trim_matches('"')).filter(|value| !value.is_empty())
     }
 }

@@ -4,11 +4,13 @@
 //! Proxy-Authorization without a challenge, and a `uri` that is not the Request-URI. Session algorithms (`-sess`) and
 //! hashed user names are not supported, because no known phone uses them.
 
+mod answer;
 mod challenge;
 mod counts;
 mod credentials;
 mod nonce;
 
+pub use answer::{Challenge, ClientAccount};
 pub use challenge::challenges;
 pub use counts::NonceCounts;
 pub use credentials::{Credentials, body_hash, credentials, ha1, response, usernames, verify};

@@ -88,6 +88,7 @@ names! {
     Unsupported = "Unsupported";
     MinExpires = "Min-Expires";
     WwwAuthenticate = "WWW-Authenticate";
+    ProxyAuthenticate = "Proxy-Authenticate";
     ContentEncoding = "Content-Encoding", b'e';
     Server = "Server";
     RetryAfter = "Retry-After";
