@@ -4,7 +4,7 @@
 //! Via leads back: the phone sees it, or this proxy's branch contains it encrypted. Any dispatcher that shares the listener can
 //! return the response.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use sip::{Edit, FlowToken, Message, Method, Name, NameAddr, Params, Secret, Uri, Via, uri};
@@ -14,6 +14,7 @@ use crate::forward;
 use crate::local_addresses::{self, Flow, LocalAddresses};
 use crate::network::DropReason;
 use crate::refusal::Refusal;
+use sip::remote::RemoteServer;
 
 /// The largest UDP payload over IPv4, in bytes.
 const LARGEST_DATAGRAM: usize = 65_507;
@@ -37,12 +38,17 @@ struct Routes<'a> {
 
 pub struct Deliverer {
     flow_key: Secret,
+    remote_key: Secret,
     branches: OuterBranches,
 }
 
 impl Deliverer {
     pub fn new(secret: &Secret) -> Deliverer {
-        Deliverer { flow_key: secret.derive("flow"), branches: OuterBranches::new(secret) }
+        Deliverer {
+            flow_key: secret.derive("flow"),
+            remote_key: secret.derive(RemoteServer::KEY),
+            branches: OuterBranches::new(secret),
+        }
     }
 
     /// `manager` is the address of the manager if the phone must not see it. Otherwise the manager's Via stays in the request, so
@@ -73,6 +79,14 @@ impl Deliverer {
             return Err(Refusal::TooLarge);
         }
         Ok(Delivery { to, bytes })
+    }
+
+    /// Returns the server that a manager at the address `source` names, and the branch that leads back to that manager.
+    pub fn to_remote(&self, request: &Message, source: IpAddr) -> Result<(RemoteServer, String), Refusal> {
+        let server = RemoteServer::of(request, &self.remote_key).ok_or(Refusal::NoFlow)?;
+        let address = local_addresses::address_at(&request.via()?, source);
+        let branch = self.branches.seal(&ManagerVia { address, branch: manager_branch(request)?.to_owned() });
+        Ok((server, branch.ok_or(Refusal::NoFlow)?))
     }
 
     /// Returns the address of the manager that a response is for, and the response without this proxy's Via.

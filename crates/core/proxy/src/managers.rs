@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use placement::{NodeId, PresentityKey, rendezvous};
 pub use sip::control::Pong;
+use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Method};
 use smallvec::SmallVec;
 
@@ -44,10 +45,12 @@ impl Managers {
 
     pub fn order(&self, request: &Message) -> Order {
         let mut order = self.ranking.order(request);
-        if matches!(request.method(), Method::Publish | Method::Register)
-            && let Some(leader) = order.iter().position(|manager| Some(*manager) == self.leader)
-        {
-            order[..=leader].rotate_right(1);
+        let first = match request.method() {
+            Method::Publish | Method::Register => self.leader,
+            _ => SubscriberTag::of(request).and_then(|tag| self.ranking.manager(NodeId(tag.manager))),
+        };
+        if let Some(first) = order.iter().position(|manager| Some(*manager) == first) {
+            order[..=first].rotate_right(1);
         }
         order
     }
@@ -168,9 +171,12 @@ impl Ranking {
     }
 
     fn ranked(&self, key: &[u8]) -> Order {
-        let manager = |node| self.nodes.iter().find(|(known, _)| *known == node).map(|(_, manager)| *manager);
         let ranked = rendezvous::order(key, self.nodes.iter().map(|(node, _)| *node));
-        ranked.into_iter().filter_map(manager).take(ManagerId::MAX).collect()
+        ranked.into_iter().filter_map(|rank| self.manager(rank)).take(ManagerId::MAX).collect()
+    }
+
+    fn manager(&self, rank: NodeId) -> Option<ManagerId> {
+        self.nodes.iter().find(|(known, _)| *known == rank).map(|(_, manager)| *manager)
     }
 }
 

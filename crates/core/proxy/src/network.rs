@@ -13,6 +13,7 @@ use crate::oversize::OversizePolicy;
 use crate::refusal::Refusal;
 use crate::throttle::Excess;
 use crate::upstream::servers::Target;
+use sip::remote::RemoteServer;
 
 /// Sends the messages of a [`crate::Proxy`]. No method waits: a message is put into a bounded queue or not sent.
 pub trait Network {
@@ -32,6 +33,9 @@ pub trait Network {
 
     /// Sends a request to a server of the upstream, from the public listener with this position.
     fn request_server(&mut self, listener: usize, to: Target, request: Bytes) -> Result<(), Unsent>;
+
+    /// Sends a request of a manager to a PBX or a peer, from the public listener with this position.
+    fn request_remote(&mut self, listener: usize, to: &RemoteServer, request: Bytes) -> Result<(), Unsent>;
 
     /// Checks whether the UDP port of a server is closed by sending it these OPTIONS. Returns the result of the previous check;
     /// `None` if there was none for this server.

@@ -23,9 +23,11 @@ use crate::refusal::{self, Refusal};
 use crate::settings::Settings;
 use crate::throttle::{Admission, Credentials, Excess, Source, Throttle};
 use crate::upstream::Upstream;
+use sip::remote::SubscriberTag;
 
 mod called_users;
 mod manager_side;
+mod remote_side;
 mod reports;
 mod undelivered;
 mod upstream_side;
@@ -182,9 +184,14 @@ impl Proxy {
 
     fn phone_request(&mut self, request: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
         let admission = self.check_rate(from, now);
-        if !self.enforce(request, from, admission, Excess::Requests, network)
-            || self.relays(request, from, now, network)
-        {
+        if !self.enforce(request, from, admission, Excess::Requests, network) {
+            return;
+        }
+        // After a takeover a server gets a 481 for each dialog of the old manager, so its refusals are not limited.
+        if SubscriberTag::of(request).is_some() {
+            return self.request_managers(request, from, Sender::Unverified, now, network);
+        }
+        if self.relays(request, from, now, network) {
             return;
         }
         match request.method() {

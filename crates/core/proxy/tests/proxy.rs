@@ -236,6 +236,15 @@ impl Network for Sent {
         Ok(())
     }
 
+    fn request_remote(
+        &mut self,
+        listener: usize,
+        to: &sip::remote::RemoteServer,
+        request: Bytes,
+    ) -> Result<(), Unsent> {
+        self.request_server(listener, Target { transport: to.transport, address: to.address }, request)
+    }
+
     fn check_port(&mut self, _: SocketAddr, _: &[u8]) -> Option<bool> {
         None
     }

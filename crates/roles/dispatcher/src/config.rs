@@ -34,6 +34,8 @@ pub struct Config {
     pub domains: Vec<String>,
     /// Receives the requests that are not for the managers.
     pub upstream: Option<Upstream>,
+    /// Opens TLS to the PBXs at which managers subscribe; `None` if no CA is trusted.
+    pub pbx_tls: Option<Arc<tls::ExternalTls>>,
     /// Origins of the pages that may open a WebSocket.
     pub origins: Origins,
     /// Load balancers that send a PROXY protocol header first on each connection.
@@ -161,6 +163,7 @@ impl Config {
             internal_tls: tls::InternalTls::plain(),
             domains: Vec::new(),
             upstream: None,
+            pbx_tls: None,
             origins: Origins::default(),
             proxies: Vec::new(),
             secret,

@@ -157,6 +157,9 @@ impl Dispatcher {
         if let Some(phone_tls) = receiver.config.phone_tls.clone() {
             tasks.spawn(closing.clone().run_until_cancelled_owned(phone_tls.keep_fresh()));
         }
+        if let Some(pbx_tls) = receiver.config.pbx_tls.clone() {
+            tasks.spawn(closing.clone().run_until_cancelled_owned(pbx_tls.keep_fresh()));
+        }
         for phone_listener in self.phone_listeners {
             let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
             tasks.spawn(closing.clone().run_until_cancelled_owned(datagrams));

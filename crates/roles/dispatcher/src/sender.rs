@@ -11,6 +11,7 @@ use sip::Transport;
 use tracing::{debug, info, warn};
 
 use crate::receiver::Receiver;
+use sip::remote::RemoteServer;
 
 pub(crate) struct Sender<'a>(pub &'a Receiver);
 
@@ -25,7 +26,7 @@ impl Network for Sender<'_> {
 
     fn request_phone_over_tcp(&mut self, to: SocketAddr, request: Bytes) -> Result<(), Unsent> {
         let target = Target { transport: Transport::Tcp, address: to };
-        self.0.outbound_connections.send(target, request, &self.0.connections)?;
+        self.0.outbound_connections.send(target, None, request, &self.0.connections)?;
         self.0.metrics.to_phones.increment(1);
         Ok(())
     }
@@ -61,15 +62,12 @@ impl Network for Sender<'_> {
     }
 
     fn request_server(&mut self, listener: usize, to: Target, request: Bytes) -> Result<(), Unsent> {
-        let (sent, queue) = match to.transport {
-            Transport::Udp => (self.datagram(listener, request, to.address), Queue::Udp),
-            _ => (self.0.outbound_connections.send(to, request, &self.0.connections), Queue::Connection),
-        };
-        match sent {
-            Ok(()) => self.0.metrics.to_upstream.increment(1),
-            Err(unsent) => self.0.metrics.unsent(unsent, queue),
-        }
-        sent
+        self.to_server(listener, to, None, request)
+    }
+
+    fn request_remote(&mut self, listener: usize, to: &RemoteServer, request: Bytes) -> Result<(), Unsent> {
+        let host = (to.transport == Transport::Tls).then_some(&*to.host);
+        self.to_server(listener, Target { transport: to.transport, address: to.address }, host, request)
     }
 
     fn check_port(&mut self, server: SocketAddr, options: &[u8]) -> Option<bool> {
@@ -119,6 +117,26 @@ impl Network for Sender<'_> {
 }
 
 impl Sender<'_> {
+    fn to_server(
+        &self,
+        listener: usize,
+        to: Target,
+        host: Option<&str>,
+        request: Bytes,
+    ) -> Result<(), Unsent> {
+        let (sent, queue) = match to.transport {
+            Transport::Udp => (self.datagram(listener, request, to.address), Queue::Udp),
+            _ => {
+                (self.0.outbound_connections.send(to, host, request, &self.0.connections), Queue::Connection)
+            }
+        };
+        match sent {
+            Ok(()) => self.0.metrics.to_upstream.increment(1),
+            Err(unsent) => self.0.metrics.unsent(unsent, queue),
+        }
+        sent
+    }
+
     /// If the queue is full the datagram counts as lost, and its sender retransmits it.
     fn to_phone_by_datagram(&self, to: &Flow, bytes: Bytes) -> Result<(), Unsent> {
         if self.datagram(to.listener, bytes, to.remote) == Err(Unsent::Full) {

@@ -59,7 +59,7 @@ impl Proxy {
         healths.managers().filter(|manager| healths.of(*manager) == ManagerHealth::Live).collect()
     }
 
-    /// Sends a manager's request to the phone that its Route names. `source` is the manager's address.
+    /// Sends a manager's request to the phone or the server that its Route names. `source` is the manager's address.
     ///
     /// # Errors
     ///
@@ -71,6 +71,9 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) -> Result<(), Refusal> {
+        if matches!(request.method(), Method::Subscribe | Method::Options) {
+            return self.request_remote(request, source, network);
+        }
         let manager = self.hidden_manager(request, source);
         let delivery = self.deliverer.request(request, manager, &self.local)?;
         self.note_subscription(request, &delivery.to, now);

@@ -1,4 +1,4 @@
-//! Connections that this dispatcher opens to servers of the upstream and to phones.
+//! Connections that this dispatcher opens to servers of the upstream, to PBXs and peers, and to phones.
 //!
 //! They are opened when there is a message to send, and stay open. They are read, written and closed like connections of phones,
 //! and count among them.
@@ -26,14 +26,15 @@ use super::tcp;
 use crate::receiver::Receiver;
 
 pub struct OutboundConnections {
-    /// The number of each connection.
-    open: Mutex<BTreeMap<Target, u64>>,
+    /// The number of each connection, by its target and the host that its certificate must name.
+    open: Mutex<BTreeMap<(Target, Option<String>), u64>>,
     connect_request: mpsc::Sender<ConnectRequest>,
 }
 
 /// A connection to open.
 pub struct ConnectRequest {
     target: Target,
+    host: Option<String>,
     connection: Connection,
 }
 
@@ -47,10 +48,16 @@ impl OutboundConnections {
         (OutboundConnections { open: Mutex::default(), connect_request }, connect_requests)
     }
 
-    /// Sends over the open connection, or opens one first.
-    pub fn send(&self, target: Target, bytes: Bytes, connections: &Connections) -> Result<(), Unsent> {
-        let mut open = self.open.lock();
-        if let Some(number) = open.get(&target) {
+    /// Sends over the open connection, or opens one first. `host`: the name in the certificate of a server that is not the upstream.
+    pub fn send(
+        &self,
+        target: Target,
+        host: Option<&str>,
+        bytes: Bytes,
+        connections: &Connections,
+    ) -> Result<(), Unsent> {
+        let (mut open, key) = (self.open.lock(), (target, host.map(str::to_owned)));
+        if let Some(number) = open.get(&key) {
             match connections.send_request(*number, bytes.clone()) {
                 Err(Unsent::Gone) => {}
                 sent => return sent,
@@ -59,8 +66,8 @@ impl OutboundConnections {
         let connection = connections.open_outbound(target.address.ip()).ok_or(Unsent::Full)?;
         let number = connection.number;
         connections.send_request(number, bytes)?;
-        match self.connect_request.try_send(ConnectRequest { target, connection }) {
-            Ok(()) => drop(open.insert(target, number)),
+        match self.connect_request.try_send(ConnectRequest { target, host: key.1.clone(), connection }) {
+            Ok(()) => drop(open.insert(key, number)),
             Err(_) => {
                 connections.close(number);
                 return Err(Unsent::Full);
@@ -69,21 +76,19 @@ impl OutboundConnections {
         Ok(())
     }
 
-    /// Returns whether this was the present connection to the target.
+    /// Returns whether this was a present connection to the target.
     pub fn ended(&self, target: Target, number: u64) -> bool {
         let mut open = self.open.lock();
-        let is_present = open.get(&target) == Some(&number);
-        if is_present {
-            open.remove(&target);
-        }
-        is_present
+        let mut to_target = open.range((target, None)..).take_while(|(key, _)| key.0 == target);
+        let key = to_target.find(|(_, known)| **known == number).map(|(key, _)| key.clone());
+        key.is_some_and(|key| open.remove(&key).is_some())
     }
 }
 
 impl ConnectRequest {
     /// Opens the connection and runs it until it ends.
     pub async fn serve(self, receiver: Arc<Receiver>, closing: CancellationToken) {
-        let ConnectRequest { target, connection } = self;
+        let ConnectRequest { target, host, connection } = self;
         let (number, outbox) = (connection.number, connection.outbox.clone());
         // Requests to this server are not counted here, so a drain must not close its connection.
         connection.pending_responses.prevent_dismissal();
@@ -93,7 +98,7 @@ impl ConnectRequest {
             let flow = Flow { transport, listener, remote, connection: number };
             let phone = Phone::new(flow, connection, receiver.clone(), closing);
             reached = match transport {
-                Transport::Tls => match phone.handshake(secure(remote, &receiver)).await {
+                Transport::Tls => match phone.handshake(secure(remote, host.as_deref(), &receiver)).await {
                     Some(stream) => {
                         let (reading, writing) = stream.into_split();
                         tcp::exchange(reading, writing, &phone).await;
@@ -117,9 +122,12 @@ impl ConnectRequest {
     }
 }
 
-async fn secure(remote: SocketAddr, receiver: &Receiver) -> io::Result<tls::Stream> {
-    let upstream = receiver.upstream.as_ref().ok_or(io::ErrorKind::Unsupported)?;
+async fn secure(remote: SocketAddr, host: Option<&str>, receiver: &Receiver) -> io::Result<tls::Stream> {
     let socket = TcpStream::connect(remote).await?;
     let _ = keep_alive(&SockRef::from(&socket));
-    upstream.secure(socket).await
+    match (host, &receiver.upstream, &receiver.config.pbx_tls) {
+        (Some(host), _, Some(tls)) => tls.open(socket, host, tls::Protocol::Sip).await,
+        (None, Some(upstream), _) => upstream.secure(socket).await,
+        _ => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),
+    }
 }

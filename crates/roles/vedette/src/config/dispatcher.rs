@@ -112,6 +112,12 @@ impl Settings {
             phone_tls: problems.take(own.phone_tls(), None),
             upstream: problems
                 .take(own.upstream.as_deref().map(|uri| own.upstream_at(uri)).transpose(), None),
+            // Tenants name PBXs, so these get no client certificate.
+            pbx_tls: tls::ExternalTls::new(
+                "pbx",
+                tls::ExternalTlsFiles { ca: own.upstream_ca.clone(), own: None },
+            )
+            .ok(),
             proxy: proxy::Settings {
                 trusted_peers: problems
                     .take(networks("dispatcher.trusted_peers", &own.trusted_peers), Vec::new()),

@@ -1,0 +1,36 @@
+//! The subscriptions of managers at other servers; see [`sip::remote`].
+
+use std::net::IpAddr;
+
+use sip::remote::RemoteServer;
+use sip::{Edit, Message, Name, Scheme};
+
+use super::Proxy;
+use crate::network::Network;
+use crate::refusal::Refusal;
+
+/// The user in the Contact that the server gets.
+const CONTACT_USER: &str = "vedette";
+
+impl Proxy {
+    /// Sends a manager's request to the server in its first Route. The response returns like that of a phone.
+    pub(super) fn request_remote(
+        &self,
+        request: &Message,
+        source: IpAddr,
+        network: &mut dyn Network,
+    ) -> Result<(), Refusal> {
+        let (server, branch) = self.deliverer.to_remote(request, source)?;
+        let RemoteServer { transport, address, .. } = server;
+        let listener = self.local.listener_for(address, transport).ok_or(Refusal::FlowFailed)?;
+        let contact =
+            self.local.flow_route(listener, transport, Scheme::Sip, CONTACT_USER).replace(";lr>", ">");
+        let via = self.local.connection_via(listener, transport);
+        let edit = Edit::new(request)
+            .pop_routes(1)
+            .pop_via()
+            .push_via(&[&via, &branch])
+            .append(Name::Contact, contact);
+        network.request_remote(listener, &server, edit.finish()).map_err(|_| Refusal::FlowFailed)
+    }
+}
