@@ -27,6 +27,7 @@ pub enum Bound {
     RequestsPerAccount,
     RequestingAccounts,
     SubscriptionsPerSource,
+    PbxSubscriptions,
     Memory,
     Disk,
 }
@@ -55,6 +56,7 @@ impl Bound {
             Bound::RequestsPerAccount => "requests_per_account",
             Bound::RequestingAccounts => "requesting_accounts",
             Bound::SubscriptionsPerSource => "subscriptions_per_source",
+            Bound::PbxSubscriptions => "pbx_subscriptions",
             Bound::Memory => "memory",
             Bound::Disk => "disk",
         }

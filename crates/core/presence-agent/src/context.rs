@@ -38,6 +38,8 @@ pub(crate) struct Keys {
     pub tags: DialogTags,
     /// Signs flow tokens.
     pub flow: Secret,
+    /// Signs the routes to other servers.
+    pub remote: Secret,
 }
 
 /// The outputs of the agent, and the operations that wait for billing or the log.
@@ -55,7 +57,11 @@ pub(crate) struct Outbox {
 
 impl Keys {
     pub fn new(config: &Config) -> Keys {
-        Keys { tags: DialogTags::new(&config.secret, config.cluster), flow: config.secret.derive("flow") }
+        Keys {
+            tags: DialogTags::new(&config.secret, config.cluster),
+            flow: config.secret.derive("flow"),
+            remote: config.secret.derive(sip::remote::RemoteServer::KEY),
+        }
     }
 }
 

@@ -9,6 +9,7 @@
 //! messages and the name migration follow the same term and lease, but wait for responses and so keep their own order of work.
 
 mod calendars;
+mod pbx;
 mod reports;
 #[cfg(test)]
 mod tests;
@@ -16,18 +17,27 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::auth::{Authorisation, Invalidated};
+use crate::notifier::ListWatchers;
+pub use crate::subscriber::{Remote, RemoteHealth};
+use bytes::Bytes;
 use calendar::{Meeting, UserCalendar};
 use calendars::Calendars;
 use facts::Fact;
+pub use pbx::Pbx;
+use pbx::PbxSources;
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 use proto::v1::command::Kind;
 use reports::Reports;
 pub use reports::{Report, Room};
+use sip::remote::SubscriberTag;
 use sip::{Instant, Message};
+use std::net::SocketAddr;
+use std::sync::Arc;
 
-use crate::agent::Output;
 use crate::agent::pending::Waiting;
+use crate::agent::{LinkId, Output};
 use crate::config::Config;
 use crate::context::Context;
 use crate::features::calls::quiet_hours::QuietHours;
@@ -49,6 +59,9 @@ pub(crate) struct Jobs {
     calendars: Calendars,
     reports: Reports,
     quiet_hours: QuietHours,
+    pbx: PbxSources,
+    /// The job of PBXs needs all entries of lists, not only the changes.
+    needs_lists: bool,
     mailboxes: Mailboxes,
     name_migration: NameMigration,
 }
@@ -66,6 +79,8 @@ pub enum JobOutput {
     Report { connector: String, report: Report },
     /// The number of states that wait for room at a connector, for operators.
     Waiting { connector: String, states: usize },
+    /// The subscriptions of this group at the PBX of a domain have changed, for operators.
+    PbxHealth { domain: String, health: RemoteHealth },
 }
 
 /// What the shell passes to a job.
@@ -88,6 +103,19 @@ pub enum JobInput {
         connector: String,
         room: Room,
     },
+    /// Adds, changes or removes the PBX of a domain. Every manager needs it, also one that does not lead.
+    SetPbx {
+        domain: String,
+        pbx: Option<Arc<Pbx>>,
+    },
+    /// A state that the shell has read from a PBX in the present term; an empty document is no state.
+    PbxReported {
+        address: PresentityKey,
+        package: &'static str,
+        document: Bytes,
+    },
+    /// The states that were reported for this domain are unknown.
+    PbxUnreported(String),
 }
 
 /// A command of a job that waits for the log.
@@ -117,6 +145,7 @@ enum JobName {
     Calendars,
     Reports,
     QuietHours,
+    Pbx,
 }
 
 /// What follows a visit.
@@ -128,7 +157,7 @@ pub(crate) enum Next {
     Nothing,
 }
 
-const JOBS: [JobName; 3] = [JobName::Calendars, JobName::Reports, JobName::QuietHours];
+const JOBS: [JobName; 4] = [JobName::Calendars, JobName::Reports, JobName::QuietHours, JobName::Pbx];
 const RETRY: Duration = Duration::from_secs(2);
 /// A step scans until the end of the slot in which it has read this many presentities, and makes this many visits.
 const SCANNED: usize = 2_000;
@@ -151,6 +180,8 @@ impl Jobs {
             calendars: Calendars::default(),
             reports: Reports::default(),
             quiet_hours: QuietHours,
+            pbx: PbxSources::new(config),
+            needs_lists: false,
             mailboxes: Mailboxes::new(config),
             name_migration: NameMigration::default(),
         }
@@ -172,6 +203,8 @@ impl Jobs {
     pub fn tick(&mut self, cx: &mut Context<'_>, term: Option<u64>, is_busy: bool) {
         self.follow(cx, term);
         self.mailboxes.tick(cx, term);
+        self.pbx.tick(cx);
+        self.wake_pbx(cx);
         let now = cx.now.monotonic;
         match term {
             Some(_) if !cx.now.has_lease() => self.next_step = now + LEASE_CHECK,
@@ -201,6 +234,10 @@ impl Jobs {
                 }
                 self.changed(key, None, cx);
             }
+            Effect::NotifyDue(id) => {
+                self.pbx.note_watcher(cx, *id);
+                self.wake_pbx(cx);
+            }
             Effect::Registered(user) => self.mailboxes.handle_new_phone(cx, user),
             Effect::DocumentChanged(user, Fact::Message) => self.mailboxes.handle_change(cx, user),
             Effect::DocumentChanged(key, Fact::Connector) => {
@@ -217,7 +254,16 @@ impl Jobs {
                 self.calendars.handle_read(&user, &url, meetings, cx.now.monotonic);
                 self.schedule(JobName::Calendars, user, self.term.and(Some(cx.now.monotonic)));
             }
+            JobInput::SetPbx { domain, pbx } => {
+                if self.pbx.set_pbx(cx, domain, pbx) && self.term.is_some() {
+                    (self.unscanned, self.needs_lists) = (Slot::new(0), true);
+                }
+            }
             _ if self.term.is_none() => {}
+            JobInput::PbxReported { address, package, document } => {
+                self.pbx.set_reported(cx, address, package, document)
+            }
+            JobInput::PbxUnreported(domain) => self.pbx.forget_reported(&domain),
             JobInput::SetConnector { name, domains } => {
                 self.reports.set_connector(name, domains);
                 self.unscanned = Slot::new(0);
@@ -228,6 +274,41 @@ impl Jobs {
             }
             JobInput::Room { connector, room } => self.reports.set_room(&connector, room),
         }
+        self.wake_pbx(cx);
+    }
+
+    /// Returns whether a PBX stands beside this service for the domain.
+    pub fn has_pbx(&self, domain: &str) -> bool {
+        self.pbx.has_pbx(domain)
+    }
+
+    pub fn set_dispatchers(&mut self, dispatchers: &BTreeMap<SocketAddr, LinkId>, now: Instant) {
+        self.pbx.set_dispatchers(dispatchers, now);
+    }
+
+    /// Reads which users are in watched lists. Call it after each [`Self::tick`].
+    pub fn follow_lists(&mut self, cx: &Context<'_>, lists: &mut ListWatchers) {
+        for (key, is_in_list) in lists.take_changed(std::mem::take(&mut self.needs_lists)) {
+            self.pbx.set_in_list(key, is_in_list);
+        }
+        self.wake_pbx(cx);
+    }
+
+    pub fn handle_pbx_name(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
+        self.pbx.handle_owner(cx, address, answer);
+        self.wake_pbx(cx);
+    }
+
+    pub fn handle_invalidated(&mut self, cx: &Context<'_>, invalidated: &Invalidated) {
+        self.pbx.handle_invalidated(invalidated);
+        self.wake_pbx(cx);
+    }
+
+    /// Returns whether the NOTIFY belongs to a subscription of a job.
+    pub fn handle_notify(&mut self, cx: &mut Context<'_>, notify: &Message, tag: SubscriberTag) -> bool {
+        let is_own = self.pbx.handle_notify(cx, notify, tag);
+        self.wake_pbx(cx);
+        is_own
     }
 
     /// Handles the result of a command; `None` if the command was not committed, or possibly not.
@@ -254,7 +335,9 @@ impl Jobs {
 
     /// Returns whether the response belongs to a request of a job.
     pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
-        self.mailboxes.handle_response(cx, response)
+        let is_own = self.mailboxes.handle_response(cx, response) || self.pbx.handle_response(cx, response);
+        self.wake_pbx(cx);
+        is_own
     }
 
     /// Returns whether the node can stop without causing a repeat.
@@ -272,8 +355,16 @@ impl Jobs {
             (self.visits, self.due, self.reports) = Default::default();
             self.calendars.forget_users();
             self.name_migration.restart();
-            self.unscanned = term.and(Slot::new(0));
+            self.pbx.follow(cx, term.is_some());
+            (self.unscanned, self.needs_lists) =
+                (term.and(Slot::new(0)), term.is_some() && self.pbx.has_any());
             cx.outbox.push(Output::Job(JobOutput::Term(term)));
+        }
+    }
+
+    fn wake_pbx(&mut self, cx: &Context<'_>) {
+        for key in self.pbx.take_woken() {
+            self.schedule(JobName::Pbx, key, self.term.and(Some(cx.now.monotonic)));
         }
     }
 
@@ -362,6 +453,7 @@ impl Jobs {
             JobName::Calendars => &mut self.calendars,
             JobName::Reports => &mut self.reports,
             JobName::QuietHours => &mut self.quiet_hours,
+            JobName::Pbx => &mut self.pbx,
         }
     }
 }

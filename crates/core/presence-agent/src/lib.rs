@@ -12,6 +12,7 @@
 //! | `gate` | what a reader may see; the only way to a composed document |
 //! | `context` | what a feature gets of the agent |
 //! | `notifier` | the subscriptions that this node owns, and their NOTIFYs |
+//! | `subscriber` | the subscriptions of this node at PBXs and peers |
 //! | `features`, [`jobs`] | state machines beside the core, and the scheduler of those that run at the leader |
 
 mod agent;
@@ -29,6 +30,7 @@ mod notifier;
 mod requests;
 mod settings;
 pub mod shard;
+mod subscriber;
 
 pub use agent::{
     Agent, Leading, LinkId, LogEntry, MetricEvent, Now, Output, Silence, Ticket, TraceStep, Traced,

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use placement::directory::Member;
 use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable};
+use sip::remote::SubscriberTag;
 use sip::{Message, Method, OwnRequests};
 
 /// Shared by the links and the drivers. The drivers set whether their group is served.
@@ -60,6 +61,11 @@ impl Demux {
         }
         if !message.is_request() {
             return group_of_branch(message.branch()?);
+        }
+        if let Some(tag) =
+            SubscriberTag::of(message).filter(|tag| self.serving.contains_key(&GroupId(tag.group)))
+        {
+            return Some(GroupId(tag.group));
         }
         let slot = match message.method() {
             Method::Subscribe => slot_of_dialog(message).or_else(|| slot_of(message.request_uri())),

@@ -98,6 +98,9 @@ impl JobLink {
                     let _ = running.states.try_send(state(report));
                 }
             }
+            JobOutput::PbxHealth { domain, health } => {
+                tracing::debug!(domain, ?health, "The subscriptions at a PBX")
+            }
             JobOutput::Waiting { connector, states } => {
                 self.running.get_mut(&connector).into_iter().for_each(|running| running.in_agent = states);
             }

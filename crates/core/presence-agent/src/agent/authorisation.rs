@@ -95,6 +95,7 @@ impl Agent {
         let cx = &mut context!(self, now);
         self.addresses.handle_invalidated(cx, invalidated);
         self.notifier.handle_invalidated(cx, invalidated);
+        self.jobs.handle_invalidated(cx, invalidated);
         self.finish_input(now);
     }
 
@@ -199,9 +200,11 @@ impl Agent {
         if let Some(authorisation) = self.authoriser.cache.get(&question, now.monotonic).cloned() {
             return self.use_authorisation(purpose, &question, &authorisation, now);
         }
-        use AuthorisationPurpose::{Address, Call, Explain, Report, Resolve};
-        let is_optional =
-            matches!(purpose, Address(_) | Call(_) | Explain { .. } | Report { .. } | Resolve { .. });
+        use AuthorisationPurpose::{Address, Call, Explain, PbxName, Report, Resolve};
+        let is_optional = matches!(
+            purpose,
+            Address(_) | Call(_) | Explain { .. } | PbxName(_) | Report { .. } | Resolve { .. }
+        );
         let is_full = self.outbox.pending.requests() >= self.config.limits.pending;
         if is_optional && (is_full || self.authoriser.is_billing_silent(now.monotonic)) {
             return self.use_authorisation(purpose, &question, &Authorisation::unavailable(), now);
@@ -256,6 +259,8 @@ impl Agent {
         authorisation: &Authorisation,
         now: Now,
     ) {
+        let denial = self.denial_of_outsider(question, authorisation);
+        let authorisation = denial.as_ref().unwrap_or(authorisation);
         match purpose {
             AuthorisationPurpose::Request { client, intent } => {
                 self.outbox.trace_step(client.id.key, TraceStep::Authorised);
@@ -292,6 +297,9 @@ impl Agent {
             AuthorisationPurpose::Address(address) => {
                 self.addresses.handle_answer(&mut context!(self, now), address, authorisation)
             }
+            AuthorisationPurpose::PbxName(address) => {
+                self.jobs.handle_pbx_name(&mut context!(self, now), address, authorisation)
+            }
             AuthorisationPurpose::Call(id) => {
                 self.decisions.handle_answer(&mut context!(self, now), id, authorisation)
             }
@@ -301,6 +309,23 @@ impl Agent {
                 self.notifier.handle_recheck(cx, id, epoch, authorisation);
             }
         }
+    }
+
+    /// Returns a denial if a user of another domain asks for a name at a PBX that is no account, such as a parking slot.
+    fn denial_of_outsider(
+        &self,
+        question: &AuthorisationRequest,
+        answer: &Authorisation,
+    ) -> Option<Authorisation> {
+        let (_, domain) =
+            question.subject.presentity.rsplit_once('@').filter(|_| answer.unknown_presentity)?;
+        let is_outsider = answer.account(question).rsplit_once('@').is_none_or(|(_, own)| own != domain);
+        let is_granted = !matches!(answer.decision, Decision::Deny | Decision::Unavailable);
+        (is_granted && is_outsider && self.jobs.has_pbx(domain)).then(|| Authorisation {
+            decision: Decision::Deny,
+            status: 403,
+            ..answer.clone()
+        })
     }
 
     fn apply_authorisation(

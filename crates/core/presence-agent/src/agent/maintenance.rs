@@ -145,6 +145,7 @@ impl Agent {
             None => self.ownership.forget(),
         }
         self.jobs.tick(cx, leading.filter(|_| booted).map(|leading| leading.term), is_taking_over);
+        self.jobs.follow_lists(cx, self.notifier.lists_mut().watchers_mut());
         if !booted {
             return;
         }

@@ -349,6 +349,7 @@ impl Agent {
 
     /// Takes the internal addresses of the connected dispatchers and their connections.
     pub fn handle_dispatchers(&mut self, reached: BTreeMap<SocketAddr, LinkId>, now: Now) {
+        self.jobs.set_dispatchers(&reached, now.monotonic);
         for next_hop in self.ownership.set_reached(reached, now.monotonic) {
             self.notifier.handle_new_connection(next_hop, now.monotonic);
         }

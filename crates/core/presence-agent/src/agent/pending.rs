@@ -115,6 +115,8 @@ pub(crate) enum AuthorisationPurpose {
     /// The owner of an address, to correct its copy.
     Address(PresentityKey),
     Call(QuestionId),
+    /// The owner and the further addresses of an address at a PBX.
+    PbxName(PresentityKey),
     /// An entry of a list to which there is a subscription.
     ListEntry(EntryId),
     /// An existing subscription. `source` is the address of its watcher.

@@ -29,6 +29,8 @@ use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
 use crate::requests::{responses, subscribe};
 use crate::shard::{Capability, CommandRefusal, Dialog, Level};
+use sip::header::subscription_state::State;
+use sip::remote::SubscriberTag;
 
 impl Agent {
     pub fn handle_request(&mut self, link: LinkId, request: Message, now: Now) {
@@ -67,6 +69,18 @@ impl Agent {
                 return self.outbox.push(Output::Respond { link, bytes });
             }
         };
+        // A repeat changes nothing, so no transaction is kept.
+        if let Some(tag) = SubscriberTag::of(&request) {
+            let is_known = self.jobs.handle_notify(&mut context!(self, now), &request, tag);
+            // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog.
+            let is_last = request
+                .subscription_state()
+                .ok()
+                .flatten()
+                .is_some_and(|state| state.state == State::Terminated);
+            let bytes = responses::plain(&request, "", if is_known || is_last { 200 } else { 481 });
+            return self.outbox.push(Output::Respond { link, bytes });
+        }
         // Not limited: dispatchers send OPTIONS to check whether this manager serves.
         if request.method() == Method::Options {
             let (to_tag, obstacle) = (self.keys.tags.response_tag(repeat), self.declined_reason());

@@ -39,6 +39,7 @@ use proto::v1::command::Kind;
 pub(crate) use recheck_queue::RecheckQueue;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
+pub(crate) use watchers::ListWatchers;
 
 use crate::agent::pending::Waiting;
 use crate::agent::{MetricEvent, Output};

@@ -17,10 +17,12 @@ use crate::shard::{Dialog, Ended, Subscription, SubscriptionId};
 
 /// The watches of all lists whose presentities belong to this group.
 #[derive(Debug, Default)]
-pub(super) struct ListWatchers {
+pub(crate) struct ListWatchers {
     /// The live subscriptions to lists, each with billing's decisions by main address.
     lists: BTreeMap<SubscriptionId, (Arc<Subscription>, BTreeMap<PresentityKey, SubscriptionState>)>,
     index: BTreeSet<(PresentityKey, SubscriptionId)>,
+    /// The presentities whose lists have changed since [`Self::take_changed`].
+    changed: BTreeSet<PresentityKey>,
 }
 
 /// A watch of a presentity.
@@ -37,6 +39,15 @@ impl ListWatchers {
 
     pub fn lists(&self) -> impl Iterator<Item = SubscriptionId> {
         self.lists.keys().copied()
+    }
+
+    /// Returns the presentities whose lists have changed, or with `wants_all` all in lists, each with whether it is in a list.
+    pub fn take_changed(&mut self, wants_all: bool) -> Vec<(PresentityKey, bool)> {
+        let mut keys = std::mem::take(&mut self.changed);
+        if wants_all {
+            keys.extend(self.index.iter().map(|(key, _)| key.clone()));
+        }
+        keys.into_iter().map(|key| (key.clone(), self.of(&key).next().is_some())).collect()
     }
 
     /// Takes the record of a subscription, `None` if it has ended. `entries` replace the recorded watches, and count as allowed by
@@ -82,6 +93,7 @@ impl ListWatchers {
                 false => self.index.remove(&(key.clone(), id)),
             };
         }
+        self.changed.extend(changed.iter().cloned());
         self.lists.extend(subscription.map(|subscription| (id, (subscription, watches))));
         changed
     }

@@ -162,7 +162,7 @@ fn check_type(request: &Message, package: &'static Package) -> Result<(), Refusa
 }
 
 /// Returns the `charset` parameter of a Content-Type.
-fn charset(content_type: &str) -> Option<&str> {
+pub(crate) fn charset(content_type: &str) -> Option<&str> {
     let parameters = content_type.split(';').skip(1).filter_map(|parameter| parameter.split_once('='));
     let (_, value) = parameters.into_iter().find(|(name, _)| name.trim().eq_ignore_ascii_case("charset"))?;
     Some(value.trim().trim_matches('"')).filter(|value| !value.is_empty())

@@ -43,6 +43,8 @@ pub enum Capability {
     AddressOwners,
     /// A change of the call rules is shown on the keys of phones.
     CallRulesOnKeys,
+    /// The states at a PBX are sources, which only a leader that knows them removes.
+    PbxSources,
 }
 
 impl Level {
@@ -78,7 +80,7 @@ impl Capability {
             RequestBranches | LeaderTerms | Rebalancing | NameMigration | StoredDocuments | Packages
             | DialogValues | PhoneRoutes => Level::SECOND,
             Deadlines | DocumentRepeats | DocumentParts | NamedLists | Watches | AddressOwners
-            | CallRulesOnKeys => Level::THIRD,
+            | CallRulesOnKeys | PbxSources => Level::THIRD,
         }
     }
 }

@@ -126,6 +126,10 @@ impl Lists {
         &self.watchers
     }
 
+    pub fn watchers_mut(&mut self) -> &mut ListWatchers {
+        &mut self.watchers
+    }
+
     /// Adds a list, or takes the record of a known list after a request or a new epoch. `first_version` is that of the
     /// documents in a new list.
     pub fn own(

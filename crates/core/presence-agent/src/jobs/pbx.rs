@@ -1,0 +1,510 @@
+//! The job that keeps the sources of users equal to their state at the PBX of their domain.
+//!
+//! While a user is watched or listed, the leader subscribes at the PBX to each address of the user, once for each package, however
+//! many watchers there are. The shell may also report states that it reads over AMI. Each state is a source without a lifetime, which
+//! the job removes when the PBX is lost or the state is no longer wanted. A name that is no account, such as a parking slot, is a
+//! user with one address.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use facts::Fact;
+use placement::PresentityKey;
+use presence::package::{self, Package};
+use presence::position::Position;
+use proto::v1;
+use proto::v1::command::Kind;
+use sip::remote::SubscriberTag;
+use sip::{Instant, Message};
+
+use super::{Job, JobOutput, Next};
+use crate::agent::pending::AuthorisationPurpose;
+use crate::agent::{LinkId, Output};
+use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
+use crate::bound::Bound;
+use crate::config::Config;
+use crate::context::Context;
+use crate::features::{addresses, new_repeat_key};
+use crate::shard::{Capability, Presentity, SubscriptionId};
+use crate::subscriber::{self, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
+
+/// The PBX of a domain.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Pbx {
+    /// In lower case.
+    pub domain: String,
+    /// The host in the URIs of its users at the PBX.
+    pub host: String,
+    /// `None`: all its states come from [`JobInput::PbxReported`](super::JobInput::PbxReported).
+    pub remote: Option<Remote>,
+    /// The addresses that are subscribed to without a watcher.
+    pub listed: BTreeSet<PresentityKey>,
+    /// The most subscriptions of one group at the PBX, and the most reported names.
+    pub max_subscriptions: usize,
+}
+
+pub(crate) struct PbxSources {
+    /// By domain. All managers know them, but only the leader has names and subscriptions.
+    pbxs: BTreeMap<String, Arc<Pbx>>,
+    names: BTreeMap<PresentityKey, Known>,
+    subscriber: Subscriber<Watch>,
+    /// While this node leads: until when the sources of the previous leader stay, and the position up to which they are its.
+    inherited: Option<(Instant, Position)>,
+    /// The number of reported names of each domain.
+    reported: BTreeMap<String, usize>,
+    /// What operators were last shown, and when that is compared next.
+    shown: BTreeMap<String, RemoteHealth>,
+    shows_at: Instant,
+    woken: Vec<PresentityKey>,
+}
+
+/// An address in the domain of a PBX.
+#[derive(Debug, Default)]
+struct Known {
+    /// The main address of its owner; `None` until billing has answered.
+    main: Option<PresentityKey>,
+    ask_at: Instant,
+    /// The documents from AMI, by package.
+    reported: BTreeMap<&'static str, Bytes>,
+    // The other fields are for a main address.
+    /// The further addresses that billing named, and those that were found to be the user's.
+    addresses: BTreeSet<PresentityKey>,
+    aliases: BTreeSet<PresentityKey>,
+    watched: Watched,
+    is_in_list: bool,
+    count_watchers_at: Instant,
+    /// The document of each subscription: `None` while unknown, empty if the PBX has no state.
+    subscribed: BTreeMap<(PresentityKey, &'static str), Option<Bytes>>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Watched {
+    status: bool,
+    mailbox: bool,
+}
+
+/// A subscription at a PBX: the main address of the user, the subscribed address, and the package.
+type Watch = (PresentityKey, PresentityKey, &'static str);
+
+const BY_SIP: &str = "vedette-pbx:";
+const BY_AMI: &str = "vedette-ami:";
+/// A subscription outlasts its last watcher by up to this time, so that a phone that subscribes anew finds the state.
+const LINGER: Duration = Duration::from_secs(30);
+/// How long the sources of the previous leader stay without a subscription or report that explains them.
+const INHERITED: Duration = Duration::from_secs(20);
+/// The intervals at which billing is asked for the owner of an address, after an answer and without one.
+const ASK_EVERY: Duration = Duration::from_secs(600);
+const ASK_AGAIN: Duration = Duration::from_secs(3);
+const SHOW_EVERY: Duration = Duration::from_millis(500);
+
+impl Job for PbxSources {
+    fn found(&mut self, key: &PresentityKey, presentity: &Presentity, _: &Context<'_>) -> bool {
+        !presentity.watchers.is_empty() && self.pbxs.contains_key(key.domain())
+            || presentity.sources.keys().any(|name| is_own(name))
+    }
+
+    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, _: &Context<'_>) -> bool {
+        let Some(known) = self.names.get_mut(key) else { return false };
+        if document == Some(Fact::AddressOf) {
+            known.ask_at = Instant(0);
+        }
+        true
+    }
+
+    fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
+        let now = cx.now.monotonic;
+        let pbx =
+            self.pbxs.get(key.domain()).filter(|_| cx.shard.level().has(Capability::PbxSources)).cloned();
+        let mut known = self.names.remove(key).unwrap_or_default();
+        known.count_watchers(key, cx);
+        known
+            .aliases
+            .retain(|alias| self.names.get(alias).is_some_and(|alias| alias.main.as_ref() == Some(key)));
+        let is_listed = self
+            .pbxs
+            .get(key.domain())
+            .is_some_and(|pbx| known.all_addresses(key).any(|one| pbx.listed.contains(one)));
+        let is_needed = self.pbxs.contains_key(key.domain())
+            && (is_listed
+                || known.is_in_list
+                || known.watched != Watched::default()
+                || !known.reported.is_empty()
+                || !known.aliases.is_empty());
+        if is_needed && known.ask_at <= now {
+            known.ask_at = now + ASK_AGAIN;
+            cx.outbox
+                .authorise(AuthorisationPurpose::PbxName(key.clone()), AuthorisationRequest::of_address(key));
+        }
+        let pbx = pbx.filter(|_| cx.config.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
+        self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
+        let correction = self.correction(key, &known, pbx.is_some(), cx);
+
+        let has_sources =
+            cx.shard.presentity(key).is_some_and(|state| state.sources.keys().any(|name| is_own(name)));
+        let next = if is_needed { known.ask_at.min(known.count_watchers_at) - now } else { ASK_AGAIN };
+        if is_needed || has_sources {
+            self.names.insert(key.clone(), known);
+        }
+        match correction {
+            Some(source) => Next::Propose(Kind::SetSource(source)),
+            None if has_sources && self.inherited.is_some_and(|(until, _)| now < until) => {
+                Next::VisitAfter(next.min(ASK_AGAIN))
+            }
+            None if is_needed || has_sources => Next::VisitAfter(next),
+            None => Next::Nothing,
+        }
+    }
+}
+
+impl PbxSources {
+    pub fn new(config: &Config) -> PbxSources {
+        PbxSources {
+            pbxs: BTreeMap::new(),
+            names: BTreeMap::new(),
+            subscriber: Subscriber::new(config),
+            inherited: None,
+            reported: BTreeMap::new(),
+            shown: BTreeMap::new(),
+            shows_at: Instant(0),
+            woken: Vec::new(),
+        }
+    }
+
+    pub fn has_pbx(&self, domain: &str) -> bool {
+        self.pbxs.contains_key(domain)
+    }
+
+    pub fn has_any(&self) -> bool {
+        !self.pbxs.is_empty()
+    }
+
+    /// Returns the users that need a visit.
+    pub fn take_woken(&mut self) -> Vec<PresentityKey> {
+        std::mem::take(&mut self.woken)
+    }
+
+    /// Begins or ends a term. The subscriptions of the previous term end.
+    pub fn follow(&mut self, cx: &Context<'_>, leads: bool) {
+        let now = cx.now.monotonic;
+        self.inherited = leads.then_some((now + INHERITED, cx.shard.position()));
+        (self.names, self.reported, self.shown) = Default::default();
+        for pbx in self.pbxs.values().cloned().collect::<Vec<_>>() {
+            self.subscriber.remove_remote(&pbx.domain, now);
+            self.begin(&pbx, now);
+        }
+    }
+
+    /// Adds, changes or removes the PBX of a domain. Returns whether the watched users must be found anew.
+    pub fn set_pbx(&mut self, cx: &Context<'_>, domain: String, pbx: Option<Arc<Pbx>>) -> bool {
+        let (before, now) = (self.pbxs.remove(&domain), cx.now.monotonic);
+        let users =
+            |pbx: &Arc<Pbx>| (pbx.host.clone(), pbx.remote.as_ref().map(|remote| remote.from.clone()));
+        let of_domain = self.names.iter_mut().filter(|(key, _)| key.domain() == domain);
+        if before.as_ref().map(users) != pbx.as_ref().map(users) {
+            self.subscriber.remove_remote(&domain, now);
+            self.shown.remove(&domain);
+            of_domain.for_each(|(_, known)| known.subscribed.clear());
+        }
+        self.woken.extend(self.names.keys().filter(|key| key.domain() == domain).cloned());
+        let Some(pbx) = pbx else {
+            self.forget_reported(&domain);
+            return false;
+        };
+        self.begin(&pbx, now);
+        self.pbxs.insert(domain, pbx);
+        self.take_events(cx.config.limits.document);
+        before.is_none()
+    }
+
+    pub fn set_dispatchers(&mut self, dispatchers: &BTreeMap<SocketAddr, LinkId>, now: Instant) {
+        self.subscriber.set_dispatchers(dispatchers, now);
+    }
+
+    /// Handles a subscription of a phone that has begun or was refreshed.
+    pub fn note_watcher(&mut self, cx: &Context<'_>, id: SubscriptionId) {
+        if self.pbxs.is_empty() || self.inherited.is_none() {
+            return;
+        }
+        let Some(subscription) =
+            cx.shard.subscription(id).filter(|subscription| !subscription.dialog.is_list())
+        else {
+            return;
+        };
+        let key = subscription.presentity();
+        if self.has_pbx(key.domain()) && subscription.ended.is_none() {
+            let known = self.names.entry(key.clone()).or_default();
+            let before = known.watched;
+            known.watched.add(subscription.dialog.package());
+            self.woken.extend((known.watched != before || known.main.is_none()).then_some(key));
+        }
+    }
+
+    /// Sets whether a user is an entry of any watched list.
+    pub fn set_in_list(&mut self, key: PresentityKey, is_in_list: bool) {
+        if self.inherited.is_some() && self.has_pbx(key.domain()) {
+            let known = self.names.entry(key.clone()).or_default();
+            known.watched.status |= std::mem::replace(&mut known.is_in_list, is_in_list);
+            self.woken.push(key);
+        }
+    }
+
+    /// Takes a state that the shell has read from the PBX; an empty document is no state.
+    pub fn set_reported(
+        &mut self,
+        cx: &mut Context<'_>,
+        address: PresentityKey,
+        package: &'static str,
+        document: Bytes,
+    ) {
+        let Some(pbx) = self.pbxs.get(address.domain()).filter(|_| self.inherited.is_some()) else { return };
+        let count = self.reported.entry(pbx.domain.clone()).or_default();
+        let is_new = self.names.get(&address).is_none_or(|known| known.reported.is_empty());
+        if is_new && (document.is_empty() || *count >= pbx.max_subscriptions) {
+            if !document.is_empty() {
+                cx.outbox.note_full(Bound::PbxSubscriptions);
+            }
+            return;
+        }
+        let known = self.names.entry(address.clone()).or_default();
+        match document.is_empty() {
+            true => known.reported.remove(package),
+            false => known.reported.insert(package, document),
+        };
+        *count = *count + usize::from(is_new) - usize::from(known.reported.is_empty());
+        self.woken.extend(known.main.clone().into_iter().chain([address]));
+    }
+
+    /// Drops all reported states of a domain.
+    pub fn forget_reported(&mut self, domain: &str) {
+        self.reported.remove(domain);
+        for (key, known) in self.names.iter_mut().filter(|(key, _)| key.domain() == domain) {
+            known.reported.clear();
+            self.woken.push(key.clone());
+        }
+    }
+
+    /// Handles billing's answer about the owner of an address.
+    pub fn handle_owner(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
+        let main = addresses::resolve(cx, &address, answer);
+        let Some(known) = self.names.get_mut(&address) else { return };
+        if answer.decision != Decision::Unavailable {
+            known.ask_at = cx.now.monotonic + ASK_EVERY;
+            let is_further = |other: &&PresentityKey| {
+                main == address && **other != address && other.domain() == address.domain()
+            };
+            known.addresses = answer.addresses.iter().filter(is_further).cloned().collect();
+        } else if known.main.is_none() {
+            known.addresses = cx
+                .shard
+                .further_addresses(address.as_str())
+                .filter(|other| other.domain() == address.domain())
+                .cloned()
+                .collect();
+        }
+        self.woken.extend(known.main.replace(main.clone()));
+        // A PBX speaks only for its own domain.
+        if main != address && main.domain() == address.domain() && cx.config.holds(&main) {
+            self.names.entry(main.clone()).or_default().aliases.insert(address.clone());
+            self.woken.push(main);
+        }
+        self.woken.push(address);
+    }
+
+    /// Asks again for the owners of addresses that billing has reported as changed.
+    pub fn handle_invalidated(&mut self, invalidated: &Invalidated) {
+        let keys = match invalidated {
+            Invalidated::Accounts(accounts) => accounts.clone(),
+            Invalidated::All => self.names.keys().cloned().collect(),
+            Invalidated::Gap => return,
+        };
+        for key in keys {
+            if let Some(known) = self.names.get_mut(&key) {
+                known.ask_at = Instant(0);
+                self.woken.push(key);
+            }
+        }
+    }
+
+    pub fn tick(&mut self, cx: &mut Context<'_>) {
+        self.subscriber.tick(cx);
+        self.take_events(cx.config.limits.document);
+        if cx.now.monotonic < self.shows_at || self.inherited.is_none() {
+            return;
+        }
+        self.shows_at = cx.now.monotonic + SHOW_EVERY;
+        for (domain, _) in self.pbxs.iter().filter(|(_, pbx)| pbx.remote.is_some()) {
+            if let Some(health) =
+                self.subscriber.health(domain).filter(|health| self.shown.get(domain) != Some(health))
+            {
+                self.shown.insert(domain.clone(), health.clone());
+                cx.outbox.push(Output::Job(JobOutput::PbxHealth {
+                    domain: domain.clone(),
+                    health: health.clone(),
+                }));
+            }
+        }
+    }
+
+    pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
+        let is_own = self.subscriber.handle_response(cx, response);
+        self.take_events(cx.config.limits.document);
+        is_own
+    }
+
+    /// Returns whether the NOTIFY belongs to a subscription at a PBX.
+    pub fn handle_notify(&mut self, cx: &Context<'_>, notify: &Message, tag: SubscriberTag) -> bool {
+        let is_own = self.subscriber.handle_notify(notify, tag, cx.now.monotonic);
+        self.take_events(cx.config.limits.document);
+        is_own
+    }
+
+    fn begin(&mut self, pbx: &Pbx, now: Instant) {
+        if self.inherited.is_some() {
+            pbx.remote.iter().for_each(|remote| self.subscriber.set_remote(&pbx.domain, remote, now));
+            self.woken.extend(pbx.listed.iter().cloned());
+        }
+    }
+
+    fn take_events(&mut self, max_bytes: usize) {
+        while let Some(((main, address, event), news)) = self.subscriber.poll_event() {
+            let state =
+                self.names.get_mut(&main).and_then(|known| known.subscribed.get_mut(&(address, event)));
+            let Some((state, package)) = state.zip(package::find(event)) else { continue };
+            let document = match news {
+                RemoteEvent::Active { notify, is_first } => {
+                    let previous = state.as_deref().filter(|_| !is_first);
+                    subscriber::document(&notify, package, previous, max_bytes)
+                }
+                RemoteEvent::Pending | RemoteEvent::Refused(_) | RemoteEvent::Lost => Bytes::new(),
+            };
+            if state.replace(document.clone()) != Some(document) {
+                self.woken.push(main);
+            }
+        }
+    }
+
+    /// Begins and ends the subscriptions of a user.
+    fn subscribe(
+        &mut self,
+        key: &PresentityKey,
+        known: &mut Known,
+        pbx: Option<&Pbx>,
+        is_listed: bool,
+        cx: &mut Context<'_>,
+    ) {
+        let remote = pbx.and_then(|pbx| Some((pbx, pbx.remote.as_ref()?))).filter(|_| known.main.is_some());
+        let (status, mailbox) =
+            (known.watched.status || known.is_in_list || is_listed, known.watched.mailbox || is_listed);
+        let events = [(package::DIALOG, status), (package::PRESENCE, status), (package::MAILBOX, mailbox)];
+        let events = events
+            .into_iter()
+            .filter_map(|(event, is_wanted)| (is_wanted && remote.is_some()).then_some(event));
+        let wanted: BTreeSet<_> = events
+            .flat_map(|event| known.all_addresses(key).map(move |address| (address.clone(), event)))
+            .collect();
+
+        let now = cx.now.monotonic;
+        for ((address, event), _) in known.subscribed.extract_if(.., |watch, _| !wanted.contains(watch)) {
+            self.subscriber.unsubscribe(&(key.clone(), address, event), now);
+        }
+        let Some((pbx, remote)) = remote else { return };
+        for watch in wanted {
+            let Some(package) = package::find(watch.1).filter(|_| !known.subscribed.contains_key(&watch))
+            else {
+                continue;
+            };
+            if self.subscriber.health(&pbx.domain).is_none_or(|health| health.wanted >= pbx.max_subscriptions)
+            {
+                return cx.outbox.note_full(Bound::PbxSubscriptions);
+            }
+            let topic = Topic {
+                to: format!("sip:{}@{}", user_of(&watch.0), pbx.host),
+                from: remote.from.clone(),
+                package,
+            };
+            self.subscriber.subscribe((key.clone(), watch.0.clone(), watch.1), &pbx.domain, topic, now);
+            known.subscribed.insert(watch, None);
+        }
+    }
+
+    /// Returns the next command that makes the sources of a user equal to the states at the PBX.
+    fn correction(
+        &self,
+        key: &PresentityKey,
+        known: &Known,
+        has_pbx: bool,
+        cx: &mut Context<'_>,
+    ) -> Option<v1::SetSource> {
+        let mut wanted = BTreeMap::new();
+        for ((address, event), document) in &known.subscribed {
+            wanted.insert(format!("{BY_SIP}{}:{event}", user_of(address)), (*event, document.as_ref()));
+        }
+        let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
+        for (address, of_address) in aliases.chain([(key, known)]).filter(|_| has_pbx && known.main.is_some())
+        {
+            for (event, document) in &of_address.reported {
+                wanted.insert(format!("{BY_AMI}{}:{event}", user_of(address)), (*event, Some(document)));
+            }
+        }
+        let stored = cx.shard.presentity(key).map(|state| &state.sources);
+        let stored_document = |name: &String| {
+            stored.and_then(|stored| stored.get(name)).map_or(&[][..], |source| &source.document)
+        };
+        let differs = wanted.iter().find_map(|(name, (event, document))| {
+            Some((name, *event, document.filter(|document| **document != stored_document(name))?.clone()))
+        });
+        let (until, upto) = self.inherited.unwrap_or_default();
+        let is_inherited = |at| cx.now.monotonic < until && at <= upto;
+        let mut unwanted = stored.into_iter().flatten().filter(|(name, source)| {
+            is_own(name) && !wanted.contains_key(*name) && !is_inherited(source.documented_at)
+        });
+        let (name, event, document) =
+            unwanted.next().map(|(name, _)| (name, "", Bytes::new())).or(differs)?;
+        Some(v1::SetSource {
+            presentity: key.to_string(),
+            source: name.clone(),
+            event: if event == package::PRESENCE { String::new() } else { event.to_owned() },
+            document,
+            repeat_key: new_repeat_key(cx),
+            ..v1::SetSource::default()
+        })
+    }
+}
+
+impl Known {
+    fn all_addresses<'a>(&'a self, key: &'a PresentityKey) -> impl Iterator<Item = &'a PresentityKey> {
+        self.addresses.union(&self.aliases).chain([key])
+    }
+
+    /// Reads all watchers of the user, at most once in [`LINGER`].
+    fn count_watchers(&mut self, key: &PresentityKey, cx: &Context<'_>) {
+        if self.count_watchers_at <= cx.now.monotonic {
+            (self.count_watchers_at, self.watched) = (cx.now.monotonic + LINGER, Watched::default());
+            let ids = cx.shard.presentity(key).into_iter().flat_map(|state| &state.watchers);
+            let live = ids
+                .filter_map(|id| cx.shard.subscription(*id))
+                .filter(|one| one.ended.is_none() && !one.dialog.is_list());
+            live.for_each(|subscription| self.watched.add(subscription.dialog.package()));
+        }
+    }
+}
+
+impl Watched {
+    fn add(&mut self, package: &Package) {
+        self.status |= [package::PRESENCE, package::DIALOG].contains(&package.name);
+        self.mailbox |= package.name == package::MAILBOX;
+    }
+}
+
+fn is_own(source: &str) -> bool {
+    source.starts_with(BY_SIP) || source.starts_with(BY_AMI)
+}
+
+/// Returns the user part of the URI of an address.
+fn user_of(address: &PresentityKey) -> String {
+    let uri = address.uri();
+    uri.trim_start_matches("sip:").rsplit_once('@').map_or("", |(user, _)| user).to_owned()
+}

@@ -1,0 +1,118 @@
+//! The dialog of one subscription at another server, and its requests (RFC 6665 section 4.1).
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use presence::package::Package;
+use sip::remote::SubscriberTag;
+use sip::{Addressing, Message, Name, RequestWriter};
+
+/// What a subscription asks for.
+#[derive(Clone, Debug)]
+pub(crate) struct Topic {
+    /// The URIs of the watched user and of the watcher.
+    pub to: String,
+    pub from: String,
+    pub package: &'static Package,
+}
+
+#[derive(Debug)]
+pub(super) struct RemoteDialog {
+    pub tag: SubscriberTag,
+    /// The inner address of the dispatcher whose Contact the server has.
+    pub dispatcher: SocketAddr,
+    cseq: u32,
+    /// `None` until a 2xx or a NOTIFY has arrived.
+    server: Option<ServerSide>,
+    last_notify: u32,
+}
+
+#[derive(Debug)]
+struct ServerSide {
+    tag: String,
+    target: String,
+    routes: Vec<String>,
+}
+
+/// The most bytes of the tag, Contact and routes of a server. A dialog with more is not established.
+const MAX_SERVER_BYTES: usize = 2_048;
+
+impl RemoteDialog {
+    pub fn new(tag: SubscriberTag, dispatcher: SocketAddr) -> RemoteDialog {
+        RemoteDialog { tag, dispatcher, cseq: 0, server: None, last_notify: 0 }
+    }
+
+    pub fn is_established(&self) -> bool {
+        self.server.is_some()
+    }
+
+    /// Returns the Request-URI and the Routes of the next request. They do not decide where it is sent: that is always the
+    /// configured server, so a server cannot direct requests to another host.
+    pub fn addressing(&self, topic: &Topic) -> Addressing {
+        match &self.server {
+            Some(server) => Addressing::new(&server.target, &server.routes),
+            None => Addressing::new(&topic.to, &[]),
+        }
+    }
+
+    /// Writes the next request. `first_lines` are its Via and the Route for the dispatcher.
+    pub fn request(
+        &mut self,
+        method: &str,
+        topic: &Topic,
+        first_lines: [String; 2],
+        more: &[(Name, String)],
+    ) -> Bytes {
+        self.cseq += 1;
+        let (Addressing { request_uri, routes }, [via, route]) = (self.addressing(topic), first_lines);
+        let request =
+            RequestWriter::new(method, &request_uri).header(Name::Via, via).header(Name::MaxForwards, 70);
+        let request =
+            [route].iter().chain(&routes).fold(request, |request, route| request.header(Name::Route, route));
+        let to_tag = self.server.as_ref().map(|server| format!(";tag={}", server.tag)).unwrap_or_default();
+        let request = request
+            .header(Name::From, format_args!("<{}>;tag={}", topic.from, self.tag))
+            .header(Name::To, format_args!("<{}>{to_tag}", topic.to))
+            .header(Name::CallId, self.call_id())
+            .header(Name::CSeq, format_args!("{} {method}", self.cseq))
+            .header(Name::UserAgent, "Vedette");
+        more.iter().fold(request, |request, (name, value)| request.header(name, value)).finish()
+    }
+
+    /// Handles the 2xx to a SUBSCRIBE.
+    pub fn handle_accepted(&mut self, response: &Message) {
+        let routes = sip::route_set(response).into_iter().rev().collect();
+        self.note_server(response, response.to().ok().and_then(|to| to.tag()), routes);
+    }
+
+    /// Returns whether a NOTIFY belongs to this dialog. It may arrive before the 2xx; that of a second fork is refused.
+    pub fn is_for(&self, notify: &Message, tag: SubscriberTag) -> bool {
+        let from_tag = notify.from().ok().and_then(|from| from.tag());
+        tag == self.tag
+            && notify.call_id() == self.call_id()
+            && self.server.as_ref().is_none_or(|server| from_tag == Some(&server.tag))
+    }
+
+    /// Returns whether the NOTIFY is in order. Asterisk repeats its last CSeq with a new state after a restart.
+    pub fn handle_notify(&mut self, notify: &Message) -> bool {
+        let cseq = notify.cseq().map_or(0, |cseq| cseq.number);
+        self.note_server(notify, notify.from().ok().and_then(|from| from.tag()), sip::route_set(notify));
+        std::mem::replace(&mut self.last_notify, cseq) <= cseq && self.is_established()
+    }
+
+    fn note_server(&mut self, message: &Message, tag: Option<&str>, routes: Vec<String>) {
+        let Some((tag, contact)) = tag.zip(message.contact().ok().flatten()) else { return };
+        if tag.len() + contact.uri.len() + routes.iter().map(String::len).sum::<usize>() > MAX_SERVER_BYTES {
+            return;
+        }
+        let server =
+            self.server.get_or_insert(ServerSide { tag: tag.to_owned(), target: String::new(), routes });
+        if server.tag == tag {
+            server.target = sip::uri::in_request(contact.uri).to_string();
+        }
+    }
+
+    fn call_id(&self) -> String {
+        format!("{:032x}", self.tag.random)
+    }
+}
