@@ -28,6 +28,7 @@ pub enum Bound {
     RequestingAccounts,
     SubscriptionsPerSource,
     PbxSubscriptions,
+    PeerSubscriptions,
     Memory,
     Disk,
 }
@@ -57,6 +58,7 @@ impl Bound {
             Bound::RequestingAccounts => "requesting_accounts",
             Bound::SubscriptionsPerSource => "subscriptions_per_source",
             Bound::PbxSubscriptions => "pbx_subscriptions",
+            Bound::PeerSubscriptions => "peer_subscriptions",
             Bound::Memory => "memory",
             Bound::Disk => "disk",
         }

@@ -23,6 +23,7 @@ pub struct Config {
     pub domains: Vec<String>,
     /// Which users may watch which across domains.
     pub tenants: Tenants,
+    pub peers: Vec<Peer>,
     /// Shared by the cluster. The keys for nonces, tags and flow tokens are derived from it.
     pub secret: Secret,
     /// Disables authentication and authorisation, for load tests on closed networks.
@@ -35,7 +36,23 @@ pub struct Config {
     pub limits: AgentLimits,
 }
 
+/// The presence service of another operator.
+#[derive(Clone, Debug)]
+pub struct Peer {
+    pub name: String,
+    /// In lower case.
+    pub domains: Vec<String>,
+    /// The name in its certificate.
+    pub host: String,
+    /// The most subscriptions of this agent there. Above: further users of the peer appear offline.
+    pub max_subscriptions: usize,
+}
+
 impl Config {
+    pub fn peer_of(&self, domain: &str) -> Option<&Peer> {
+        self.peers.iter().find(|peer| peer.domains.iter().any(|own| own == domain))
+    }
+
     pub fn serves(&self, domain: &str) -> bool {
         // A domain may end with the dot of the DNS root.
         let domain = domain.strip_suffix('.').unwrap_or(domain);
@@ -53,6 +70,7 @@ impl Config {
             incarnation: 1,
             domains: vec!["lab.test".into()],
             tenants: Tenants::default(),
+            peers: Vec::new(),
             secret: Secret::new(secret),
             open: true,
             slots: SlotTable::round_robin(1),

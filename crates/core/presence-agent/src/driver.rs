@@ -8,7 +8,7 @@ use sip::Message;
 
 use crate::api::{ApiRequest, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
-use crate::jobs::JobInput;
+use crate::jobs::{JobInput, Remote};
 use crate::{Agent, GroupMessage, LinkId, Now, Output, Ticket};
 
 /// What an agent receives, besides its log and the time.
@@ -25,6 +25,8 @@ pub enum Input {
     Invalidated(Invalidated),
     Api(ApiTicket, ApiRequest),
     Job(JobInput),
+    /// How to reach the peer with this name.
+    Peer(String, Remote),
     FromGroup(GroupMessage),
     /// The state that another group stored under an old name, with the fingerprint of this copy.
     Import(v1::MovePresentity, u64),
@@ -71,6 +73,7 @@ impl Agent {
             Input::Invalidated(invalidated) => self.handle_invalidated(&invalidated, now),
             Input::Api(ticket, request) => self.handle_api(ticket, request, now),
             Input::Job(input) => self.handle_job(input, now),
+            Input::Peer(name, remote) => self.handle_peer(&name, &remote, now),
             Input::FromGroup(message) => self.handle_group_message(message, now),
             Input::Import(moves, fingerprint) => self.import(moves, fingerprint),
             Input::Exported(from, copied) => self.handle_export_result(&from, copied),

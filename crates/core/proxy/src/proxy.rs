@@ -1,10 +1,11 @@
 //! Decides where each message goes (RFC 3261 section 16).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use sip::{Instant, Message, Method, Name, OwnRequests, Secret, Transport};
+use sip::{Edit, Instant, Message, Method, Name, OwnRequests, Secret, Transport};
 use smallvec::SmallVec;
 use undelivered::{Sender, Undelivered};
 
@@ -27,6 +28,7 @@ use sip::remote::SubscriberTag;
 
 mod called_users;
 mod manager_side;
+mod peers;
 mod remote_side;
 mod reports;
 mod undelivered;
@@ -63,6 +65,8 @@ pub struct Proxy {
     /// `None` if managers keep no messages.
     undelivered: Option<Undelivered>,
     own_requests: OwnRequests,
+    /// The peer at each connection that has shown the certificate of one.
+    peer_connections: BTreeMap<u64, usize>,
     /// The command level of the cluster.
     level: u32,
     is_draining: bool,
@@ -87,6 +91,7 @@ impl Proxy {
                 .then(|| Incoming::new(limits.observed_calls)),
             undelivered: (has_upstream && settings.keeps_messages).then(Undelivered::new),
             own_requests: OwnRequests::new(secret),
+            peer_connections: BTreeMap::new(),
             level: 0,
             is_draining: false,
             local,
@@ -191,7 +196,7 @@ impl Proxy {
         if SubscriberTag::of(request).is_some() {
             return self.request_managers(request, from, Sender::Unverified, now, network);
         }
-        if self.relays(request, from, now, network) {
+        if self.subscribes_as_peer(request, from, now, network) || self.relays(request, from, now, network) {
             return;
         }
         match request.method() {
@@ -215,10 +220,16 @@ impl Proxy {
             Ok(forwarded) => forwarded,
             Err(refusal) => return self.refuse(request, from, refusal, network),
         };
-        if sender == Sender::VerifiedByUpstream
+        if sender != Sender::Unverified
             && let Some(message) = self.parse(forwarded.bytes.clone())
         {
-            forwarded.bytes = self.own_requests.sign(&message);
+            forwarded.bytes = match sender {
+                Sender::OfPeer(watcher) => Edit::new(&message)
+                    .strip(Name::PAssertedIdentity)
+                    .insert(Name::PAssertedIdentity, format!("<{}>", watcher.uri()))
+                    .finish(),
+                _ => self.own_requests.sign(&message),
+            };
         }
         let (key, order) = (forwarded.key, self.managers.order(request));
         if request.method() == Method::Register {

@@ -26,6 +26,8 @@ pub enum Refusal {
     NoTls,
     #[error("Proxy-Require names an unsupported extension")]
     ProxyRequire,
+    #[error("a peer subscribes for a user of a domain that is not its own")]
+    NotOfPeer,
     /// The request of the CANCEL is not pending.
     #[error("the request to cancel is not pending")]
     NothingToCancel,
@@ -66,7 +68,7 @@ impl Refusal {
             Refusal::UpstreamSilent => 504,
             Refusal::Throttled(..) | Refusal::NoTls | Refusal::SentBack => 480,
             Refusal::FlowFailed => 430,
-            Refusal::NoFlow => 403,
+            Refusal::NoFlow | Refusal::NotOfPeer => 403,
             Refusal::TooLarge => 513,
         }
     }
@@ -87,6 +89,7 @@ impl Refusal {
                 })
             }
             Refusal::NoTls => response.reason("No Way Over TLS"),
+            Refusal::NotOfPeer => response.reason("Watcher Is Not Of Your Domains"),
             Refusal::UpstreamSilent => response.reason("SIP Service Does Not Answer"),
             Refusal::Throttled(what, wait) => {
                 response.reason(what).header("Retry-After", wait.as_secs().max(1))

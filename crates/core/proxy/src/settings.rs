@@ -39,6 +39,9 @@ pub struct Settings {
     /// be forged, so other hosts must not be able to send from these networks.
     #[serde(skip)]
     pub trusted_peers: Vec<IpNet>,
+    /// The domains of each other presence service. Subscriptions to their users go to the managers.
+    #[serde(skip)]
+    pub peer_domains: Vec<Vec<String>>,
     /// Whether an upstream receives the requests that are not for the managers.
     #[serde(skip)]
     pub has_upstream: bool,
@@ -144,6 +147,7 @@ impl Default for Settings {
             reconnects: true,
             keep_alive: Duration::from_secs(25),
             trusted_peers: Vec::new(),
+            peer_domains: Vec::new(),
             has_upstream: false,
             has_upstream_tls: false,
             feature_code: String::new(),

@@ -92,8 +92,15 @@ fn authorise_account(
         _ => Decision::Allow,
     };
     let presentity_tenant = presentity.account.map_or_else(String::new, |account| account.tenant.clone());
+    let approves_watchers = is_own && matches!(account.watchers, Watchers::Only(_));
     let presentity = presentity.address().uri();
-    AuthoriseResponse { presentity, presentity_tenant, is_delegate, ..granted(request, account, decision) }
+    AuthoriseResponse {
+        presentity,
+        presentity_tenant,
+        approves_watchers,
+        is_delegate,
+        ..granted(request, account, decision)
+    }
 }
 
 /// Completes the denial of an account that exists. With the HA1s only a client with the correct password receives the

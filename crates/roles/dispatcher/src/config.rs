@@ -36,6 +36,10 @@ pub struct Config {
     pub upstream: Option<Upstream>,
     /// Opens TLS to the PBXs at which managers subscribe; `None` if no CA is trusted.
     pub pbx_tls: Option<Arc<tls::ExternalTls>>,
+    /// The TLS with each other presence service, in the order of `proxy.peer_domains`.
+    pub peers: Vec<tls::PeerTls>,
+    /// Gets a copy of each message of the public listeners.
+    pub hep: Option<crate::hep::HepSettings>,
     /// Origins of the pages that may open a WebSocket.
     pub origins: Origins,
     /// Load balancers that send a PROXY protocol header first on each connection.
@@ -164,6 +168,8 @@ impl Config {
             domains: Vec::new(),
             upstream: None,
             pbx_tls: None,
+            peers: Vec::new(),
+            hep: None,
             origins: Origins::default(),
             proxies: Vec::new(),
             secret,

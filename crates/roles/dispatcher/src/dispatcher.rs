@@ -99,6 +99,7 @@ impl Dispatcher {
             leaving: AtomicBool::new(false),
             started: Instant::now(),
             port_check: Mutex::default(),
+            hep: config.hep.clone().map(crate::hep::Hep::new),
             local,
             ports,
             upstream,
@@ -160,6 +161,10 @@ impl Dispatcher {
         if let Some(pbx_tls) = receiver.config.pbx_tls.clone() {
             tasks.spawn(closing.clone().run_until_cancelled_owned(pbx_tls.keep_fresh()));
         }
+        for peer in receiver.config.peers.clone() {
+            tasks.spawn(closing.clone().run_until_cancelled_owned(peer.keep_fresh()));
+        }
+        tasks.spawn(closing.clone().run_until_cancelled_owned(send_copies(receiver.clone())));
         for phone_listener in self.phone_listeners {
             let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
             tasks.spawn(closing.clone().run_until_cancelled_owned(datagrams));
@@ -299,6 +304,12 @@ async fn open_connections(
 }
 
 /// Updates the addresses and the CA of the upstream.
+async fn send_copies(receiver: Arc<Receiver>) {
+    if let Some(hep) = &receiver.hep {
+        hep.run().await;
+    }
+}
+
 async fn keep_upstream(receiver: Arc<Receiver>) {
     if let Some(upstream) = &receiver.upstream {
         tokio::join!(upstream.keep_located(&receiver), upstream.keep_fresh());

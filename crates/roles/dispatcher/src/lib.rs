@@ -8,6 +8,7 @@ pub mod config;
 pub mod directory;
 pub mod dispatcher;
 mod health;
+pub mod hep;
 mod inbound_links;
 mod link;
 mod members;

@@ -46,6 +46,8 @@ metric_list! {
         "DNS queries, by `result`: found, nothing or failed.";
     gauge MANAGER_LIVE = "vedette_dispatcher_manager_live"
         "1 while a `manager` says that it serves, else 0.";
+    counter HEP = "vedette_dispatcher_hep_copies_total"
+        "Copies of SIP messages for the HEP collector, by `result`: sent, failed, or dropped because the queue was full.";
     gauge UPSTREAM_LIVE = "vedette_dispatcher_upstream_live"
         "1 while the upstream answers, 0 while it does not and its requests are answered with 504.";
 }

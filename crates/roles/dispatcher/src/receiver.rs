@@ -51,6 +51,7 @@ pub struct Receiver {
     pub inbound_links: InboundLinks,
     pub upstream: Option<Upstream>,
     pub port_check: Mutex<PortCheck>,
+    pub(crate) hep: Option<crate::hep::Hep>,
     /// Set when the dispatcher drains; it still serves.
     pub leaving: AtomicBool,
     pub health: Health,
@@ -103,6 +104,14 @@ impl Receiver {
             }
         };
         trace!(remote = %flow.remote, ?message, "From a phone");
+        if let Some(hep) = &self.hep {
+            hep.copy(
+                message.bytes(),
+                flow.transport,
+                flow.remote,
+                self.local.listener_address(flow.listener),
+            );
+        }
         self.with_proxy(|proxy, now, sender| proxy.handle_phone_message(&message, flow, now, sender));
         true
     }

@@ -17,6 +17,7 @@ pub(crate) struct Sender<'a>(pub &'a Receiver);
 
 impl Network for Sender<'_> {
     fn request_phone(&mut self, to: &Flow, request: Bytes) -> Result<(), Unsent> {
+        self.copy(Some(to.listener), to.transport, to.remote, &request);
         let sent = match to.transport {
             Transport::Udp => self.to_phone_by_datagram(to, request),
             _ => self.0.connections.send_request(to.connection, request),
@@ -25,6 +26,7 @@ impl Network for Sender<'_> {
     }
 
     fn request_phone_over_tcp(&mut self, to: SocketAddr, request: Bytes) -> Result<(), Unsent> {
+        self.copy(None, Transport::Tcp, to, &request);
         let target = Target { transport: Transport::Tcp, address: to };
         self.0.outbound_connections.send(target, None, request, &self.0.connections)?;
         self.0.metrics.to_phones.increment(1);
@@ -32,6 +34,7 @@ impl Network for Sender<'_> {
     }
 
     fn respond(&mut self, to: &Flow, response: Bytes) {
+        self.copy(Some(to.listener), to.transport, to.remote, &response);
         let sent = match to.transport {
             Transport::Udp => self.to_phone_by_datagram(to, response),
             _ => self.0.connections.send_response(to.connection, response),
@@ -124,6 +127,7 @@ impl Sender<'_> {
         host: Option<&str>,
         request: Bytes,
     ) -> Result<(), Unsent> {
+        self.copy(Some(listener), to.transport, to.address, &request);
         let (sent, queue) = match to.transport {
             Transport::Udp => (self.datagram(listener, request, to.address), Queue::Udp),
             _ => {
@@ -135,6 +139,14 @@ impl Sender<'_> {
             Err(unsent) => self.0.metrics.unsent(unsent, queue),
         }
         sent
+    }
+
+    /// Copies a message to the HEP collector, if there is one.
+    fn copy(&self, listener: Option<usize>, transport: Transport, to: SocketAddr, message: &[u8]) {
+        if let Some(hep) = &self.0.hep {
+            let listener = listener.or_else(|| self.0.local.listener_for(to, transport)).unwrap_or_default();
+            hep.copy(message, transport, self.0.local.listener_address(listener), to);
+        }
     }
 
     /// If the queue is full the datagram counts as lost, and its sender retransmits it.

@@ -96,6 +96,7 @@ pub fn authorisation(response: v1::AuthoriseResponse) -> Authorisation {
         unknown_presentity: response.unknown_presentity,
         tenant: tenant(response.tenant),
         presentity_tenant: tenant(response.presentity_tenant),
+        approves_watchers: response.approves_watchers,
     }
 }
 

@@ -19,6 +19,7 @@ pub struct Config {
     pub domains: Vec<String>,
     /// Which users may watch which across domains.
     pub tenants: Tenants,
+    pub peers: Vec<crate::PeerServer>,
     pub secret: Secret,
     pub auth: Auth,
     pub agent: Settings,

@@ -18,6 +18,7 @@ mod known_connectors;
 mod manager;
 mod memory;
 pub mod metrics;
+mod peer_link;
 mod readers;
 mod record_gaps;
 mod record_link;
@@ -33,3 +34,4 @@ mod testing;
 
 pub use config::{Auth, Config};
 pub use manager::{BindError, Manager};
+pub use peer_link::PeerServer;

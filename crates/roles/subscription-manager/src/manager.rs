@@ -206,6 +206,15 @@ impl ActiveManager {
         let following =
             self.auth.clone().map(|auth| tokio::spawn(auth.follow(senders.values().cloned().collect())));
         let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
+        let (mut peers, own_domain) =
+            (JoinSet::new(), self.config.domains.first().cloned().unwrap_or_default());
+        for server in self.config.peers.clone() {
+            peers.spawn(crate::peer_link::keep_located(
+                server,
+                own_domain.clone(),
+                senders.values().cloned().collect(),
+            ));
+        }
         let (sender, shortage) = watch::channel(None);
         tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.config.room, sender));
         let neighbours = Neighbours {
@@ -316,6 +325,7 @@ fn agent_config(config: &Config, directory: &Directory, group: &Group) -> presen
         incarnation: group.incarnation(),
         domains: config.domains.clone(),
         tenants: config.tenants.clone(),
+        peers: config.peers.iter().map(|server| server.peer.clone()).collect(),
         secret: config.secret.clone(),
         open: matches!(config.auth, Auth::Open),
         sent_by: config.node.sip.clone(),

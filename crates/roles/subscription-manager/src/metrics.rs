@@ -11,6 +11,10 @@ use presence_agent::api::Counts;
 use sip::Method;
 
 metric_list! {
+    gauge PEER_UP = "vedette_manager_peer_up"
+        "1 while another presence service (`peer`) answers the requests of a `group` at this manager, else 0.";
+    gauge PEER_SUBSCRIPTIONS = "vedette_manager_peer_subscriptions"
+        "Active subscriptions of a `group` of this manager at a `peer`.";
     counter REQUESTS = "vedette_manager_requests_total"
         "SIP requests received, by `method`; it is empty for an unknown method.";
     counter NOTIFIES = "vedette_manager_notifies_total"

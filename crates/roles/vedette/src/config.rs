@@ -15,6 +15,7 @@ mod limits;
 mod log;
 mod manager;
 mod networks;
+mod peers;
 mod problems;
 mod secrets;
 mod sources;
@@ -74,6 +75,8 @@ pub struct Settings {
     pub tls: Tls,
     /// Customers with several domains.
     pub tenants: Vec<Tenant>,
+    /// The presence services of other operators.
+    pub peers: Vec<peers::Peer>,
     pub expires: AllExpires,
     pub history: History,
     pub messages: Messages,

@@ -104,7 +104,7 @@ impl fmt::Debug for ExternalTls {
     }
 }
 
-fn system_roots() -> Result<Arc<RootCertStore>, BadFiles> {
+pub(crate) fn system_roots() -> Result<Arc<RootCertStore>, BadFiles> {
     let found = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
     let (_, _odd) = roots.add_parsable_certificates(found.certs);

@@ -1,4 +1,4 @@
-//! TLS towards phones: the server has a certificate and requests none.
+//! TLS towards phones: the server has a certificate, and requests one only where peers may connect.
 //!
 //! Phones authenticate by SIP digest. There is no ALPN: SIP phones send none, and browsers send that of HTTP.
 //! The caller counts failed handshakes; on a public port they are too frequent for the log.
@@ -11,13 +11,21 @@ use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use tracing::warn;
 
+use crate::LogLimit;
 use crate::identity::{Identity, provider};
+use crate::peer::{AnyClient, PeerTls};
 use crate::watched::{BadFiles, Built, File, Watched};
 
 /// Accepts TLS connections of phones. Clones share the certificate.
 #[derive(Clone)]
-pub struct PhoneTls(Arc<Watched<ServerConfig>>);
+pub struct PhoneTls(Arc<Watched<Configs>>);
+
+struct Configs {
+    for_phones: Arc<ServerConfig>,
+    also_for_peers: Arc<ServerConfig>,
+}
 
 impl PhoneTls {
     /// Reads PEM files: the certificate with its intermediate certificates, and the key. `what` labels log lines and
@@ -43,7 +51,28 @@ impl PhoneTls {
         socket: TcpStream,
     ) -> impl Future<Output = io::Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>>> + Send + Unpin + use<>
     {
-        Box::pin(TlsAcceptor::from(self.0.current()).accept(socket))
+        Box::pin(TlsAcceptor::from(self.0.current().for_phones.clone()).accept(socket))
+    }
+
+    /// Does the same, but requests a certificate. Returns also the position of the peer whose certificate the client has.
+    pub async fn accept_peer(
+        &self,
+        socket: TcpStream,
+        peers: &[PeerTls],
+    ) -> io::Result<(impl AsyncRead + AsyncWrite + Unpin + Send + use<>, Option<usize>)> {
+        static LOGGED: LogLimit<String> = LogLimit::new();
+        let stream =
+            Box::pin(TlsAcceptor::from(self.0.current().also_for_peers.clone()).accept(socket)).await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let peer = peers.iter().position(|peer| {
+        peer.is_shown(chain).unwrap_or_else(|error| {
+            if LOGGED.admits(peer.host.clone()) {
+                warn!(host = peer.host, %error, "A client's certificate names a peer, but is not valid for it; check `ca` of the peer");
+            }
+            false
+        })
+    });
+        Ok((stream, peer))
     }
 }
 
@@ -53,14 +82,15 @@ impl fmt::Debug for PhoneTls {
     }
 }
 
-fn build(files: &[File]) -> Built<ServerConfig> {
+fn build(files: &[File]) -> Built<Configs> {
     let [chain, key] = files else {
         return Err(BadFiles::Together("a certificate and its key are needed".into()));
     };
     let Identity { chain, key, certificate } = Identity::read(chain, key)?;
-    let config = ServerConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()?
-        .with_no_client_auth()
-        .with_single_cert(chain, key)?;
-    Ok((config, Some(certificate)))
+    let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+    let for_phones =
+        builder.clone().with_no_client_auth().with_single_cert(chain.clone(), key.clone_key())?.into();
+    let also_for_peers =
+        builder.with_client_cert_verifier(Arc::new(AnyClient)).with_single_cert(chain, key)?.into();
+    Ok((Configs { for_phones, also_for_peers }, Some(certificate)))
 }

@@ -16,6 +16,7 @@ use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent, Waiting
 use crate::agent::{Agent, MetricEvent, Now, Output, Ticket, TraceStep};
 use crate::api::{ApiReply, Cause};
 use crate::auth::identity::{self, Authenticator, Claim};
+use crate::auth::peers;
 use crate::auth::{
     Authorisation, AuthorisationCache, AuthorisationRequest, Decision, Invalidated, LoginFailure,
     LoginRefused, Proof, Subject,
@@ -197,7 +198,9 @@ impl Agent {
         if self.config.open {
             return self.use_authorisation(purpose, &question, &Authorisation::allowed(), now);
         }
-        if let Some(authorisation) = self.authoriser.cache.get(&question, now.monotonic).cloned() {
+        let instead = peers::question_for_billing(&self.config, &question);
+        let asked = instead.as_ref().unwrap_or(&question);
+        if let Some(authorisation) = self.authoriser.cache.get(asked, now.monotonic).cloned() {
             return self.use_authorisation(purpose, &question, &authorisation, now);
         }
         use AuthorisationPurpose::{Address, Call, Explain, PbxName, Report, Resolve};
@@ -226,7 +229,7 @@ impl Agent {
             question: Box::new(question.clone()),
             count,
         });
-        self.outbox.push(Output::Authorise { ticket, question, source });
+        self.outbox.push(Output::Authorise { ticket, question: instead.unwrap_or(question), source });
     }
 
     pub fn handle_authorisation(&mut self, ticket: Ticket, authorisation: Authorisation, now: Now) {
@@ -240,13 +243,15 @@ impl Agent {
             .is_some_and(|main| main.as_str() != question.subject.presentity);
         self.authoriser.has_met_addresses |= is_further || !authorisation.addresses.is_empty();
         // The account changed after the request was sent, so this answer may be outdated.
-        if self.notifier.rechecks().was_reported_since(&question.subject.account, count) {
+        let instead = peers::question_for_billing(&self.config, &question);
+        let asked = instead.as_ref().unwrap_or(&question);
+        if self.notifier.rechecks().was_reported_since(&asked.subject.account, count) {
             self.request_authorisation(purpose, *question, now);
         } else {
             if authorisation.decision == Decision::Unavailable {
                 self.authoriser.silent_until = now.monotonic + SILENCE;
             }
-            self.authoriser.cache.put(&question, &authorisation, now.monotonic);
+            self.authoriser.cache.put(asked, &authorisation, now.monotonic);
             self.use_authorisation(purpose, &question, &authorisation, now);
         }
         self.finish_input(now);
@@ -259,6 +264,8 @@ impl Agent {
         authorisation: &Authorisation,
         now: Now,
     ) {
+        let of_peer = peers::answer(&self.config, question, authorisation);
+        let authorisation = of_peer.as_ref().unwrap_or(authorisation);
         let denial = self.denial_of_outsider(question, authorisation);
         let authorisation = denial.as_ref().unwrap_or(authorisation);
         match purpose {

@@ -220,6 +220,12 @@ pub enum Output {
     /// The state of a presentity changed: send it to API followers.
     Changed(PresentityKey),
     Job(JobOutput),
+    /// The subscriptions of this agent at a peer have changed. `is_news`: the peer was lost or answers.
+    PeerHealth {
+        peer: String,
+        health: Box<crate::jobs::RemoteHealth>,
+        is_news: bool,
+    },
     /// A stored document cannot be parsed. To be logged and counted.
     Unreadable(PresentityKey, Fact),
     /// An address with stored state has become a further address of a user, so that state does not apply. To be logged.
@@ -350,9 +356,15 @@ impl Agent {
     /// Takes the internal addresses of the connected dispatchers and their connections.
     pub fn handle_dispatchers(&mut self, reached: BTreeMap<SocketAddr, LinkId>, now: Now) {
         self.jobs.set_dispatchers(&reached, now.monotonic);
+        self.notifier.peers_mut().set_dispatchers(&reached, now.monotonic);
         for next_hop in self.ownership.set_reached(reached, now.monotonic) {
             self.notifier.handle_new_connection(next_hop, now.monotonic);
         }
+    }
+
+    /// Takes the addresses of a peer.
+    pub(crate) fn handle_peer(&mut self, name: &str, remote: &crate::jobs::Remote, now: Now) {
+        self.notifier.peers_mut().set_remote(name, remote, now.monotonic);
     }
 
     /// Handles the result of an [`Output::Job`].

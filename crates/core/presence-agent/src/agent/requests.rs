@@ -71,7 +71,9 @@ impl Agent {
         };
         // A repeat changes nothing, so no transaction is kept.
         if let Some(tag) = SubscriberTag::of(&request) {
-            let is_known = self.jobs.handle_notify(&mut context!(self, now), &request, tag);
+            let cx = &mut context!(self, now);
+            let is_known = self.jobs.handle_notify(cx, &request, tag)
+                || self.notifier.peers_mut().handle_notify(cx, &request, tag);
             // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog.
             let is_last = request
                 .subscription_state()

@@ -97,6 +97,8 @@ pub struct Authorisation {
     pub unknown_presentity: bool,
     /// The tenant of the presentity; empty if billing names none.
     pub presentity_tenant: String,
+    /// The presentity approves its watchers.
+    pub approves_watchers: bool,
 }
 
 /// A refused digest. The response is the same for every reason; this is for the operator.

@@ -3,6 +3,7 @@
 mod authorisation;
 mod cache;
 pub(crate) mod identity;
+pub(crate) mod peers;
 
 pub use authorisation::{
     Authorisation, AuthorisationRequest, Decision, Digest, Invalidated, LoginFailure, LoginRefused, Proof,

@@ -27,6 +27,8 @@ use crate::auth::{Authorisation, Decision};
 use crate::config::Config;
 use crate::mutants::{Mutant, broken};
 use crate::shard::Shard;
+use presence::compositor::Contribution;
+use presence::package::Facts;
 
 /// Who reads the state of a presentity.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -82,9 +84,17 @@ impl Caches {
 }
 
 impl Gate<'_> {
-    /// Returns whether the tenants let a watcher watch the users of a domain.
+    /// Returns whether the tenants let a watcher watch the users of a domain. Only local users reach those of a peer, so no subscription
+    /// passes through this service to another one.
     pub fn may_reach(&self, watcher: &str, domain: &str) -> bool {
-        self.config.tenants.may_watch(domain_of(watcher), domain)
+        let (config, own) = (self.config, domain_of(watcher));
+        match (config.peer_of(own), config.peer_of(domain)) {
+            (_, Some(_)) => config.serves(own),
+            (Some(peer), None) => {
+                config.tenants.may_watch(own, domain) || config.tenants.may_watch(&peer.name, domain)
+            }
+            (None, None) => config.tenants.may_watch(own, domain),
+        }
     }
 
     /// Returns the state of a watch after an answer of billing; `None` if billing did not answer. Both names are main addresses.
@@ -210,6 +220,18 @@ impl Gate<'_> {
             }
             _ => self.show(Reader::User(watcher), presentity, package),
         }
+    }
+
+    /// Returns the document that a peer has sent for one watcher, in the form of this service. An empty document is a user who is offline.
+    pub fn show_of_peer(&self, presentity: &str, package: &Package, document: &[u8]) -> Arc<Composed> {
+        let sent = (!document.is_empty())
+            .then(|| (package.name, Contribution { scope: "peer", document, ..Contribution::default() }));
+        let entity = PresentityKey::restored(presentity).uri();
+        let composed = package.compose(
+            View::Watcher,
+            &Facts { entity: &entity, contributions: sent.into_iter().collect(), ..Facts::default() },
+        );
+        Arc::new(Composed { hash: placement::hash(&composed.document), ..composed })
     }
 
     /// Narrows a lamp that the gate has shown to the dialog that the watcher has named (RFC 4235 section 3.2).

@@ -18,7 +18,7 @@ use presence::position::Position;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::remote::SubscriberTag;
-use sip::{Instant, Message};
+use sip::{Instant, Message, Transport};
 
 use super::{Job, JobOutput, Next};
 use crate::agent::pending::AuthorisationPurpose;
@@ -198,7 +198,14 @@ impl PbxSources {
     }
 
     /// Adds, changes or removes the PBX of a domain. Returns whether the watched users must be found anew.
-    pub fn set_pbx(&mut self, cx: &Context<'_>, domain: String, pbx: Option<Arc<Pbx>>) -> bool {
+    pub fn set_pbx(&mut self, cx: &Context<'_>, domain: String, mut pbx: Option<Arc<Pbx>>) -> bool {
+        // A connection to a peer proves the identity of this service, which the tenant that entered a PBX must not borrow.
+        if let Some(remote) = pbx.as_mut().and_then(|pbx| Arc::make_mut(pbx).remote.as_mut()) {
+            remote.servers.retain(|server| {
+                server.transport != Transport::Tls
+                    || cx.config.peers.iter().all(|peer| peer.host != server.host)
+            });
+        }
         let (before, now) = (self.pbxs.remove(&domain), cx.now.monotonic);
         let users =
             |pbx: &Arc<Pbx>| (pbx.host.clone(), pbx.remote.as_ref().map(|remote| remote.from.clone()));
@@ -508,3 +515,6 @@ fn user_of(address: &PresentityKey) -> String {
     let uri = address.uri();
     uri.trim_start_matches("sip:").rsplit_once('@').map_or("", |(user, _)| user).to_owned()
 }
+
+#[cfg(test)]
+mod tests;

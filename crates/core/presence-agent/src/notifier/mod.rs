@@ -8,6 +8,7 @@ pub(crate) mod next_hop;
 pub(crate) mod notify;
 pub(crate) mod pacing;
 mod partial_documents;
+mod peers;
 mod reauthorisation;
 mod recheck_queue;
 mod rules;
@@ -30,6 +31,7 @@ use next_hop::NextHop;
 use notify::Condition;
 use pacing::Pacing;
 use partial_documents::PartialDocuments;
+use peers::PeerWatches;
 use placement::{NodeId, PresentityKey};
 use presence::format::partial;
 use presence::position::Position;
@@ -45,7 +47,7 @@ use crate::agent::pending::Waiting;
 use crate::agent::{MetricEvent, Output};
 use crate::config::Config;
 use crate::context::Context;
-use crate::shard::{Effect, NodeState, Shard, Subscription, SubscriptionId};
+use crate::shard::{Dialog, Effect, NodeState, Shard, Subscription, SubscriptionId};
 
 /// The subscriptions that this node owns, and their NOTIFYs.
 pub(crate) struct Notifier {
@@ -57,6 +59,7 @@ pub(crate) struct Notifier {
     rules_walk: Option<Bounds<SubscriptionId>>,
     rechecks: RecheckQueue,
     lists: Lists,
+    peers: PeerWatches,
     /// The fetches of lists that wait for the state of their watches.
     fetches: BTreeMap<SubscriptionId, Arc<Subscription>>,
     /// The conditions of requests whose NOTIFYs are still to be sent.
@@ -96,6 +99,7 @@ impl Notifier {
             rules_walk: None,
             rechecks: RecheckQueue::default(),
             lists: Lists::new(config),
+            peers: PeerWatches::new(config),
             fetches: BTreeMap::new(),
             conditions: BTreeMap::new(),
             pacing: Pacing::default(),
@@ -124,6 +128,11 @@ impl Notifier {
 
     pub fn lists_mut(&mut self) -> &mut Lists {
         &mut self.lists
+    }
+
+    /// Returns the watches at other presence services, for their NOTIFYs.
+    pub fn peers_mut(&mut self) -> &mut PeerWatches {
+        &mut self.peers
     }
 
     pub fn rechecks(&self) -> &RecheckQueue {
@@ -176,6 +185,7 @@ impl Notifier {
     /// Drops a subscription and its NOTIFY in flight, whose CSeq may now be used by another owner.
     fn disown(&mut self, id: SubscriptionId) {
         self.lists.disown(id);
+        self.peers.retain(id, |_| false);
         self.conditions.remove(&id);
         self.pacing.disown(id);
         self.partials.forget(id);
@@ -184,11 +194,11 @@ impl Notifier {
         }
     }
 
-    /// Returns whether the response belongs to a NOTIFY.
+    /// Returns whether the response belongs to a NOTIFY, or to a request to a peer.
     pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
         let Some(Completed { tag, status, retry_after }) = self.clients.receive(response, cx.now.monotonic)
         else {
-            return false;
+            return self.peers.handle_response(cx, response);
         };
         let pause = retry_after.map(|seconds| Duration::from_secs(seconds.into()));
         if let (NotifyTarget::Subscription { id, .. }, 200..300) = (&tag, status) {
@@ -212,6 +222,7 @@ impl Notifier {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.run_rules(cx);
         self.lists.tick(cx);
+        self.peers.tick(cx);
         self.request_rechecks(cx);
     }
 
@@ -318,10 +329,13 @@ impl Notifier {
 
     /// Owns a subscription, and notifies its watcher unless the previous owner has delivered the newest state.
     fn take_over(&mut self, cx: &mut Context<'_>, id: SubscriptionId, due: Position) {
-        // No position shows the changes of a list's entries, nor of the lists that watch a presentity.
+        // No position shows the changes of a list's entries, of the lists that watch a presentity, or of a peer's user.
         let live = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
-        let is_unknown =
-            live.is_some_and(|live| live.dialog.is_list() || live.dialog.package().reports_on.is_some());
+        let is_unknown = live.is_some_and(|live| {
+            live.dialog.is_list()
+                || live.dialog.package().reports_on.is_some()
+                || is_of_peer(cx, &live.dialog)
+        });
         let may_be_due =
             is_unknown || cx.shard.node(cx.config.node).is_none_or(|node| node.may_be_due(id, due));
         self.own(cx, id, if may_be_due { Position::default() } else { due });
@@ -354,6 +368,11 @@ impl Notifier {
         let owned = cx.shard.subscription(id).filter(|subscription| subscription.owner == cx.config.node);
         let Some(subscription) = owned else { return self.disown(id) };
         let (epoch, is_list) = (subscription.epoch, subscription.dialog.is_list());
+        if subscription.ended.is_some() {
+            self.peers.end(id, cx.now.monotonic);
+        } else if subscription.is_pending() {
+            self.peers.retain(id, |_| false);
+        }
         let continues = self.deliveries.continues_versions(id, epoch, self.scan.is_some());
         if let Some(branch) = self.deliveries.own(id, epoch, delivered) {
             self.clients.abandon(&branch);
@@ -440,6 +459,11 @@ impl Notifier {
             NotifyTarget::Fetch { next_hop } => Some(next_hop),
         }
     }
+}
+
+fn is_of_peer(cx: &Context<'_>, dialog: &Dialog) -> bool {
+    !cx.config.peers.is_empty()
+        && dialog.presentity().rsplit_once('@').is_some_and(|(_, domain)| cx.config.peer_of(domain).is_some())
 }
 
 /// Returns a subscription and the position that its next NOTIFY must cover.

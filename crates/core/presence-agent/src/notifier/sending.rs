@@ -13,7 +13,8 @@ use super::deliveries::NextNotify;
 use super::lists::Readiness;
 use super::next_hop::NextHop;
 use super::notify::{Body, Condition, Notify};
-use super::{Notifier, NotifyTarget, watch};
+use super::watch::WatchState;
+use super::{Notifier, NotifyTarget, is_of_peer, watch};
 use crate::agent::pending::Waiting;
 use crate::agent::{MetricEvent, Output};
 use crate::bound::Bound;
@@ -40,7 +41,9 @@ impl Notifier {
     /// subscriptions, so the queue waits. Cached answers of billing come first.
     pub fn send_queued(&mut self, cx: &mut Context<'_>) {
         while !cx.outbox.has_questions() {
-            if let Some(id) = self.lists.next_woken() {
+            if let Some((id, user)) = self.peers.next_changed() {
+                self.lists.mark_entry(id, &user);
+            } else if let Some(id) = self.lists.next_woken() {
                 self.deliveries.compare_again(id);
                 self.continue_fetch(cx, id);
             } else if !cx.now.has_lease() || !self.deliveries.is_queued() {
@@ -71,7 +74,9 @@ impl Notifier {
         let is_true = match condition {
             Condition::Always => true,
             Condition::Tag(tag) if subscription.dialog.is_list() => self.lists.tag(id) == Some((tag, true)),
-            Condition::Tag(tag) => self.document(cx, &subscription.dialog).hash == tag,
+            Condition::Tag(tag) => {
+                !is_of_peer(cx, &subscription.dialog) && self.document(cx, &subscription.dialog).hash == tag
+            }
         };
         is_true.then(|| cx.shard.due_position(subscription))
     }
@@ -122,7 +127,7 @@ impl Notifier {
             Err(_) if self.fetches.len() <= MAX_FETCHES => return,
             Err(_) => {
                 cx.outbox.note_full(Bound::Pending);
-                Content::List
+                if subscription.dialog.is_list() { Content::List } else { Content::Hidden }
             }
         };
         if let Some(hop) = NextHop::of(&subscription.dialog) {
@@ -223,7 +228,10 @@ impl Notifier {
         let condition =
             if dialog.is_dormant() { Some(Condition::Always) } else { self.conditions.get(&id).copied() };
         if !dialog.is_list() {
-            let shown = self.document(cx, dialog);
+            let shown = match is_of_peer(cx, dialog) {
+                true => self.document_of_peer(cx, id, subscription)?,
+                false => self.document(cx, dialog),
+            };
             let is_true = condition.is_some_and(|condition| {
                 [Condition::Always, Condition::Tag(shown.hash)].contains(&condition)
             });
@@ -232,7 +240,7 @@ impl Notifier {
         if condition == Some(Condition::Always) {
             return Ok(Content::Suppressed(self.lists.tag(id).map_or(0, |(tag, _)| tag)));
         }
-        match (self.lists.prepare(cx, id, is_due), condition) {
+        match (self.lists.prepare(cx, &mut self.peers, id, is_due), condition) {
             (Readiness::Ready, Some(Condition::Tag(tag))) if self.lists.skip_known(id, tag) => {
                 Ok(Content::Suppressed(tag))
             }
@@ -247,6 +255,25 @@ impl Notifier {
             Some(_) => watch::hashed(self.watcher_info(cx, dialog)),
             None => watch::document(cx, dialog, &[], dialog.presentity()),
         }
+    }
+
+    /// Returns the document of a subscription to a user of a peer. The user appears offline while the watcher waits for approval there, and
+    /// the peer's refusal ends the subscription.
+    fn document_of_peer(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        subscription: &Subscription,
+    ) -> Result<Arc<Composed>, Readiness> {
+        let dialog = &subscription.dialog;
+        match self.peers.state(cx, id, dialog, &subscription.presentity()).ok_or(Readiness::Waiting)? {
+            WatchState::Active(shown) => return Ok(shown),
+            WatchState::Terminated(_) if subscription.ended.is_none() => {
+                self.propose_subscription_state(cx, id, subscription.epoch, v1::SubscriptionState::Rejected)
+            }
+            WatchState::Terminated(_) | WatchState::Pending => {}
+        }
+        Ok(watch::document_of_peer(cx, dialog, dialog.presentity(), &[]))
     }
 
     /// Returns whether the NOTIFY was sent.

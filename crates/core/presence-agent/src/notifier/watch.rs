@@ -52,7 +52,21 @@ pub(super) fn document(
     if let Some(selector) = dialog.selector() {
         return cx.gate.narrow(presentity, selector, &shown).map_or(shown, hashed);
     }
-    match package.render(dialog.accept(), || PresentityKey::restored(presentity).uri(), &shown) {
+    in_form_of(dialog, presentity, shown)
+}
+
+/// Does the same for the document that a peer has sent.
+pub(super) fn document_of_peer(
+    cx: &Context<'_>,
+    dialog: &Dialog,
+    presentity: &str,
+    document: &[u8],
+) -> Arc<Composed> {
+    in_form_of(dialog, presentity, cx.gate.show_of_peer(presentity, dialog.package(), document))
+}
+
+fn in_form_of(dialog: &Dialog, presentity: &str, shown: Arc<Composed>) -> Arc<Composed> {
+    match dialog.package().render(dialog.accept(), || PresentityKey::restored(presentity).uri(), &shown) {
         Some(rendered) => hashed(Composed { basic: shown.basic, ..rendered }),
         None => shown,
     }

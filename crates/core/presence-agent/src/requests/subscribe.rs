@@ -123,7 +123,11 @@ impl SubscribeRequest {
             (Some(_), Some(known)) if request.expires().ok() != Some(Some(0)) => known.address(),
             (Some(_), Some(known)) => PresentityKey::restored(known.presentity()),
             (Some(_), None) => PresentityKey::of(to.uri).ok_or(Refusal::UnknownDialog)?,
-            (None, _) => presentity(request.request_uri(), config)?,
+            (None, _) => presentity(request.request_uri(), config).or_else(|unknown| {
+                PresentityKey::of(request.request_uri())
+                    .filter(|key| config.peer_of(key.domain()).is_some())
+                    .ok_or(unknown)
+            })?,
         };
         let expires = lifetime(request.expires().map_err(Refusal::Fault)?, config.settings.subscribe)?;
         let accept = match known.filter(|_| request.header(Name::Accept).is_none()) {

@@ -8,6 +8,8 @@
 
 mod dialog;
 mod remote;
+#[cfg(test)]
+pub(crate) mod testing;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -123,23 +125,22 @@ impl<K: Clone + Ord> Subscriber<K> {
     pub fn set_remote(&mut self, name: &str, remote: &Remote, now: Instant) {
         let link = self.links.entry(name.into()).or_default();
         let place = link.server().and_then(|used| remote.servers.iter().position(|server| server == used));
-        let mut remote = remote.clone();
-        remote.servers.rotate_left(place.unwrap_or_default());
-        let (health, is_same_account) = (link.health.clone(), link.remote.account == remote.account);
-        if link.remote == remote && link.next_check != Instant(0) {
-            return;
-        }
-        link.set_remote(remote);
-        match place.is_some() && is_same_account {
-            true => link.health = health,
-            false => self.end_dialogs(name, now),
+        let was_removed = std::mem::take(&mut link.is_removed);
+        let continues = place.is_some() && link.remote.account == remote.account && !was_removed;
+        link.set_remote(remote.clone(), place.unwrap_or_default());
+        if !continues {
+            link.try_anew();
+            // The subscriptions of a removed server are ending anyway.
+            if !was_removed {
+                self.end_dialogs(name, now);
+            }
         }
     }
 
     /// Ends the subscriptions at a server, and stops testing it.
     pub fn remove_remote(&mut self, name: &str, now: Instant) {
         let Some(link) = self.links.get_mut(name) else { return };
-        link.next_check = Instant(u64::MAX);
+        link.is_removed = true;
         for number in link.subscriptions.clone() {
             self.end(number, now);
         }
@@ -193,7 +194,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 ClientOutput::TimedOut(number) => self.handle_silence(number, now),
             }
         }
-        self.links.retain(|_, link| link.next_check != Instant(u64::MAX) || !link.subscriptions.is_empty());
+        self.links.retain(|_, link| !link.is_removed || !link.subscriptions.is_empty());
         for name in self.links.keys().cloned().collect::<Vec<_>>() {
             self.check(&name, now);
             while cx.now.has_lease()
@@ -335,7 +336,10 @@ impl<K: Clone + Ord> Subscriber<K> {
 
     /// Tests a server by an early refresh, or by OPTIONS if no subscription has a dialog or is due.
     fn check(&mut self, name: &Arc<str>, now: Instant) {
-        let Some(link) = self.links.get_mut(name).filter(|link| link.next_check <= now) else { return };
+        let Some(link) = self.links.get_mut(name).filter(|link| link.next_check <= now && !link.is_removed)
+        else {
+            return;
+        };
         link.next_check = now + CHECK;
         let is_busy = link.open_transactions > 0 || link.due.first().is_some_and(|(at, _)| *at <= now);
         let is_settled = |number: &u64| {

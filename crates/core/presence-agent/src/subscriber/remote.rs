@@ -48,6 +48,8 @@ pub(super) struct Link {
     pub open_transactions: usize,
     pub heard_at: Option<Instant>,
     pub next_check: Instant,
+    /// The link ends with its last subscription.
+    pub is_removed: bool,
     /// When all subscriptions were last scheduled for a refresh.
     pub refreshed_all_at: Instant,
     /// The time up to which the allowance of requests is used.
@@ -66,10 +68,14 @@ const AFTER_WRONG_ACCOUNT: [Duration; 3] =
     [Duration::from_secs(60), Duration::from_secs(180), Duration::from_secs(300)];
 
 impl Link {
-    /// Takes new settings, which are tried at once.
-    pub fn set_remote(&mut self, remote: Remote) {
-        (self.remote, self.losses, self.wrong_accounts) = (remote, 0, 0);
-        (self.paced_until, self.next_check) = Default::default();
+    /// Takes new settings. `used` is the position of the server to use.
+    pub fn set_remote(&mut self, remote: Remote, used: usize) {
+        (self.remote, self.losses) = (remote, used);
+    }
+
+    /// Forgets the failures, so that the server is tried at once.
+    pub fn try_anew(&mut self) {
+        (self.paced_until, self.next_check, self.wrong_accounts) = Default::default();
         (self.health.is_up, self.health.failure) = (None, None);
     }
 

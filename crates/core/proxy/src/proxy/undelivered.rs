@@ -26,12 +26,14 @@ pub(super) struct Undelivered {
 }
 
 /// Whether the sender of a request is authenticated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Sender {
     /// The managers still have to authenticate the sender.
     Unverified,
     /// The upstream, with its own challenge. The phone cannot answer another one of the same realm.
     VerifiedByUpstream,
+    /// This user of another presence service, which has shown its certificate.
+    OfPeer(placement::PresentityKey),
 }
 
 impl Undelivered {

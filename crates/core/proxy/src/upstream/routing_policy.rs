@@ -36,6 +36,8 @@ pub struct RoutingPolicy {
     pub feature_code: String,
     /// The event packages that managers serve. The others are for the upstream, because a PBX has the mailboxes.
     pub events: Vec<String>,
+    /// The domains of other presence services, at which the managers subscribe.
+    pub peer_domains: Vec<String>,
 }
 
 impl RoutingPolicy {
@@ -45,6 +47,7 @@ impl RoutingPolicy {
             registers: settings.upstream_registers,
             feature_code: settings.feature_code.clone(),
             events: [&events[..], &settings.local_events].concat(),
+            peer_domains: settings.peer_domains.concat(),
         }
     }
 
@@ -72,7 +75,8 @@ impl RoutingPolicy {
             return !self.registers && is_local(&target, local);
         }
         if !is_local(&target, local) {
-            return false;
+            let is_of_peer = self.peer_domains.iter().any(|domain| domain.eq_ignore_ascii_case(target.host));
+            return is_of_peer && request.method() == Method::Subscribe && self.is_served(request);
         }
         match request.method() {
             Method::Subscribe | Method::Publish => self.is_served(request),
@@ -156,6 +160,8 @@ mod tests {
             ("OPTIONS sip:192.0.2.1", Route::Managers),
             ("BYE sip:192.0.2.1:5060", Route::Managers),
             ("SUBSCRIBE sip:bob@elsewhere.test", Route::Upstream),
+            ("SUBSCRIBE sip:bob@Peer.test", Route::Managers),
+            ("INVITE sip:bob@peer.test", Route::Upstream),
             ("PUBLISH sip:bob@elsewhere.test", Route::Upstream),
             ("OPTIONS sip:elsewhere.test", Route::Upstream),
             ("INVITE sip:bob@lab.test", Route::Upstream),
@@ -249,7 +255,12 @@ mod tests {
     }
 
     fn policy() -> RoutingPolicy {
-        RoutingPolicy { registers: true, feature_code: "*48".into(), events: vec!["presence".into()] }
+        RoutingPolicy {
+            registers: true,
+            feature_code: "*48".into(),
+            events: vec!["presence".into()],
+            peer_domains: vec!["peer.test".into()],
+        }
     }
 
     fn local() -> LocalAddresses {

@@ -100,6 +100,10 @@ impl ConnectRequest {
             reached = match transport {
                 Transport::Tls => match phone.handshake(secure(remote, host.as_deref(), &receiver)).await {
                     Some(stream) => {
+                        // A peer may send its own SUBSCRIBEs over this connection.
+                        let peer =
+                            receiver.config.peers.iter().position(|peer| Some(&peer.host) == host.as_ref());
+                        receiver.proxy.lock().set_peer(number, peer);
                         let (reading, writing) = stream.into_split();
                         tcp::exchange(reading, writing, &phone).await;
                         true
@@ -125,7 +129,8 @@ impl ConnectRequest {
 async fn secure(remote: SocketAddr, host: Option<&str>, receiver: &Receiver) -> io::Result<tls::Stream> {
     let socket = TcpStream::connect(remote).await?;
     let _ = keep_alive(&SockRef::from(&socket));
-    match (host, &receiver.upstream, &receiver.config.pbx_tls) {
+    let peer = receiver.config.peers.iter().find(|peer| Some(&*peer.host) == host);
+    match (host, &receiver.upstream, peer.map(|peer| &peer.client).or(receiver.config.pbx_tls.as_ref())) {
         (Some(host), _, Some(tls)) => tls.open(socket, host, tls::Protocol::Sip).await,
         (None, Some(upstream), _) => upstream.secure(socket).await,
         _ => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),

@@ -111,6 +111,9 @@ impl Phone {
         match (self.flow.transport, &self.receiver.config.phone_tls) {
             (Transport::Tcp, _) => Box::pin(tcp::serve(socket, self)),
             (Transport::Ws, _) => Box::pin(websocket::serve(async { Ok(socket) }, self)),
+            (Transport::Tls, Some(tls)) if !self.receiver.config.peers.is_empty() => {
+                Box::pin(tcp::serve_peer_or_phone(tls.clone(), socket, self))
+            }
             (Transport::Tls, Some(tls)) => Box::pin(tcp::serve_tls(tls.accept(socket), self)),
             (Transport::Wss, Some(tls)) => Box::pin(websocket::serve(tls.accept(socket), self)),
             // A dispatcher does not start with a listener for TLS and without a certificate.
@@ -237,6 +240,9 @@ fn complain(proxy: SocketAddr, error: &HeaderError) {
 impl Drop for Phone {
     fn drop(&mut self) {
         self.receiver.connections.close(self.connection.number);
+        if !self.receiver.config.peers.is_empty() {
+            self.receiver.proxy.lock().set_peer(self.connection.number, None);
+        }
         self.receiver.metrics.connections(self.flow.transport).decrement(1);
     }
 }

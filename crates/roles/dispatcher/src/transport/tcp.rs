@@ -25,6 +25,17 @@ pub async fn serve_tls<S: AsyncRead + AsyncWrite + Unpin>(
     exchange(reading, writing, &phone).await;
 }
 
+/// Serves a client on TLS that may be another presence service.
+pub async fn serve_peer_or_phone(tls: tls::PhoneTls, socket: TcpStream, phone: Phone) {
+    let Some((stream, peer)) = phone.handshake(tls.accept_peer(socket, &phone.receiver.config.peers)).await
+    else {
+        return;
+    };
+    phone.receiver.proxy.lock().set_peer(phone.flow.connection, peer);
+    let (reading, writing) = tokio::io::split(stream);
+    exchange(reading, writing, &phone).await;
+}
+
 /// Exchanges SIP over a stream, with Content-Length as framing and line ends as keep-alives (RFC 5626 3.5.1).
 pub async fn exchange(reading: impl AsyncRead + Unpin, mut writing: impl AsyncWrite + Unpin, phone: &Phone) {
     let receiver = &phone.receiver;

@@ -110,6 +110,9 @@ impl Shell for ManagerShell {
                 warn!(%address, %main, "What is stored under a further address does not apply; set it again for the main address");
             }
             Output::Job(output) => self.jobs.perform(output, agent, &self.drivers[&self.group.id()]),
+            Output::PeerHealth { peer, health, is_news } => {
+                crate::peer_link::show(self.group.id(), &peer, &health, is_news)
+            }
             Output::Recorded(key, entry) => self.record.add(&key, &entry),
             Output::HistoryDeleted(key, position) => {
                 self.record.delete(&key, position);

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::advertise::Advertised;
 use super::{Problems, Settings, home, networks};
 use crate::descriptors;
+use dispatcher::hep::HepSettings;
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -51,6 +52,8 @@ pub struct Dispatcher {
     /// How long the dispatcher serves after SIGTERM, while load balancers switch to others. The default is 10, or 0 without a load
     /// balancer.
     pub drain_seconds: Option<u64>,
+    /// The collector that gets a copy of each SIP message.
+    pub hep: Option<HepSettings>,
     #[serde(rename = "*")]
     pub proxy: proxy::Settings,
 }
@@ -110,6 +113,8 @@ impl Settings {
         let host = std::env::var("HOSTNAME").ok().filter(|name| !name.is_empty());
         let config = Config {
             phone_tls: problems.take(own.phone_tls(), None),
+            peers: problems.take(self.peer_tls(), Vec::new()),
+            hep: problems.take(own.hep.clone().map(checked_hep).transpose(), None),
             upstream: problems
                 .take(own.upstream.as_deref().map(|uri| own.upstream_at(uri)).transpose(), None),
             // Tenants name PBXs, so these get no client certificate.
@@ -122,6 +127,7 @@ impl Settings {
                 trusted_peers: problems
                     .take(networks("dispatcher.trusted_peers", &own.trusted_peers), Vec::new()),
                 feature_code: self.manager.agent.feature_code.clone(),
+                peer_domains: self.peers.iter().map(|peer| peer.domains.clone()).collect(),
                 keeps_messages: self.messages.keep_days > 0,
                 limits: self.limits.proxy,
                 ..own.proxy.clone()
@@ -225,6 +231,18 @@ impl Dispatcher {
         let tls = tls.transpose().context("`dispatcher.upstream_ca`")?;
         Ok(Upstream { destination, tls, name_servers: self.dns.clone() })
     }
+}
+
+/// Adds the usual port to a collector without one.
+fn checked_hep(mut hep: HepSettings) -> anyhow::Result<HepSettings> {
+    let typed = hep.collector.trim().trim_start_matches("udp://").trim_start_matches("udp:");
+    let with_port = [typed.to_owned(), format!("{typed}:9060")]
+        .into_iter()
+        .filter(|_| !typed.starts_with("tcp:") && !typed.contains('/'));
+    hep.collector = { with_port }.find(|address| placement::host_port::is_valid(address)).with_context(|| {
+        format!("`dispatcher.hep.collector` is {typed:?}: write the host and the UDP port of the collector, such as homer.example.com:9060")
+    })?;
+    Ok(hep)
 }
 
 #[cfg(test)]

@@ -120,6 +120,7 @@ impl Settings {
             *name == Tenants::ALL
                 || self.tenants.iter().any(|tenant| tenant.name == *name)
                 || self.domains.contains(name)
+                || self.peers.iter().any(|peer| peer.name == *name || peer.domains.contains(name))
         };
         let tenant = |tenant: &Tenant| {
             if let Some(unknown) = tenant.watched_by.iter().find(|name| !known(name)) {

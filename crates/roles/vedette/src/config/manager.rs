@@ -132,6 +132,7 @@ impl Settings {
             grpc,
             domains: self.domains.clone(),
             tenants,
+            peers: problems.take(self.peer_servers(), Vec::new()),
             secret,
             auth: problems.take(authorisation(self), Auth::Open),
             agent: presence_agent::config::Settings {

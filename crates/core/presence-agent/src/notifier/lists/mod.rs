@@ -24,7 +24,8 @@ use rights::{Decision, Turns};
 use sip::Instant;
 use stored::{Listed, StoredLists};
 
-use super::watch;
+use super::peers::PeerWatches;
+use super::watch::{self, WatchState};
 use super::watchers::ListWatchers;
 use crate::config::Config;
 use crate::context::Context;
@@ -72,6 +73,8 @@ struct List {
     full_by: Option<Instant>,
     /// Only a full state corrects what the watcher has: it has accepted none from this owner, or entries were removed.
     needs_full: bool,
+    /// Entries were removed since the last [`Lists::prepare`], and may have subscriptions at peers.
+    has_lost_entries: bool,
     /// The request of the watcher for which the last full state was prepared.
     asked_at: Position,
     in_flight: Option<body::InFlight>,
@@ -172,6 +175,15 @@ impl Lists {
         self.mark_presentity(key);
     }
 
+    /// Reads the state of one watch again, of a list or of a plain subscription.
+    pub fn mark_entry(&mut self, id: SubscriptionId, key: &PresentityKey) {
+        let places = self.index.range((key.clone(), id, 0)..(key.clone(), id, SOURCE));
+        if let Some(list) = self.lists.get_mut(&id) {
+            places.for_each(|(.., place)| list.mark(*place));
+        }
+        self.woken.insert(id);
+    }
+
     /// Reads the state of all watches of a list again.
     pub fn mark_all(&mut self, id: SubscriptionId) {
         if let Some(list) = self.lists.get_mut(&id) {
@@ -197,11 +209,17 @@ impl Lists {
     pub(in crate::notifier) fn prepare(
         &mut self,
         cx: &mut Context<'_>,
+        peers: &mut PeerWatches,
         id: SubscriptionId,
         is_due: bool,
     ) -> Readiness {
         let Some(list) = self.lists.get_mut(&id) else { return Readiness::Unchanged };
         let lost = list.in_flight.take();
+        if std::mem::take(&mut list.has_lost_entries) {
+            peers.retain(id, |user| {
+                self.index.range((user.clone(), id, 0)..(user.clone(), id, SOURCE)).next().is_some()
+            });
+        }
 
         list.needs_full |= lost.is_some_and(|lost| lost.was_needed);
         let is_asked = is_due && list.asked_at != list.subscription.asked_at;
@@ -219,6 +237,21 @@ impl Lists {
             if list.awaited.contains(&place) {
                 // The answer may be about a former owner of the address.
                 list.stale.insert(place);
+            } else if cx.config.peer_of(main.domain()).is_some() {
+                let state = match watch::state(
+                    cx,
+                    &list.subscription.dialog,
+                    &list.addresses,
+                    main.as_str(),
+                    billing,
+                ) {
+                    WatchState::Active(_) => peers.state(cx, id, &list.subscription.dialog, &main),
+                    withheld => {
+                        peers.remove(&(id, main));
+                        Some(withheld)
+                    }
+                };
+                state.into_iter().for_each(|state| list.set_state(place, state));
             } else if cx.config.holds(&main) {
                 let state =
                     watch::state(cx, &list.subscription.dialog, &list.addresses, main.as_str(), billing);
@@ -253,7 +286,7 @@ impl Lists {
             Some(by) if cx.now.monotonic < by && !(list.is_known() && self.groups.have_started()) => {
                 Readiness::Waiting
             }
-            None if list.needs_full && !list.fresh.is_empty() => self.prepare(cx, id, is_due),
+            None if list.needs_full && !list.fresh.is_empty() => self.prepare(cx, peers, id, is_due),
             None if list.fresh.is_empty() && !is_due => Readiness::Unchanged,
             _ => Readiness::Ready,
         }
@@ -283,6 +316,7 @@ impl Lists {
         self.generations += 1;
         (list.generation, list.sources) = (self.generations, sources);
         list.needs_full |= !before.is_empty();
+        list.has_lost_entries |= !before.is_empty();
         list.stale.clear();
         list.awaited.clear();
         list.fresh.clear();
@@ -324,6 +358,7 @@ impl List {
             fresh: BTreeMap::new(),
             full_by: None,
             needs_full: true,
+            has_lost_entries: false,
             in_flight: None,
             drops_large: false,
             tag: 0,

@@ -171,7 +171,9 @@ impl Lists {
         self.turns.update(id, list);
         let Some(place) = place else { return };
         let (dialog, key) = (&list.subscription.dialog, &list.watches[usize::from(place)].entry.key);
-        if !cx.gate.may_reach(dialog.watcher(), key.domain()) || !cx.config.serves(key.domain()) {
+        if !cx.gate.may_reach(dialog.watcher(), key.domain())
+            || !cx.config.serves(key.domain()) && cx.config.peer_of(key.domain()).is_none()
+        {
             let decision =
                 Decision { main: key.clone(), billing: SubscriptionState::Rejected, is_unknown: false };
             self.decide(id, place, decision);

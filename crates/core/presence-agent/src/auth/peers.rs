@@ -1,0 +1,52 @@
+//! The authorisation of a watcher who belongs to another presence service.
+//!
+//! Billing has no account for such a watcher, so it is asked about the watched address alone. The tenants and the rules then decide, as
+//! for any watcher. The dispatcher has verified that the peer speaks for the watcher.
+
+use placement::PresentityKey;
+
+use super::{Authorisation, AuthorisationRequest, Decision};
+use crate::config::Config;
+
+/// Returns the question to ask instead, if the watcher is a user of a peer.
+pub(crate) fn question_for_billing(
+    config: &Config,
+    question: &AuthorisationRequest,
+) -> Option<AuthorisationRequest> {
+    is_of_peer(config, question)
+        .then(|| AuthorisationRequest::of_address(&PresentityKey::restored(&question.subject.presentity)))
+}
+
+/// Returns the answer for a user of a peer, given billing's answer to [`question_for_billing`].
+pub(crate) fn answer(
+    config: &Config,
+    question: &AuthorisationRequest,
+    billing: &Authorisation,
+) -> Option<Authorisation> {
+    if !is_of_peer(config, question) {
+        return None;
+    }
+    // The presentity of a list is its watcher, so a peer's user gets no list.
+    let is_served = config.serves(PresentityKey::restored(&question.subject.presentity).domain());
+    let decision = match billing.decision {
+        _ if !is_served => Decision::Deny,
+        Decision::Unavailable => Decision::Unavailable,
+        _ if billing.approves_watchers => Decision::Pending,
+        _ => Decision::Allow,
+    };
+    Some(Authorisation {
+        decision,
+        status: 403,
+        presentity: billing.presentity.clone(),
+        unknown_presentity: billing.is_unknown || billing.unknown_presentity,
+        ..Authorisation::default()
+    })
+}
+
+fn is_of_peer(config: &Config, question: &AuthorisationRequest) -> bool {
+    let domain = || question.subject.account.rsplit_once('@').map_or("", |(_, domain)| domain);
+    !config.peers.is_empty()
+        && question.subject.method == "SUBSCRIBE"
+        && !question.proof.is_digest()
+        && config.peer_of(domain()).is_some()
+}

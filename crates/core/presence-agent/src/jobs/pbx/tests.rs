@@ -1,0 +1,299 @@
+//! A leader beside a PBX.
+
+use sip::{Method, Name};
+
+use super::*;
+use crate::agent::testing::config;
+use crate::driver::Input;
+use crate::jobs::JobInput;
+use crate::subscriber::testing::{Office, remote};
+
+const BOB: &str = "bob@lab.test";
+const DESK: &str = "101@lab.test";
+
+#[test]
+fn any_number_of_watchers_costs_the_pbx_one_subscription_for_each_package() {
+    let mut office = beside(pbx());
+    let calls: Vec<_> = (0..20).map(|n| office.watch(&format!("w{n}@lab.test"), DESK, "dialog")).collect();
+    let list = office.watch_list(BOB, &[DESK]);
+
+    office.set_busy("101", true, 1);
+
+    assert_eq!(office.subscribed(), ["101 dialog", "101 presence"]);
+    assert!(calls.iter().chain([&list]).all(|call| office.is_lit(call)));
+    assert_eq!(office.health, RemoteHealth { is_up: Some(true), failure: None, wanted: 2, active: 2 });
+}
+
+#[test]
+fn the_subscriptions_and_sources_end_after_the_last_watcher() {
+    let mut office = beside(pbx());
+    office.subscribe(BOB, DESK, "Event: presence\r\nExpires: 60\r\n", "");
+    office.wait(59_000);
+    assert_eq!((office.subscribed().len(), office.sources(DESK)), (2, 2));
+
+    office.wait(35_000);
+
+    assert_eq!((office.subscribed().len(), office.sources(DESK)), (0, 0));
+}
+
+#[test]
+fn entries_of_lists_listed_names_and_mailboxes_are_subscribed_to() {
+    let mut office = beside(Pbx { listed: [key("*280@lab.test")].into(), ..pbx() });
+
+    office.watch_list(BOB, &["701@lab.test", "701@other.test"]);
+    let mailbox = office.watch(DESK, DESK, "message-summary");
+    office.wait(100_000);
+
+    let expected = [
+        "*280 dialog",
+        "*280 message-summary",
+        "*280 presence",
+        "101 message-summary",
+        "701 dialog",
+        "701 presence",
+    ];
+    assert_eq!(office.subscribed(), expected);
+    assert!(office.shown(&mailbox).contains("Voice-Message: 2/0"), "{}", office.shown(&mailbox));
+}
+
+#[test]
+fn the_state_of_a_number_is_shown_for_its_present_owner() {
+    let mut office = beside(pbx());
+    office.billing = |subject, answer| {
+        answer.addresses = (subject.account == "alice@lab.test").then(|| key(DESK)).into_iter().collect()
+    };
+    office.server.refusals.insert("alice", 404);
+    let alice = office.watch(BOB, "alice@lab.test", "dialog");
+    office.set_busy("101", true, 1);
+    assert!(office.is_lit(&alice));
+
+    office.billing = |_, _| {};
+    office.input(Input::Invalidated(Invalidated::Accounts(vec![key("alice@lab.test"), key(DESK)])));
+
+    assert!(!office.is_lit(&alice) && office.subscribed().is_empty());
+}
+
+#[test]
+fn a_name_that_is_no_account_is_for_the_users_of_its_domain() {
+    let mut office = beside(pbx());
+    office.billing = |subject, answer| answer.unknown_presentity = subject.presentity.starts_with("701");
+
+    let statuses = [(BOB, "701@lab.test"), ("eve@other.test", "701@lab.test"), ("eve@other.test", DESK)].map(
+        |(watcher, user)| {
+            office.subscribe(watcher, user, "Event: dialog\r\n", "");
+            office.status
+        },
+    );
+    let list = office.watch_list("eve@other.test", &["701@lab.test"]);
+
+    assert_eq!(statuses, [200, 403, 200]);
+    assert!(office.shown(&list).contains("rejected"), "{}", office.shown(&list));
+}
+
+#[test]
+fn a_lost_pbx_darkens_its_lamps_within_a_minute_and_lights_them_when_it_is_back() {
+    let (mut office, lamp) = with_lit_lamp();
+
+    office.server.is_silent = true;
+    office.wait(45_000);
+    assert!(!office.is_lit(&lamp));
+    assert_eq!(office.health.failure.as_deref(), Some("192.0.2.50:5060 over UDP does not answer"));
+
+    office.server.is_silent = false;
+    office.wait(7_000);
+    assert!(office.is_lit(&lamp) && office.health.is_up == Some(true), "{:?}", office.health);
+}
+
+#[test]
+fn a_pbx_that_has_forgotten_its_dialogs_gets_all_of_them_again() {
+    let (mut office, lamp) = with_lit_lamp();
+    (102..140).for_each(|user| drop(office.watch(BOB, &format!("{user}@lab.test"), "dialog")));
+
+    office.server.dialogs.clear();
+    office.server.busy.clear();
+    office.wait(14_000);
+
+    assert_eq!((office.subscribed().len(), office.is_lit(&lamp)), (78, false));
+}
+
+#[test]
+fn a_repeated_cseq_counts_and_a_lower_one_leads_to_a_new_dialog() {
+    let (mut office, lamp) = with_lit_lamp();
+
+    office.set_busy("101", false, 0);
+    assert!(!office.is_lit(&lamp));
+
+    office.set_busy("101", true, -50);
+    office.wait(1_000);
+    assert!(office.is_lit(&lamp) && office.subscribed().len() == 2);
+}
+
+#[test]
+fn a_new_term_keeps_the_lamps_and_leaves_no_second_subscription() {
+    let (mut office, lamp) = with_lit_lamp();
+    let before = office.notified[&lamp].len();
+
+    office.term = Some(2);
+    office.wait(30_000);
+
+    assert_eq!((office.notified[&lamp].len(), office.subscribed().len()), (before, 2));
+    office.term = None;
+    office.wait(1_000);
+    assert_eq!(office.subscribed().len(), 0);
+}
+
+#[test]
+fn a_dialog_is_refreshed_when_its_dispatcher_is_replaced() {
+    let (mut office, _) = with_lit_lamp();
+    office.server.received.clear();
+
+    office.connect("10.0.0.2:7000", 2);
+
+    let refreshed: BTreeSet<_> =
+        office.server.received.iter().map(|(_, request)| request.call_id().to_owned()).collect();
+    assert_eq!(refreshed, office.server.dialogs.keys().cloned().collect());
+}
+
+#[test]
+fn every_request_goes_to_the_configured_server_whatever_contact_or_redirect_says() {
+    let mut office = beside(pbx());
+    office.server.refusals.insert("102", 302);
+
+    [DESK, "102@lab.test"].into_iter().for_each(|user| drop(office.watch(BOB, user, "dialog")));
+    office.wait(60_000);
+
+    let routes = office.server.received.iter().map(|(_, request)| request.text(Name::Route).unwrap());
+    assert!(routes.clone().count() > 10 && { routes }.all(|route| route.contains("@192.0.2.50:5060;")));
+    assert!(office.health.failure.unwrap().ends_with("sip:102@pbx.test; redirects are not followed"));
+}
+
+#[test]
+fn a_wrong_password_is_reported_and_tried_too_rarely_for_a_ban() {
+    let listed = (100..200).map(|user| key(&format!("{user}@lab.test"))).collect();
+    let mut office = beside(Pbx { remote: Some(remote(Some("wrong"))), listed, ..pbx() });
+
+    office.wait(600_000);
+
+    let attempts =
+        office.server.received.iter().filter(|(_, request)| request.header(Name::Authorization).is_some());
+    assert_eq!(attempts.count(), 4);
+    assert!(
+        office.health.failure.as_ref().unwrap().contains("check user and password"),
+        "{:?}",
+        office.health
+    );
+    set(&mut office, Some(Pbx { listed: [key(DESK)].into(), ..pbx() }));
+    office.wait(1_000);
+    assert_eq!(office.subscribed().len(), 3);
+}
+
+#[test]
+fn subscriptions_are_paced_and_limited() {
+    let listed = (1_000..2_000).map(|user| key(&format!("{user}@lab.test"))).collect();
+    let mut office = beside(Pbx { listed, max_subscriptions: 900, ..pbx() });
+
+    office.wait(2_500);
+    assert!((250..=320).contains(&office.subscribed().len()), "{}", office.subscribed().len());
+
+    office.wait(10_000);
+    assert_eq!(office.subscribed().len(), 900);
+}
+
+#[test]
+fn a_pbx_without_subscriptions_is_tested_by_options() {
+    let mut office = beside(pbx());
+
+    office.wait(1_000);
+
+    assert!(office.server.received.iter().all(|(_, request)| request.method() == Method::Options));
+    assert_eq!(office.health.is_up, Some(true));
+}
+
+#[test]
+fn a_removed_pbx_leaves_no_subscription_and_no_source() {
+    let (mut office, lamp) = with_lit_lamp();
+
+    set(&mut office, None);
+    office.server.received.clear();
+    office.wait(60_000);
+
+    assert_eq!(
+        (office.is_lit(&lamp), office.sources(DESK), office.subscribed().len(), office.server.received.len()),
+        (false, 0, 0, 0)
+    );
+}
+
+#[test]
+fn a_reported_state_is_stored_for_the_owner_of_the_number_until_ami_is_lost() {
+    let mut office = beside(Pbx { remote: None, ..pbx() });
+    office.billing =
+        |subject, answer| answer.presentity = (subject.presentity == DESK).then(|| key("alice@lab.test"));
+    let document = presence::status::Status::document(
+        Some(presence::status::Status::Away),
+        "sip:101@lab.test",
+        None,
+        &[],
+    )
+    .into();
+
+    office.input(Input::Job(JobInput::PbxReported {
+        address: key(DESK),
+        package: package::PRESENCE,
+        document,
+    }));
+    assert_eq!([office.sources("alice@lab.test"), office.sources(DESK)], [1, 0]);
+
+    office.input(Input::Job(JobInput::PbxUnreported("lab.test".into())));
+    assert_eq!(office.sources("alice@lab.test"), 0);
+}
+
+#[test]
+fn a_pbx_cannot_be_a_peer_and_so_never_gets_the_certificate_for_peers() {
+    let peer = crate::config::Peer {
+        name: "p".into(),
+        domains: vec!["peer.test".into()],
+        host: "pbx.test".into(),
+        max_subscriptions: 1,
+    };
+    let mut office = Office::start(Config { peers: vec![peer], ..config(false) });
+    let mut remote = remote(Some("pw"));
+    remote.servers[0].transport = sip::Transport::Tls;
+
+    set(&mut office, Some(Pbx { remote: Some(remote), ..pbx() }));
+
+    assert!(office.server.received.is_empty() && office.health.is_up == Some(false), "{:?}", office.health);
+}
+
+fn pbx() -> Pbx {
+    Pbx {
+        domain: "lab.test".into(),
+        host: "pbx.test".into(),
+        remote: Some(remote(Some("pw"))),
+        listed: BTreeSet::new(),
+        max_subscriptions: 1_000,
+    }
+}
+
+fn beside(pbx: Pbx) -> Office {
+    let mut office =
+        Office::start(Config { domains: vec!["lab.test".into(), "other.test".into()], ..config(false) });
+    office.server.password = Some("pw");
+    set(&mut office, Some(pbx));
+    office
+}
+
+fn set(office: &mut Office, pbx: Option<Pbx>) {
+    office.input(Input::Job(JobInput::SetPbx { domain: "lab.test".into(), pbx: pbx.map(Arc::new) }));
+}
+
+fn with_lit_lamp() -> (Office, String) {
+    let mut office = beside(pbx());
+    let lamp = office.watch(BOB, DESK, "dialog");
+    office.set_busy("101", true, 1);
+    assert!(office.is_lit(&lamp), "{}", office.shown(&lamp));
+    (office, lamp)
+}
+
+fn key(address: &str) -> PresentityKey {
+    PresentityKey::restored(address)
+}

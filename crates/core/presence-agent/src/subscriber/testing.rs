@@ -1,0 +1,296 @@
+//! An agent that leads and commits every command, between phones and a server that answers as Asterisk does.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use placement::PresentityKey;
+use presence::time::Timestamp;
+use sip::digest::{self, Algorithm, ClientAccount};
+use sip::remote::RemoteServer;
+use sip::{FlowToken, Instant, Limits, Message, Method, Name, ResponseWriter, Transport};
+
+use super::{Remote, RemoteHealth};
+use crate::agent::{Agent, Leading, LinkId, LogEntry, Now, Output};
+use crate::auth::{Authorisation, Subject};
+use crate::config::Config;
+use crate::driver::Input;
+use crate::jobs::JobOutput;
+
+pub struct Office {
+    pub agent: Agent,
+    pub server: FakeServer,
+    pub term: Option<u64>,
+    /// Changes billing's answers.
+    pub billing: fn(&Subject, &mut Authorisation),
+    pub health: RemoteHealth,
+    /// The NOTIFYs to phones by Call-ID, and the status of the last response of the agent.
+    pub notified: BTreeMap<String, Vec<Message>>,
+    pub status: u16,
+    pub commands: usize,
+    time: u64,
+    requests: u32,
+}
+
+#[derive(Default)]
+pub struct FakeServer {
+    pub is_silent: bool,
+    /// It requires digests with this password.
+    pub password: Option<&'static str>,
+    /// The watchers, or watched users, that get this status.
+    pub refusals: BTreeMap<&'static str, u16>,
+    pub busy: BTreeSet<String>,
+    /// The initial SUBSCRIBE and the last CSeq of each dialog, by Call-ID.
+    pub dialogs: BTreeMap<String, (Message, u32)>,
+    /// All requests that arrived, with their times.
+    pub received: Vec<(u64, Message)>,
+}
+
+pub const DISPATCHER: &str = "10.0.0.1:7000";
+
+pub fn remote(password: Option<&str>) -> Remote {
+    let server = RemoteServer {
+        transport: Transport::Udp,
+        address: "192.0.2.50:5060".parse().unwrap(),
+        host: "pbx.test".into(),
+    };
+    let account =
+        password.map(|password| ClientAccount { username: "blf".into(), password: password.into() });
+    Remote { servers: vec![server], from: "sip:blf@pbx.test".into(), account, per_second: 100 }
+}
+
+impl Office {
+    pub fn start(config: Config) -> Office {
+        let (server, health, notified) = Default::default();
+        let agent = Agent::new(config, clocks(0));
+        let mut office = Office {
+            agent,
+            server,
+            term: Some(1),
+            billing: |_, _| {},
+            health,
+            notified,
+            status: 0,
+            commands: 0,
+            time: 0,
+            requests: 0,
+        };
+        office.connect(DISPATCHER, 1);
+        office
+    }
+
+    /// Makes this the only dispatcher.
+    pub fn connect(&mut self, dispatcher: &str, link: u64) {
+        self.agent
+            .handle_dispatchers([(dispatcher.parse().unwrap(), LinkId(link))].into(), clocks(self.time));
+        self.wait(200);
+    }
+
+    pub fn input(&mut self, input: Input) {
+        self.agent.handle(input, clocks(self.time));
+        self.wait(500);
+    }
+
+    /// Subscribes as a phone whose identity is asserted. Returns the Call-ID.
+    pub fn watch(&mut self, watcher: &str, user: &str, event: &str) -> String {
+        let call = self.subscribe(watcher, user, &format!("Event: {event}\r\nExpires: 3600\r\n"), "");
+        self.wait(500);
+        call
+    }
+
+    pub fn watch_list(&mut self, watcher: &str, users: &[&str]) -> String {
+        let entries: String = users.iter().map(|user| format!("<entry uri='sip:{user}'/>")).collect();
+        let list = format!(
+            "<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'><list>{entries}</list></resource-lists>"
+        );
+        let headers = "Event: dialog\r\nExpires: 3600\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
+            Content-Type: application/resource-lists+xml\r\nContent-Disposition: recipient-list\r\n";
+        let call = self.subscribe(watcher, "rls@lab.test", headers, &list);
+        self.wait(500);
+        call
+    }
+
+    pub fn subscribe(&mut self, watcher: &str, user: &str, headers: &str, body: &str) -> String {
+        self.requests += 1;
+        let (call, address) =
+            (format!("c{}", self.requests), "192.0.2.7:5060".parse::<SocketAddr>().unwrap());
+        let flow = FlowToken { transport: Transport::Tcp, listener: address, remote: address, connection: 1 };
+        let token = flow.seal(&Config::for_tests(SECRET).secret.derive("flow"));
+        self.receive(format!(
+            "SUBSCRIBE sip:{user} SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKd{call}\r\nVia: SIP/2.0/TCP {address};branch=z9hG4bK{call}\r\n\
+             Record-Route: <sip:{token}@{DISPATCHER};transport=tcp;lr>\r\nFrom: <sip:{watcher}>;tag=w\r\nTo: <sip:{user}>\r\nCall-ID: {call}\r\n\
+             CSeq: 1 SUBSCRIBE\r\nContact: <sip:phone@{address}>\r\nP-Asserted-Identity: <sip:{watcher}>\r\n{headers}Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        ));
+        call
+    }
+
+    /// Returns the text of the last NOTIFY of a phone.
+    pub fn shown(&self, call: &str) -> String {
+        let last = self.notified.get(call).and_then(|all| all.last());
+        last.map_or_else(String::new, |last| String::from_utf8_lossy(last.bytes()).into_owned())
+    }
+
+    pub fn is_lit(&self, call: &str) -> bool {
+        self.shown(call).contains("confirmed")
+    }
+
+    /// Changes the state of a user at the server, which notifies it. `step` is added to the CSeq.
+    pub fn set_busy(&mut self, user: &str, is_busy: bool, step: i32) {
+        match is_busy {
+            true => self.server.busy.insert(user.into()),
+            false => self.server.busy.remove(user),
+        };
+        let of_user = self.server.dialogs.iter().filter(|(_, (request, _))| watched(request) == user);
+        for call in of_user.map(|(call, _)| call.clone()).collect::<Vec<_>>() {
+            self.notify(&call, step, "active;expires=300");
+        }
+        self.wait(20);
+    }
+
+    pub fn notify(&mut self, call: &str, step: i32, state: &str) {
+        let Some((request, cseq)) = self.server.dialogs.get_mut(call) else { return };
+        *cseq = cseq.saturating_add_signed(step);
+        let (event, is_busy) =
+            (request.text(Name::Event).unwrap(), self.server.busy.contains(&watched(request)));
+        let body = match event {
+            "dialog" => format!(
+                "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='{cseq}' state='full' entity='sip:x@pbx.test'>\
+                 <dialog id='x'><state>{}</state></dialog></dialog-info>",
+                if is_busy { "confirmed" } else { "terminated" }
+            ),
+            "presence" => "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:x@pbx.test'><tuple id='x'><status><basic>open</basic></status></tuple></presence>".into(),
+            _ => "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n".into(),
+        };
+        let text = format!(
+            "NOTIFY sip:vedette@192.0.2.1 SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKn{cseq}\r\nFrom: <sip:x@pbx.test>;tag=pbx\r\nTo: {}\r\n\
+             Call-ID: {call}\r\nCSeq: {cseq} NOTIFY\r\nContact: <sip:203.0.113.66>\r\nEvent: {event}\r\nSubscription-State: {state}\r\n\
+             Content-Type: {}\r\nContent-Length: {}\r\n\r\n{body}",
+            request.text(Name::From).unwrap(),
+            request.text(Name::Accept).unwrap(),
+            body.len()
+        );
+        self.receive(text);
+        if self.status == 481 || state.starts_with("terminated") {
+            self.server.dialogs.remove(call);
+        }
+    }
+
+    /// Returns the user and the package of each dialog at the server.
+    pub fn subscribed(&self) -> Vec<String> {
+        let named = |(request, _): &(Message, u32)| {
+            format!("{} {}", watched(request), request.text(Name::Event).unwrap())
+        };
+        let mut all: Vec<_> = self.server.dialogs.values().map(named).collect();
+        all.sort();
+        all
+    }
+
+    pub fn sources(&mut self, user: &str) -> usize {
+        self.agent.presentity(&PresentityKey::restored(user)).sources
+    }
+
+    pub fn wait(&mut self, millis: u64) {
+        let end = self.time + millis;
+        while self.time < end {
+            self.perform();
+            self.time = self.agent.poll_timeout().0.clamp(self.time + 1, end);
+            let leading = self.term.map(|term| Leading { term, silences: &[], withdrawn: &[] });
+            self.agent.handle_timeout(clocks(self.time), leading);
+        }
+        self.perform();
+    }
+
+    fn receive(&mut self, request: String) {
+        self.agent.handle_request(LinkId(1), parse(request.into()), clocks(self.time));
+        self.perform();
+    }
+
+    fn perform(&mut self) {
+        let mut sent = Vec::new();
+        while let Some(output) = self.agent.poll_output() {
+            match output {
+                Output::Propose { ticket, command } => {
+                    self.commands += 1;
+                    let entry = LogEntry {
+                        term: self.term.unwrap_or(1),
+                        commands: vec![(Some(ticket), command)],
+                        ..LogEntry::new(self.agent.applied() + 1, self.time)
+                    };
+                    self.agent.handle_entry(entry, clocks(self.time));
+                }
+                Output::Authorise { ticket, question, .. } => {
+                    let mut answer = Authorisation::allowed();
+                    (self.billing)(&question.subject, &mut answer);
+                    self.agent.handle_authorisation(ticket, answer, clocks(self.time));
+                }
+                Output::Respond { bytes, .. } => self.status = parse(bytes).status().unwrap(),
+                Output::Send { bytes, .. } => sent.push(parse(bytes)),
+                Output::Job(JobOutput::PbxHealth { health, .. }) => self.health = health,
+                Output::PeerHealth { health, .. } => self.health = *health,
+                _ => {}
+            }
+        }
+        let status = self.status;
+        sent.into_iter().for_each(|request| self.answer(request));
+        self.status = status;
+    }
+
+    fn answer(&mut self, request: Message) {
+        let (call, mut response) = (request.call_id().to_owned(), ResponseWriter::new(&request, 200));
+        let mut notifies = false;
+        if request.method() == Method::Notify {
+            self.notified.entry(call.clone()).or_default().push(request.clone());
+        } else {
+            self.server.received.push((self.time, request.clone()));
+            let Some(status) = self.server.handle(&request) else { return };
+            notifies = status == 200;
+            response = ResponseWriter::new(&request, status)
+                .to_tag("pbx")
+                .header("Contact", "<sip:203.0.113.66>")
+                .header("WWW-Authenticate", r#"Digest realm="asterisk",nonce="n",qop="auth""#);
+        }
+        self.agent.handle_response(&parse(response.finish()), clocks(self.time));
+        if notifies {
+            let ends = request.expires() == Ok(Some(0));
+            self.notify(&call, 1, if ends { "terminated;reason=timeout" } else { "active;expires=300" });
+        }
+        self.perform();
+    }
+}
+
+impl FakeServer {
+    fn handle(&mut self, request: &Message) -> Option<u16> {
+        let knows = |password| {
+            let ha1 = digest::ha1(Algorithm::Md5, "blf", "asterisk", password);
+            digest::credentials(request, "asterisk")
+                .is_some_and(|sent| digest::verify(&sent, request.method_text(), &ha1, b""))
+        };
+        let (watcher, is_new) = (request.from().unwrap().uri, request.to().unwrap().tag().is_none());
+        Some(match self.refusals.get(watcher).or(self.refusals.get(&*watched(request))) {
+            _ if self.is_silent => return None,
+            _ if !self.password.is_none_or(knows) => 401,
+            Some(status) => *status,
+            None if request.method() == Method::Options => 200,
+            None if is_new => {
+                self.dialogs.insert(request.call_id().to_owned(), (request.clone(), 100)).map_or(200, |_| 482)
+            }
+            None if self.dialogs.contains_key(request.call_id()) => 200,
+            None => 481,
+        })
+    }
+}
+
+const SECRET: &str = "a secret of sixteen";
+
+fn watched(request: &Message) -> String {
+    sip::Uri::parse(request.to().unwrap().uri).unwrap().user.unwrap_or_default().to_owned()
+}
+
+fn parse(bytes: Bytes) -> Message {
+    Message::parse(bytes, &Limits::default()).unwrap()
+}
+
+fn clocks(time: u64) -> Now {
+    Now { monotonic: Instant(time), log: Timestamp(time), unix: time / 1_000, lease: Instant(u64::MAX) }
+}
