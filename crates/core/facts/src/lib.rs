@@ -34,6 +34,8 @@ pub enum Fact {
     Calendar,
     /// A connector that came through the API, under the key [`connector_key`].
     Connector,
+    /// The PBX of a domain that came through the API, under the key [`pbx_key`]. It is stored from level 3.
+    Pbx,
     /// A copy of billing's answer: the main address of the user who has this further address.
     AddressOf,
     /// The history before the position of this document was deleted. The document stays, so that managers that are down delete
@@ -100,7 +102,7 @@ const fn shown_from(level: u32, kind: Kind) -> Kind {
 }
 
 /// In the order of [`Fact`].
-const KINDS: [Kind; 14] = [
+const KINDS: [Kind; 15] = [
     shown_from(2, public(Fact::Rules, "pres-rules", LARGE, checks::rules)),
     public(Fact::List, "list", LIST, lists::check),
     public(Fact::OwnLists, "own-lists", LIST, lists::check_own),
@@ -111,6 +113,7 @@ const KINDS: [Kind; 14] = [
     shown_from(3, public(Fact::CallRules, "call-rules", CallRules::MAX_BYTES, checks::call_rules)),
     public(Fact::Calendar, "calendar", SMALL, checks::calendar),
     internal(Fact::Connector, "connector"),
+    internal(Fact::Pbx, "pbx"),
     internal(Fact::AddressOf, "address-of"),
     internal(Fact::HistoryDeleted, "history-deleted"),
     internal(Fact::EndedSessions, "ended-sessions"),
@@ -119,6 +122,7 @@ const KINDS: [Kind; 14] = [
 ];
 
 const CONNECTOR_KEY: &str = "connector:";
+const PBX_KEY: &str = "pbx:";
 
 impl Fact {
     /// The maximum size of any document.
@@ -223,6 +227,16 @@ pub fn connector_key(name: &str) -> PresentityKey {
 /// Returns the name of the connector with this key.
 pub fn connector_name(key: &PresentityKey) -> Option<&str> {
     key.as_str().strip_prefix(CONNECTOR_KEY)
+}
+
+/// Returns the key of the PBX of a domain. No address has the key, because the key has no `@`.
+pub fn pbx_key(domain: &str) -> PresentityKey {
+    PresentityKey::restored(&format!("{PBX_KEY}{domain}"))
+}
+
+/// Returns the domain of the PBX with this key.
+pub fn pbx_domain(key: &PresentityKey) -> Option<&str> {
+    key.as_str().strip_prefix(PBX_KEY)
 }
 
 /// Returns the key under which the end of this session is stored: one of 256.

@@ -26,6 +26,7 @@ use calendars::Calendars;
 use facts::Fact;
 pub use pbx::Pbx;
 use pbx::PbxSources;
+pub(crate) use pbx::is_own as is_pbx_source;
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 use proto::v1::command::Kind;
@@ -75,6 +76,8 @@ pub enum JobOutput {
     ReadCalendar { user: PresentityKey, calendar: Box<UserCalendar> },
     /// A stored connector changed; see [`facts::connector_key`].
     ConnectorChanged(PresentityKey),
+    /// A stored PBX changed; see [`facts::pbx_key`].
+    PbxChanged(PresentityKey),
     /// Delivers a state, but only while this node leads in the present term and has the lease.
     Report { connector: String, report: Report },
     /// The number of states that wait for room at a connector, for operators.
@@ -242,6 +245,9 @@ impl Jobs {
             Effect::DocumentChanged(user, Fact::Message) => self.mailboxes.handle_change(cx, user),
             Effect::DocumentChanged(key, Fact::Connector) => {
                 cx.outbox.push(Output::Job(JobOutput::ConnectorChanged(key.clone())));
+            }
+            Effect::DocumentChanged(key, Fact::Pbx) => {
+                cx.outbox.push(Output::Job(JobOutput::PbxChanged(key.clone())));
             }
             Effect::DocumentChanged(key, fact) => self.changed(key, Some(*fact), cx),
             _ => {}

@@ -38,7 +38,7 @@ pub use agent::{
 pub use bound::Bound;
 pub use config::Config;
 pub use features::calls::feature_code;
-pub use gate::{Tenant, Tenants};
+pub use gate::{OwnStatus, Tenant, Tenants};
 pub use notifier::disposition::Disposition;
 pub use notifier::lists::GroupMessage;
 pub use requests::common::sender;

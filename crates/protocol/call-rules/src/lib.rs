@@ -16,5 +16,7 @@ mod target;
 mod zone;
 
 pub use bad_rules::BadRules;
+pub use number::is_separator;
+pub use pattern::Pattern;
 pub use rules::{Call, CallRules, Decision, QuietHours};
 pub use target::Target;

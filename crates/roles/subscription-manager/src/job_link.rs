@@ -98,6 +98,7 @@ impl JobLink {
                     let _ = running.states.try_send(state(report));
                 }
             }
+            JobOutput::PbxChanged(_) => {}
             JobOutput::PbxHealth { domain, health } => {
                 tracing::debug!(domain, ?health, "The subscriptions at a PBX")
             }

@@ -232,6 +232,11 @@ impl Agent {
         }
     }
 
+    /// Returns the status of a user for the lamps of a PBX.
+    pub fn own_status(&mut self, key: &PresentityKey) -> crate::OwnStatus {
+        self.gate.gate(&self.shard, &self.config, self.shard.stamp()).own_status(key)
+    }
+
     /// Returns the live sources of a presentity: API sources by name, then publications of phones.
     fn sources(&self, key: &PresentityKey, now: Now) -> Vec<LiveSource> {
         let Some(presentity) = self.shard.presentity(key) else { return Vec::new() };

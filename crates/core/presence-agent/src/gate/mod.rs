@@ -5,6 +5,7 @@
 //! rules of the presentity or of its domain.
 
 mod documents;
+mod own_status;
 mod rules;
 mod tenants;
 
@@ -12,6 +13,7 @@ use std::sync::Arc;
 
 use documents::Documents;
 use facts::Fact;
+pub use own_status::OwnStatus;
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
 use presence::format::dialog_info::{self, Selector};

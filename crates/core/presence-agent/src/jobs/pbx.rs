@@ -506,7 +506,7 @@ impl Watched {
     }
 }
 
-fn is_own(source: &str) -> bool {
+pub(crate) fn is_own(source: &str) -> bool {
     source.starts_with(BY_SIP) || source.starts_with(BY_AMI)
 }
 

@@ -123,6 +123,7 @@ pub const FACTS: &[(Fact, Result<Thing, &str>)] = &[
     (Fact::CallRules, Ok(ForwardTarget)),
     (Fact::Calendar, Ok(CalendarUrl)),
     (Fact::Connector, Ok(ConnectorUrl)),
+    (Fact::Pbx, Err("is not stored yet")),
     (Fact::Message, Ok(KeptMessage)),
     (Fact::AddressOf, Err("has only a main address, which every watcher gets")),
     (Fact::HistoryDeleted, Err("has no content of a user")),
