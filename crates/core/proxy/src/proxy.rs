@@ -262,6 +262,9 @@ impl Proxy {
             return;
         }
         match self.deliverer.response(response, &self.local) {
+            Ok((manager, bytes)) if response.method() == Method::Subscribe => {
+                network.respond_to_manager(manager, self.with_connection(bytes, from))
+            }
             Ok((manager, bytes)) => network.respond_to_manager(manager, bytes),
             Err(reason) => network.note(Note::Dropped(reason)),
         }

@@ -29,6 +29,8 @@ pub struct SubscriberTag {
     pub random: u128,
 }
 
+/// In the response of a server: the number of the dispatcher's connection on which it arrived.
+pub const CONNECTION: &str = "Vedette-Connection";
 const HOST: &str = "vedette-host";
 const TAG_PREFIX: &str = "vs.";
 

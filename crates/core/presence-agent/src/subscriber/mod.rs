@@ -11,7 +11,7 @@ mod remote;
 #[cfg(test)]
 pub(crate) mod testing;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use remote::{Link, Loss};
 pub use remote::{Remote, RemoteHealth};
 use sip::digest::Challenge;
 use sip::header::subscription_state::State;
-use sip::remote::SubscriberTag;
+use sip::remote::{CONNECTION, SubscriberTag};
 use sip::transaction::{ClientOutput, ClientTransactions};
 use sip::{Instant, Message, Name};
 
@@ -149,6 +149,9 @@ impl<K: Clone + Ord> Subscriber<K> {
     /// Takes the connected dispatchers. A dialog whose dispatcher has gone or restarted is refreshed through another one.
     pub fn set_dispatchers(&mut self, dispatchers: &BTreeMap<SocketAddr, LinkId>, now: Instant) {
         let before = std::mem::replace(&mut self.dispatchers, dispatchers.clone());
+        self.links
+            .values_mut()
+            .for_each(|link| link.connections.retain(|dispatcher, _| dispatchers.contains_key(dispatcher)));
         let has_changed =
             |dialog: &RemoteDialog| before.get(&dialog.dispatcher) != dispatchers.get(&dialog.dispatcher);
         let affected =
@@ -212,6 +215,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         let Some(completed) = self.clients.receive(response, now) else { return false };
         let (number, status) = (completed.tag, completed.status);
         let Step::Open { challenges, .. } = self.set_step(number, Step::Nothing) else { return true };
+        self.note_connection(number, response, now);
         let Some((wanted, link)) = self.parts(number) else { return true };
         let reason: String =
             response.reason().chars().filter(|one| !one.is_control()).take(MAX_REASON).collect();
@@ -435,6 +439,32 @@ impl<K: Clone + Ord> Subscriber<K> {
         cx.outbox.push(Output::Send { next_hop: dispatcher, bytes });
     }
 
+    /// Refreshes the dialogs of a dispatcher that has opened a new connection to the server, which cannot reach them any more.
+    fn note_connection(&mut self, number: u64, response: &Message, now: Instant) {
+        let connection =
+            response.extension(CONNECTION).and_then(|value| str::from_utf8(value).ok()?.parse().ok());
+        let Some(((wanted, link), connection)) = self.parts(number).zip(connection) else { return };
+        let Some(dispatcher) = wanted.dialog.as_ref().map(|dialog| dialog.dispatcher) else { return };
+        if link.connections.insert(dispatcher, connection).is_some_and(|before| before != connection) {
+            let due = link.due.clone();
+            self.refresh_those(due, |dialog| dialog.dispatcher == dispatcher, now);
+        }
+    }
+
+    fn refresh_those(
+        &mut self,
+        due: BTreeSet<(Instant, u64)>,
+        is_meant: impl Fn(&RemoteDialog) -> bool,
+        now: Instant,
+    ) {
+        for (_, number) in due {
+            let dialog = self.subscriptions.get(&number).and_then(|wanted| wanted.dialog.as_ref());
+            if dialog.is_some_and(|dialog| dialog.is_established() && is_meant(dialog)) {
+                self.refresh(number, now);
+            }
+        }
+    }
+
     fn handle_silence(&mut self, number: u64, now: Instant) {
         let Some((wanted, link)) = self.parts(number) else { return };
         match link.heard_at.is_some_and(|at| at > wanted.sent_at) {
@@ -494,11 +524,8 @@ impl<K: Clone + Ord> Subscriber<K> {
             return;
         }
         link.refreshed_all_at = now;
-        for (_, other) in link.due.clone() {
-            if self.subscriptions.get(&other).is_some_and(Wanted::is_established) {
-                self.refresh(other, now);
-            }
-        }
+        let due = link.due.clone();
+        self.refresh_those(due, |_| true, now);
     }
 
     fn add(&mut self, purpose: Purpose<K>, remote: &str, topic: Topic, now: Instant) -> u64 {

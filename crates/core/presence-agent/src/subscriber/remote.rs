@@ -1,6 +1,7 @@
 //! A server at which a manager subscribes: its addresses, the pace of the requests, and whether it answers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use sip::Instant;
@@ -47,6 +48,8 @@ pub(super) struct Link {
     pub due: BTreeSet<(Instant, u64)>,
     pub open_transactions: usize,
     pub heard_at: Option<Instant>,
+    /// The connection of each dispatcher to the server, as of its last response.
+    pub connections: BTreeMap<SocketAddr, u64>,
     pub next_check: Instant,
     /// The link ends with its last subscription.
     pub is_removed: bool,

@@ -35,6 +35,8 @@ pub struct Office {
 #[derive(Default)]
 pub struct FakeServer {
     pub is_silent: bool,
+    /// The number of the dispatcher's connection to it.
+    pub connection: u64,
     /// It requires digests with this password.
     pub password: Option<&'static str>,
     /// The watchers, or watched users, that get this status.
@@ -247,6 +249,7 @@ impl Office {
             notifies = status == 200;
             response = ResponseWriter::new(&request, status)
                 .to_tag("pbx")
+                .header(sip::remote::CONNECTION, self.server.connection)
                 .header("Contact", "<sip:203.0.113.66>")
                 .header("WWW-Authenticate", r#"Digest realm="asterisk",nonce="n",qop="auth""#);
         }

@@ -2,10 +2,12 @@
 
 use std::net::IpAddr;
 
-use sip::remote::RemoteServer;
+use bytes::Bytes;
+use sip::remote::{CONNECTION, RemoteServer};
 use sip::{Edit, Message, Name, Scheme};
 
 use super::Proxy;
+use crate::local_addresses::Flow;
 use crate::network::Network;
 use crate::refusal::Refusal;
 
@@ -32,5 +34,14 @@ impl Proxy {
             .push_via(&[&via, &branch])
             .append(Name::Contact, contact);
         network.request_remote(listener, &server, edit.finish()).map_err(|_| Refusal::FlowFailed)
+    }
+
+    /// Adds the connection to the response of a server. A server sends its NOTIFYs over the connection of each dialog's last request, so
+    /// the manager refreshes all dialogs when the connection is a new one.
+    pub(super) fn with_connection(&self, response: Bytes, from: &Flow) -> Bytes {
+        let parsed = self.parse(response.clone());
+        parsed.map_or(response, |parsed| {
+            Edit::new(&parsed).insert(CONNECTION, from.connection.to_string()).finish()
+        })
     }
 }

@@ -94,6 +94,18 @@ fn the_users_of_a_lost_peer_appear_offline_until_it_is_back() {
 }
 
 #[test]
+fn all_dialogs_are_refreshed_over_a_new_connection() {
+    let mut office = with_peer(Tenants::default());
+    (0..5).for_each(|n| drop(office.watch(&format!("w{n}@lab.test"), PIA, "dialog")));
+    office.server.received.clear();
+
+    office.server.connection += 1;
+    office.wait(10_500);
+
+    assert_eq!(office.server.received.len(), 5);
+}
+
+#[test]
 fn the_users_of_a_peer_need_no_account_and_see_what_watched_by_gives_them() {
     let tenant = |name: &str, watched_by: &[&str]| Tenant {
         name: name.into(),
