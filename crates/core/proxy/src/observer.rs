@@ -9,6 +9,7 @@
 
 mod call;
 pub mod phones;
+mod removals;
 mod sdp;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,7 +21,7 @@ use limits::Cache;
 use phones::{Phone, Phones};
 use placement::PresentityKey;
 use presence::format::dialog_info::Direction;
-use sip::{Instant, Message, Method};
+use sip::{Instant, Message, Method, Name};
 
 use crate::branch::Key;
 use crate::local_addresses::Flow;
@@ -40,8 +41,8 @@ pub struct Observer {
     timers: BTreeSet<(Instant, CallKey)>,
     /// The calls with a report without a response.
     sent: BTreeMap<Key, CallKey>,
-    /// Whether the last INVITE within a call holds it. That counts when the INVITE is accepted.
-    offers: Cache<CallKey, bool>,
+    /// The INVITEs and UPDATEs within calls, and whether the phone's offer holds the call. That counts when the request is accepted.
+    offers: Cache<Key, Option<bool>>,
     reports: VecDeque<Report>,
     next_report: u64,
     refused: u64,
@@ -66,6 +67,15 @@ pub enum Change {
 
 /// Offers within calls that wait for a response at most.
 const OFFERS: usize = 16_384;
+
+/// Returns whether [`Observer::response`] needs this response.
+pub fn is_of_call(response: &Message) -> bool {
+    match response.method() {
+        Method::Invite | Method::Update | Method::Bye => true,
+        Method::Info | Method::Options => response.status() == Some(481),
+        _ => false,
+    }
+}
 
 impl Observer {
     /// `seed` is random, so that the reports of two dispatchers, and of two starts of one, are never taken for copies.
@@ -112,11 +122,8 @@ impl Observer {
         let is_first = || request.to().is_ok_and(|to| to.tag().is_none());
         match request.method() {
             Method::Invite if is_first() => self.phones.invited(key, request, phone, by_phone),
-            Method::Invite | Method::Update if by_phone => {
-                if let (Some((call, _)), Some(holds)) = (CallKey::of(request, by_phone), sdp::holds(request))
-                {
-                    self.offers.insert(call, holds);
-                }
+            Method::Invite | Method::Update => {
+                self.offers.insert(key, by_phone.then(|| sdp::holds(request)).flatten());
             }
             Method::Bye => self.hang_up(key, request, phone, by_phone, now),
             Method::Cancel if !by_phone => self.cancel(request.call_id(), Phone::of(phone), now),
@@ -124,7 +131,7 @@ impl Observer {
         }
     }
 
-    /// Handles a response to an INVITE, UPDATE or BYE. `by_phone`: the phone sent it.
+    /// Handles a response for which [`is_of_call`] holds. `by_phone`: the phone sent it.
     pub fn response(
         &mut self,
         transaction: Key,
@@ -139,7 +146,7 @@ impl Observer {
             self.end_other_forks(transaction, response, now);
         }
         let Some((key, other)) = CallKey::of(response, !by_phone) else { return };
-        if by_phone && !self.may_change(&key, transaction, phone, response) {
+        if (by_phone || status == 481) && !self.may_change(&key, transaction, phone, response, by_phone) {
             return;
         }
         if response.method() == Method::Bye {
@@ -149,20 +156,36 @@ impl Observer {
             return;
         }
         let (is_invite, max_call) = (response.method() == Method::Invite, self.max_call);
-        if is_invite
-            && status < 300
+        let offer = if status >= 200 { self.offers.remove(&transaction) } else { None };
+        // An UPDATE without a session timer may belong to a call that still rings.
+        let is_new = status < 300
             && !self.calls.contains_key(&key)
-            && let Some((user, direction)) = self.participant(transaction, response, phone, by_phone)
-        {
-            let mut call = Call::new(user, Phone::of(phone), direction, other.clone(), now);
-            call.invite = Some(transaction);
-            self.add(key.clone(), call);
+            && (is_invite || offer.is_some() && response.header(Name::SessionExpires).is_some());
+        if is_new {
+            let known = self.participant(transaction, response, phone, by_phone);
+            let is_unverified = known.is_none();
+            let own = if by_phone { response.to() } else { response.from() };
+            let named = || Some((PresentityKey::of(own.ok().filter(|_| offer.is_some())?.uri)?, None));
+            if let Some((user, direction)) = known.or_else(named) {
+                let mut call = Call::new(user, Phone::of(phone), direction, other.clone(), now);
+                (call.invite, call.is_unverified) = (Some(transaction), is_unverified);
+                self.add(key.clone(), call);
+            }
         }
         match status {
+            // The other side does not have the dialog (RFC 3261 section 12.2.1.2).
+            481 if !is_invite || offer.is_some() => {
+                let user = self.phones.user_within(phone, response, !by_phone);
+                let is_early = self.calls.get(&key).is_some_and(Call::rings_now);
+                // An INFO or OPTIONS ends only a known call, because it may belong to another dialog.
+                if !is_early {
+                    self.end(key, other, user.filter(|_| offer.is_some()), phone, now);
+                }
+            }
             200..300 => {
-                let holds = self.offers.remove(&key);
+                let holds = offer.flatten();
                 self.change(&key, now, |call| {
-                    match is_invite {
+                    match is_invite || is_new {
                         true => call.answered(other, response, max_call, now),
                         // An UPDATE refreshes the session, and says nothing of the INVITE that may still ring.
                         false => call.refresh(response, max_call, now),
@@ -214,7 +237,7 @@ impl Observer {
     pub fn failed(&mut self, key: Key, wait: Duration, now: Instant) {
         match self.sent.remove(&key) {
             Some(call) => self.change(&call, now, |call| call.failed(wait, now)),
-            None => self.phones.failed(key, now),
+            None => self.phones.failed(key, wait, now),
         }
     }
 
@@ -249,7 +272,7 @@ impl Observer {
 
     fn hang_up(&mut self, transaction: Key, bye: &Message, phone: &Flow, by_phone: bool, now: Instant) {
         let Some((key, other)) = CallKey::of(bye, by_phone) else { return };
-        if by_phone && !self.may_change(&key, transaction, phone, bye) {
+        if by_phone && !self.may_change(&key, transaction, phone, bye, true) {
             return;
         }
         let user = self.phones.user_within(phone, bye, by_phone);
@@ -279,11 +302,17 @@ impl Observer {
             // A caller ends the surplus dialogs of a forked call (RFC 3261 section 13.2.2.4).
             (Some(call), _) if call.is_with_another(&other) => return,
             (Some(_), _) => {}
-            (None, Some(user)) => self.add(key.clone(), Call::new(user, Phone::of(phone), None, other, now)),
+            (None, Some(user)) => {
+                self.add(key.clone(), Call::new(user, Phone::of(phone), None, other.clone(), now))
+            }
             (None, None) => return,
         }
         let max_call = self.max_call;
-        self.change(&key, now, |call| call.end(max_call, now));
+        self.change(&key, now, |call| {
+            if !call.end_fork(&other, now) {
+                call.end(max_call, now);
+            }
+        });
     }
 
     /// The phone shall stop ringing. It confirms that at once, unless it is gone. Other phones may have calls with the same Call-ID.
@@ -311,8 +340,15 @@ impl Observer {
     }
 
     /// Returns whether this phone takes part in the call. Colleagues know the Call-ID and tags of a ringing call.
-    fn may_change(&self, key: &CallKey, transaction: Key, phone: &Flow, message: &Message) -> bool {
-        let from_phone = message.is_request();
+    fn may_change(
+        &self,
+        key: &CallKey,
+        transaction: Key,
+        phone: &Flow,
+        message: &Message,
+        by_phone: bool,
+    ) -> bool {
+        let from_phone = message.is_request() == by_phone;
         self.calls.get(key).is_none_or(|call| {
             call.phone == Phone::of(phone)
                 || self.phones.invited_user(transaction).as_ref() == Some(&call.user)
@@ -331,7 +367,7 @@ impl Observer {
         if let Some(user) = self.phones.invited_user(invite) {
             return Some((user, Some(if by_phone { Direction::Recipient } else { Direction::Initiator })));
         }
-        // An INVITE within a call that another dispatcher has observed.
+        // A request within a call that another dispatcher has observed.
         let is_accepted = response.status().is_some_and(|status| status >= 200);
         let user = if is_accepted { self.phones.user_within(phone, response, !by_phone) } else { None };
         user.map(|user| (user, None))
@@ -354,7 +390,7 @@ impl Observer {
             let report = Key(u128::from(self.next_report));
             self.next_report = self.next_report.wrapping_add(1);
             self.sent.insert(report, key.clone());
-            let change = call.report(key, report, self.max_call, now);
+            let change = call.report(key, report, now);
             self.reports.push_back(Report { key: report, user: call.user.clone(), change });
         }
         let due = call.next_timeout().max(now);
@@ -372,11 +408,9 @@ impl Observer {
     }
 
     fn report_bindings(&mut self, now: Instant) {
-        while let Some((binding, user, change)) = self.phones.poll_change(now) {
-            let key = Key(u128::from(self.next_report));
+        while let Some(report) = self.phones.poll_report(Key(u128::from(self.next_report)), now) {
             self.next_report = self.next_report.wrapping_add(1);
-            self.phones.reported(key, binding);
-            self.reports.push_back(Report { key, user, change });
+            self.reports.push_back(report);
         }
     }
 }

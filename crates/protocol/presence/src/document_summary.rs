@@ -65,9 +65,12 @@ impl<'d> Statement<'d> {
     pub fn of(document: &'d Document) -> Statement<'d> {
         let basic = document.tuples().filter_map(basic).reduce(Basic::or);
         let elements = document.persons().flat_map(|person| person.extensions());
-        let activities: Vec<_> = elements.filter(|node| node.is(Namespace::Rpid, "activities")).collect();
+        let mut activities: Vec<_> = elements.filter(|node| node.is(Namespace::Rpid, "activities")).collect();
 
-        let of_rpid = of_activities(&activities, basic.unwrap_or(Basic::Open));
+        let mut of_rpid = of_activities(&activities, basic.unwrap_or(Basic::Open));
+        if is_note_more_exact(document, of_rpid, basic) {
+            (activities, of_rpid) = (Vec::new(), None);
+        }
         // Linphone writes do not disturb so. Other clients mean what they write.
         let is_do_not_disturb = of_rpid == Some(Status::Away)
             && basic == Some(Basic::Closed)
@@ -93,6 +96,22 @@ pub(crate) fn chosen(document: &Document) -> Option<Status> {
         let own = document.tuples().find(|tuple| tuple.id().as_deref() == Some(Status::TUPLE))?;
         Some(if own.basic()? == Basic::Open { Status::Available } else { Status::Unreachable })
     })
+}
+
+/// Returns the ids of the tuples, one per line.
+pub fn tuple_ids(document: &[u8]) -> String {
+    let Ok(document) = Document::parse(document, &DocumentLimits::COMPOSED) else { return String::new() };
+    document.tuples().filter_map(Tuple::id).collect::<Vec<_>>().join("\n")
+}
+
+/// Asterisk has no activities for a phone that rings or is not registered. It writes the nearest one, and the state as a note.
+fn is_note_more_exact(document: &Document, of_rpid: Option<Status>, basic: Option<Basic>) -> bool {
+    let exact = match (of_rpid, basic) {
+        (Some(Status::OnThePhone | Status::Occupied), _) => "Ringing",
+        (Some(Status::Away), Some(Basic::Closed)) => "Unavailable",
+        _ => return false,
+    };
+    document.notes().any(|note| note.text == exact) && by_name(document).is_none()
 }
 
 /// Returns the status that a composed document contains by name.

@@ -53,6 +53,9 @@ pub struct Publish {
     pub source: String,
     pub request: Request,
     pub lifetime: Lifetime,
+    /// How long the publication outlasts its lifetime, for a publisher that refreshes late and cannot recover from a 412. Such a
+    /// publisher may also refresh a publication whose removal is delayed.
+    pub grace: Lifetime,
     pub id: RequestId,
     pub client: Option<Client>,
 }
@@ -97,7 +100,8 @@ impl Publications {
         now: Timestamp,
     ) -> Result<Accepted, TagUnmatched> {
         let mut forgotten = Vec::new();
-        let Publish { event, source, request, lifetime, id, client } = publish;
+        let Publish { event, source, request, lifetime, grace, id, client } = publish;
+        let live_at = if grace == Lifetime::ZERO { now } else { Timestamp(0) };
         let (document, documented_at, made_by, change) = match request {
             // A publication with a lifetime of 0 is accepted and never stored (RFC 3903 section 6 step 6).
             Request::Initial { .. } if lifetime == Lifetime::ZERO => {
@@ -108,22 +112,22 @@ impl Publications {
                 (document, at, id, Change::Document)
             }
             Request::Refresh { tag } => {
-                let old = self.take(&tag, &event, now)?;
+                let old = self.take(&tag, &event, live_at)?;
                 (old.document, old.documented_at, old.made_by.superseded(), Change::Refreshed)
             }
             Request::Modify { tag, document } => {
-                let old = self.take(&tag, &event, now)?;
+                let old = self.take(&tag, &event, live_at)?;
                 forgotten = self.drop_duplicates(&old);
                 (document, at, old.made_by.superseded(), Change::Document)
             }
             Request::Remove { tag } => {
-                let old = self.take(&tag, &event, now)?;
+                let old = self.take(&tag, &event, live_at)?;
                 forgotten = self.drop_duplicates(&old);
                 forgotten.extend([old.made_by.superseded(), old.changed_by.superseded(), id]);
                 return Ok(Accepted { change: Change::Document, forgotten });
             }
         };
-        let expires_at = now + lifetime;
+        let expires_at = now + lifetime + grace;
         let publication = Publication {
             event,
             source,
@@ -142,6 +146,12 @@ impl Publications {
     /// Removes and returns the publications that have expired.
     pub fn expire(&mut self, now: Timestamp) -> Vec<(EntityTag, Publication)> {
         self.by_tag.extract_if(.., |(_, publication)| publication.expires_at <= now).collect()
+    }
+
+    /// Removes and returns the publications from one address.
+    pub fn remove_of(&mut self, source: &str) -> Vec<Publication> {
+        let removed = self.by_tag.extract_if(.., |(_, publication)| publication.source == source);
+        removed.map(|(_, publication)| publication).collect()
     }
 
     /// Returns the publication that this request has already created or changed.
@@ -265,7 +275,15 @@ mod tests {
 
     fn publish(request: Request, repeat: u8) -> Publish {
         let (event, source) = ("presence".into(), "192.0.2.7:5060".into());
-        Publish { event, source, request, lifetime: Lifetime(60), id: id(repeat), client: None }
+        Publish {
+            event,
+            source,
+            request,
+            lifetime: Lifetime(60),
+            grace: Lifetime::ZERO,
+            id: id(repeat),
+            client: None,
+        }
     }
 
     fn id(key: u8) -> RequestId {
@@ -361,6 +379,17 @@ mod tests {
         assert_eq!(refused, Err(TagUnmatched("first".into())));
         assert_eq!(publications.expire(Timestamp(60_000)).len(), 1);
         assert!(publications.is_empty());
+    }
+
+    #[test]
+    fn a_publisher_with_a_grace_may_refresh_what_is_still_shown() {
+        let mut publications = published();
+
+        let late = Publish { grace: Lifetime(10), ..publish(Request::Refresh { tag: "first".into() }, 2) };
+        publications.apply(late, "second".into(), Position(2), Timestamp(90_000)).unwrap();
+
+        let publication = publications.get(&"second".into()).unwrap();
+        assert_eq!((publication.lifetime, publication.expires_at), (Lifetime(60), Timestamp(160_000)));
     }
 
     #[test]

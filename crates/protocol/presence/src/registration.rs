@@ -8,6 +8,9 @@ use sip::uri::are_equivalent;
 use crate::repeat::RequestId;
 use crate::time::{Lifetime, Timestamp};
 
+/// The header with which a dispatcher reports that the phone has asked the upstream to remove a binding, whatever Call-ID made it.
+pub const LOG_OUT: &str = "Vedette-Log-Out";
+
 /// The bindings of one address-of-record, oldest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Bindings {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use placement::PresentityKey;
-use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_source_name};
+use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_listed_name, is_source_name};
 use proto::v1;
 
 use crate::error::ApiError;
@@ -34,8 +34,9 @@ pub fn with_plus(text: &str) -> Cow<'_, str> {
     }
 }
 
+/// Checks the name of a source that is to be removed, which may be that of a phone's publications.
 pub fn check_source(source: &str) -> Result<(), ApiError> {
-    if !is_source_name(source) {
+    if !is_listed_name(source) {
         let hint = format!("use a name of 1 to {MAX_SOURCE} bytes such as portal or calendar");
         return Err(ApiError::bad_request("the name of the source is invalid", hint));
     }
@@ -52,6 +53,10 @@ pub fn lifetime(expires: u64) -> Result<u32, ApiError> {
 }
 
 pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {
+    if is_listed_name(&request.source) && !is_source_name(&request.source) {
+        let hint = "names that begin with \"phone \" are those of phones; use one such as portal or calendar";
+        return Err(ApiError::bad_request("the name of the source is invalid", hint));
+    }
     check_note(&request.note)?;
     lifetime(request.expires.into())?;
     let is_empty = request.status.is_empty() && request.contacts.is_empty();

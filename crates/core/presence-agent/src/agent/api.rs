@@ -8,6 +8,7 @@ use presence::format::pidf::Basic;
 use presence::package::{self, Package};
 use presence::policy::Handling;
 use presence::position::Position;
+use presence::status::PHONE;
 use presence::time::Timestamp;
 use proto::v1::command::Kind;
 use proto::v1::{self, SubscriptionState};
@@ -251,7 +252,7 @@ impl Agent {
             documented_at: source.documented_at,
         });
         let phones = presentity.publications.iter().map(|(_, published)| LiveSource {
-            source: format!("phone {}", published.source),
+            source: [PHONE, &published.source].concat(),
             event: published.event.clone(),
             document: published.document.clone(),
             seconds_left: left(published.expires_at),

@@ -3,17 +3,22 @@
 
 use bytes::Bytes;
 use placement::PresentityKey;
+use presence::format::DocumentLimits;
+use presence::format::dialog_info::DialogInfo;
 use presence::package;
+use presence::registration::LOG_OUT;
+use presence::status::MAX_EXPIRES;
 use proto::v1;
 use sip::{Checked, Message, Method, OwnRequests};
 
 use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent};
 use crate::agent::{Agent, Now};
 use crate::auth::AuthorisationRequest;
-use crate::config::Config;
+use crate::config::{Config, Expires};
 use crate::requests::common::presentity;
 use crate::requests::register::{RegisterAction, RegisterRequest};
 use crate::requests::responses::Refusal;
+use crate::shard::Shard;
 
 /// The state of a call at one phone.
 #[derive(Debug)]
@@ -26,6 +31,9 @@ pub(crate) struct ObservedCall {
     expires: u32,
 }
 
+/// The upstream has granted the lifetime of a reported binding. An app that is woken by push (RFC 8599) may get months.
+const REPORTED: Expires = Expires { min: 0, default: 3_600, max: MAX_EXPIRES };
+
 impl ObservedCall {
     fn parse(request: &Message, config: &Config) -> Result<ObservedCall, Refusal> {
         let (body, expires) =
@@ -36,6 +44,17 @@ impl ObservedCall {
             document: if expires == 0 { Bytes::new() } else { body },
             expires,
         })
+    }
+
+    /// A dispatcher that does not know the phone sends a partial document, which only prolongs a stored call. Returns whether there
+    /// is a state to store.
+    fn complete(&mut self, shard: &Shard) -> bool {
+        if !DialogInfo::parse(&self.document, &DocumentLimits::default()).is_ok_and(|info| info.is_partial())
+        {
+            return true;
+        }
+        let stored = shard.presentity(&self.presentity).and_then(|state| state.sources.get(&self.source));
+        stored.map(|stored| self.document = stored.document.clone()).is_some()
     }
 
     pub fn command(&self, repeat_key: Bytes) -> v1::SetSource {
@@ -88,7 +107,13 @@ impl Agent {
         }
         let account = main.to_string();
         intent.set_presentity(&client, main, &self.keys.tags);
-        let is_outdated = matches!(&intent, Intent::Register(register) if self.is_registered_anew(register, client.request.call_id()));
+        let is_outdated = match &mut intent {
+            Intent::Register(register) if client.request.extension(LOG_OUT).is_none() => {
+                self.is_registered_anew(register, client.request.call_id())
+            }
+            Intent::Observe(call) => !call.complete(&self.shard),
+            _ => false,
+        };
         let checked = if is_outdated {
             Err(Refusal::UnknownTransaction)
         } else {
@@ -108,7 +133,7 @@ impl Agent {
             return Err(Refusal::Unavailable);
         }
         if request.method() == Method::Register {
-            let mut register = RegisterRequest::parse(request, checked, &self.config)?;
+            let mut register = RegisterRequest::with_lifetimes(request, checked, &self.config, REPORTED)?;
             return match register.flaw.take() {
                 Some(flaw) => Err(flaw),
 
@@ -120,7 +145,7 @@ impl Agent {
         Ok(Intent::Observe(Box::new(call)))
     }
 
-    /// Returns whether a dispatcher removes a binding that the phone has registered again, in another sequence of requests,
+    /// Returns whether a dispatcher removes an expired binding that the phone has registered again, in another sequence of requests,
     /// through another connection or dispatcher.
     fn is_registered_anew(&self, register: &RegisterRequest, call_id: &str) -> bool {
         let RegisterAction::Bind(removed) = &register.action else { return false };

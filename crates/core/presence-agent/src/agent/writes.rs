@@ -6,7 +6,7 @@ use placement::PresentityKey;
 use presence::compositor::Origin;
 use presence::format::message_summary::MessageSummary;
 use presence::package;
-use presence::status::Status;
+use presence::status::{PHONE, Status};
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -90,6 +90,9 @@ impl Agent {
         if mailbox.is_some() && !self.shard.level().has(Capability::Packages) {
             // Managers of level 1 would take it for a status.
             return self.reply(ticket, ApiReply::NeedsLevel(Capability::Packages));
+        }
+        if change.source.starts_with(PHONE) && !self.shard.level().has(Capability::RemovablePublications) {
+            return self.reply(ticket, ApiReply::NeedsLevel(Capability::RemovablePublications));
         }
         let ends_choice = Origin::of_source(&change.source) == Origin::Person
             && change.state.as_ref().is_some_and(|state| state.status == Some(Status::Available));

@@ -71,7 +71,9 @@ impl Documents {
         let own_view = package.view(self.relation(watcher, key), now);
         let (view, presentity, part) = match sight {
             Sight::Everything => (own_view, presentity, None),
-            Sight::Part(part) if part.shows_location() => (View::Presentity(now), presentity, Some(part)),
+            Sight::Part(part) if part.shows_location() && package.name == package::PRESENCE => {
+                (View::Presentity(now), presentity, Some(part))
+            }
             Sight::Part(part) => (own_view, presentity, Some(part)),
             Sight::Nothing => (own_view, None, None),
         };
@@ -186,7 +188,9 @@ fn contributions<'a>(presentity: &'a Presentity, scopes: &'a [String]) -> Vec<(&
     let sources = presentity.sources.iter().map(|(name, source)| {
         let event = if source.event.is_empty() { package::PRESENCE } else { &source.event };
         let (newest, document) = (source.documented_at.0, &*source.document);
-        let origin = if event == package::PRESENCE { Origin::of_source(name) } else { Origin::Observed };
+        let origin = Origin::of_source(name);
+        let origin =
+            if event == package::PRESENCE || origin == Origin::Pbx { origin } else { Origin::Observed };
         (event, Contribution { scope: name, newest, document, origin })
     });
     let permanent = presentity.documents.get(Fact::PermanentStatus).map(|stored| {

@@ -217,7 +217,11 @@ impl Gate<'_> {
         let state = self.shard.presentity_of(presentity);
         match rules::sight(permit.as_ref()) {
             _ if watcher == presentity => self.show(Reader::Operator, presentity, package),
-            Sight::Part(part) if part.shows_location() && self.may_ask(watcher, presentity, package) => {
+            Sight::Part(part)
+                if part.shows_location()
+                    && package.name == package::PRESENCE
+                    && self.may_ask(watcher, presentity, package) =>
+            {
                 self.caches.documents.composed(presentity, package, View::Watcher, Some(part), state)
             }
             _ => self.show(Reader::User(watcher), presentity, package),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use presence::compositor::Composed;
+use presence::package;
 use proto::v1::SubscriptionState;
 
 use crate::auth::{Authorisation, Decision};
@@ -48,11 +49,15 @@ pub(super) fn document(
     presentity: &str,
 ) -> Arc<Composed> {
     let package = dialog.package();
-    let shown = cx.gate.show_with(dialog.watcher(), addresses, presentity, package);
+    let mut shown = cx.gate.show_with(dialog.watcher(), addresses, presentity, package);
+    let address = other_address(dialog);
+    if let Some(address) = &address {
+        shown = renamed(dialog, shown, address);
+    }
     if let Some(selector) = dialog.selector() {
         return cx.gate.narrow(presentity, selector, &shown).map_or(shown, hashed);
     }
-    in_form_of(dialog, presentity, shown)
+    in_form_of(dialog, address.as_ref().map_or(presentity, PresentityKey::as_str), shown)
 }
 
 /// Does the same for the document that a peer has sent.
@@ -70,6 +75,23 @@ fn in_form_of(dialog: &Dialog, presentity: &str, shown: Arc<Composed>) -> Arc<Co
         Some(rendered) => hashed(Composed { basic: shown.basic, ..rendered }),
         None => shown,
     }
+}
+
+/// Returns the document for a watcher who knows the presentity by this other address.
+pub(super) fn renamed(dialog: &Dialog, shown: Arc<Composed>, address: &PresentityKey) -> Arc<Composed> {
+    dialog.package().renamed(&shown, &address.uri()).map_or(shown, hashed)
+}
+
+/// Returns the address in To of a subscription to one presentity, unless it is the main address.
+fn other_address(dialog: &Dialog) -> Option<PresentityKey> {
+    if dialog.is_list() || dialog.local_party().strip_prefix("sip:") == Some(dialog.presentity()) {
+        return None;
+    }
+    let address = match dialog.event() {
+        package::DIALOG => PresentityKey::of(dialog.local_party())?,
+        _ => dialog.address(),
+    };
+    (address.as_str() != dialog.presentity()).then_some(address)
 }
 
 /// Sets the hash, which is the entity-tag of the document.

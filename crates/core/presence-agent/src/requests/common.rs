@@ -1,5 +1,7 @@
 //! Checks that all methods share.
 
+use std::net::Ipv4Addr;
+
 use placement::PresentityKey;
 use sip::{Checked, FlowToken, Message, Name, Scheme, Transport, Uri, Via};
 
@@ -11,6 +13,26 @@ pub(crate) fn presentity(uri: &str, config: &Config) -> Result<PresentityKey, Re
     let example = config.domains.first().map_or("", String::as_str);
     let key = PresentityKey::read(uri).map_err(|bad| Refusal::BadAddress(bad.in_domain(example)))?;
     config.serves(key.domain()).then_some(key).ok_or(Refusal::UnknownPresentity)
+}
+
+/// Returns the presentity of a SUBSCRIBE or PUBLISH with this URI. Keys of phones often name the server's address as their domain,
+/// which then stands for the only served domain. The server may not know the address by which a phone reaches it.
+pub fn resource(uri: &str, domains: &[String]) -> Option<PresentityKey> {
+    let key = PresentityKey::of(uri)?;
+    let is_address = |host: &str| host.starts_with('[') || host.parse::<Ipv4Addr>().is_ok();
+    match domains {
+        [only] if key.domain() != only && is_address(key.domain()) => {
+            PresentityKey::of(&format!("{}{only}", key.uri().strip_suffix(key.domain())?))
+        }
+        _ => Some(key),
+    }
+}
+
+/// As [`presentity`], for the URI of a SUBSCRIBE or PUBLISH; see [`resource`].
+pub(crate) fn served_resource(uri: &str, config: &Config) -> Result<PresentityKey, Refusal> {
+    presentity(uri, config).or_else(|refusal| {
+        resource(uri, &config.domains).filter(|key| config.serves(key.domain())).ok_or(refusal)
+    })
 }
 
 /// Returns the user in From. A telephone number is a user of the domain in To.
@@ -109,6 +131,19 @@ mod tests {
         assert_eq!(sender("tel:+49-30-123").as_deref(), Some("+4930123@lab.test"));
         assert_eq!(sender("sip:j\u{f6}rg@other.test").as_deref(), Some("j%C3%B6rg@other.test"));
         assert_eq!(sender("sip:lab.test"), None);
+    }
+
+    #[test]
+    fn an_ip_address_stands_for_the_only_served_domain() {
+        let (one, two) = (["lab.test".to_owned()], ["lab.test".to_owned(), "other.test".to_owned()]);
+        for (uri, domains, key) in [
+            ("sip:102@192.0.2.1:5060;transport=udp", &one[..], "102@lab.test"),
+            ("sip:102@[2001:db8::1]", &one, "102@lab.test"),
+            ("sip:102@elsewhere.test", &one, "102@elsewhere.test"),
+            ("sip:102@192.0.2.1", &two, "102@192.0.2.1"),
+        ] {
+            assert_eq!(resource(uri, domains).unwrap().as_str(), key);
+        }
     }
 
     #[test]

@@ -40,6 +40,16 @@ impl RegisterRequest {
         checked: &Checked<'_>,
         config: &Config,
     ) -> Result<RegisterRequest, Refusal> {
+        RegisterRequest::with_lifetimes(request, checked, config, config.settings.register)
+    }
+
+    /// As [`Self::parse`], with other lifetimes than the configured ones.
+    pub fn with_lifetimes(
+        request: &Message,
+        checked: &Checked<'_>,
+        config: &Config,
+        lifetimes: Expires,
+    ) -> Result<RegisterRequest, Refusal> {
         extensions(request, SUPPORTED)?;
         let aor = PresentityKey::of(checked.to.uri).ok_or(Refusal::UnknownPresentity)?;
         // If neither the sender nor the address-of-record is in a domain served here, there is no realm for a
@@ -48,7 +58,7 @@ impl RegisterRequest {
             return Err(Refusal::UnknownPresentity);
         }
         let gruu = request.values(Name::Supported).any(|option| option.eq_ignore_ascii_case(b"gruu"));
-        let (action, flaw) = match action(request, checked, config) {
+        let (action, flaw) = match action(request, checked, lifetimes) {
             _ if !config.serves(aor.domain()) => (RegisterAction::Query, Some(Refusal::UnknownPresentity)),
             Ok(action) => (action, None),
             Err(flaw) => (RegisterAction::Query, Some(flaw)),
@@ -105,7 +115,7 @@ const LONGEST_CONTACT: (usize, usize) = (1024, 32);
 const LONGEST_ROUTE: usize = 512;
 
 /// Returns the action that the contacts request (RFC 3261 section 10.3 steps 6 and 7).
-fn action(request: &Message, checked: &Checked<'_>, config: &Config) -> Result<RegisterAction, Refusal> {
+fn action(request: &Message, checked: &Checked<'_>, lifetimes: Expires) -> Result<RegisterAction, Refusal> {
     let expires = request.expires().map_err(Refusal::Fault)?;
     match &checked.contacts {
         Contacts::Star if expires == Some(0) => Ok(RegisterAction::RemoveAll),
@@ -113,7 +123,7 @@ fn action(request: &Message, checked: &Checked<'_>, config: &Config) -> Result<R
         Contacts::List(contacts) if contacts.is_empty() => Ok(RegisterAction::Query),
         Contacts::List(contacts) if contacts.len() > MAX_CONTACTS => Err(Refusal::bad("Too Many Contacts")),
         Contacts::List(contacts) => {
-            let bindings = contacts.iter().map(|contact| binding(contact, expires, config.settings.register));
+            let bindings = contacts.iter().map(|contact| binding(contact, expires, lifetimes));
             Ok(RegisterAction::Bind(bindings.collect::<Result<_, _>>()?))
         }
     }

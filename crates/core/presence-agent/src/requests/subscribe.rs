@@ -17,7 +17,7 @@ use crate::features::calls::feature_keys;
 use crate::notifier::notify::Condition;
 use crate::notifier::pacing::Rates;
 use crate::requests::common::{
-    at_most, extensions, lifetime, own_contact, phone_via, presentity, route_uri, route_user,
+    at_most, extensions, lifetime, own_contact, phone_via, resource, route_uri, route_user, served_resource,
 };
 use crate::requests::dialog_tags::DialogTags;
 use crate::requests::list_body::{self, BODY_LISTS};
@@ -122,12 +122,8 @@ impl SubscribeRequest {
             // A refresh asks billing for the present owner of the address.
             (Some(_), Some(known)) if request.expires().ok() != Some(Some(0)) => known.address(),
             (Some(_), Some(known)) => PresentityKey::restored(known.presentity()),
-            (Some(_), None) => PresentityKey::of(to.uri).ok_or(Refusal::UnknownDialog)?,
-            (None, _) => presentity(request.request_uri(), config).or_else(|unknown| {
-                PresentityKey::of(request.request_uri())
-                    .filter(|key| config.peer_of(key.domain()).is_some())
-                    .ok_or(unknown)
-            })?,
+            (Some(_), None) => resource(to.uri, &config.domains).ok_or(Refusal::UnknownDialog)?,
+            (None, _) => watched(request.request_uri(), config)?,
         };
         let expires = lifetime(request.expires().map_err(Refusal::Fault)?, config.settings.subscribe)?;
         let accept = match known.filter(|_| request.header(Name::Accept).is_none()) {
@@ -326,6 +322,14 @@ pub(crate) fn flow(request: &Message, key: &Secret) -> Result<Option<FlowToken>,
     match FlowToken::open(token, key) {
         None if FlowToken::read(token).is_some() => Err(Refusal::UnknownSecret),
         flow => Ok(flow),
+    }
+}
+
+/// Returns the presentity of a first SUBSCRIBE, which may be a user of a peer.
+fn watched(uri: &str, config: &Config) -> Result<PresentityKey, Refusal> {
+    match PresentityKey::of(uri) {
+        Some(key) if config.serves(key.domain()) || config.peer_of(key.domain()).is_some() => Ok(key),
+        _ => served_resource(uri, config),
     }
 }
 

@@ -345,7 +345,8 @@ impl Dialog {
         self.routes.lines()
     }
 
-    fn local_party(&self) -> &str {
+    /// Returns the URI in To of the SUBSCRIBE.
+    pub fn local_party(&self) -> &str {
         self.at(self.ends.remote_target, FROM, self.ends.local_party)
     }
 

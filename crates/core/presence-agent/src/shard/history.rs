@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use presence::position::Position;
+use presence::status::PHONE;
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
 
@@ -192,7 +193,7 @@ impl SourceEventKind {
 
 /// Names a phone by the address that it published from.
 pub(super) fn phone(address: &str) -> Box<str> {
-    ["phone ", address].concat().into()
+    [PHONE, address].concat().into()
 }
 
 /// Conversion for snapshots.

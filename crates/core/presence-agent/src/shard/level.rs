@@ -45,6 +45,10 @@ pub enum Capability {
     CallRulesOnKeys,
     /// The states at a PBX are sources, which only a leader that knows them removes.
     PbxSources,
+    /// The publication of a PBX outlasts its lifetime by some seconds.
+    PublicationGrace,
+    /// A program can remove the publications of a phone or a PBX.
+    RemovablePublications,
 }
 
 impl Level {
@@ -79,8 +83,16 @@ impl Capability {
         match self {
             RequestBranches | LeaderTerms | Rebalancing | NameMigration | StoredDocuments | Packages
             | DialogValues | PhoneRoutes => Level::SECOND,
-            Deadlines | DocumentRepeats | DocumentParts | NamedLists | Watches | AddressOwners
-            | CallRulesOnKeys | PbxSources => Level::THIRD,
+            Deadlines
+            | DocumentRepeats
+            | DocumentParts
+            | NamedLists
+            | Watches
+            | AddressOwners
+            | CallRulesOnKeys
+            | PbxSources
+            | PublicationGrace
+            | RemovablePublications => Level::THIRD,
         }
     }
 }

@@ -53,6 +53,7 @@ use presence::position::Position;
 use presence::publication::TagUnmatched;
 use presence::registration::RegisterRefused;
 use presence::repeat::{RepeatKey, RequestId};
+use presence::status::PHONE;
 use presence::time::{Lifetime, Timestamp};
 use presentity::{Changed, Expired};
 pub use presentity::{Presentity, Source};
@@ -409,8 +410,13 @@ impl Shard {
         if is_call && ends {
             self.add_tombstone(slot, call, EntityTag::default(), moment);
         }
+        let may_remove_publications = ends && self.level.has(Capability::RemovablePublications);
         self.change(key, slot, EntityTag::default(), moment, |presentity| {
-            Ok((Outcome::Done, presentity.set_source(source, moment)?))
+            let changed = match source.source.strip_prefix(PHONE).filter(|_| may_remove_publications) {
+                Some(address) => presentity.remove_publications(address, &source, moment),
+                None => presentity.set_source(source, moment)?,
+            };
+            Ok((Outcome::Done, changed))
         })
     }
 

@@ -174,6 +174,26 @@ impl Presentity {
         Ok(Changed { visibly, forgotten, full: None, recorded })
     }
 
+    /// Removes the publications from an address. The next refresh of their publisher is answered 412.
+    pub(super) fn remove_publications(
+        &mut self,
+        address: &str,
+        removal: &v1::SetSource,
+        moment: Moment,
+    ) -> Changed {
+        let mut changed = Changed::default();
+        changed.forgotten.push(RequestId::asked(&removal.repeat_key, moment.now));
+        let removed = self.publications.remove_of(address);
+        for publication in &removed {
+            changed.visibly = self.changed(&publication.event, true, moment);
+            changed.forgotten.extend([publication.made_by.superseded(), publication.changed_by.superseded()]);
+        }
+        if removed.iter().any(|publication| is_recorded(&publication.event)) {
+            changed.recorded = self.history.note(removal.keep, Some(SourceEvent::of_source(removal)), moment);
+        }
+        changed
+    }
+
     pub(super) fn register(
         &mut self,
         register: v1::Register,
@@ -380,7 +400,8 @@ pub(super) fn own(document: &Bytes) -> Bytes {
 }
 
 fn publish_request(publish: v1::Publish, moment: Moment) -> Publish {
-    let v1::Publish { repeat_key, event, source, if_match, document, expires, call, cseq, .. } = publish;
+    let v1::Publish { repeat_key, event, source, if_match, document, expires, call, cseq, grace, .. } =
+        publish;
     let document = own(&document);
     let tag = EntityTag::from(if_match.as_str());
     let request = match (if_match.is_empty(), expires, document.is_empty()) {
@@ -394,6 +415,7 @@ fn publish_request(publish: v1::Publish, moment: Moment) -> Publish {
         source,
         request,
         lifetime: Lifetime(expires),
+        grace: Lifetime(grace),
         id: RequestId::asked(&repeat_key, moment.now),
         client: (call != 0).then_some(Client { call, cseq }),
     }

@@ -622,7 +622,13 @@ pub(crate) fn document(
         length if length > max_bytes => Bytes::new(),
         _ => package
             .check_body(&body, charset(content_type))
-            .map_or(Bytes::new(), |checked| Bytes::copy_from_slice(&checked.document)),
+            .and_then(|checked| match package.name {
+                presence::package::DIALOG => {
+                    presence::format::dialog_info::merge(previous, &checked.document)
+                }
+                _ => Ok(Bytes::copy_from_slice(&checked.document)),
+            })
+            .unwrap_or_default(),
     }
 }
 

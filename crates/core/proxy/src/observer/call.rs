@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use placement::PresentityKey;
-use presence::format::dialog_info::{self, Dialog, Direction, Identifiers};
+use presence::format::dialog_info::{self, Dialog, Direction, Identifiers, Remote};
 use presence::status::DialogState;
 use sip::{Instant, Message, Name};
 
@@ -27,22 +27,24 @@ pub struct Call {
     pub invite: Option<Key>,
     /// The timer of the observer.
     pub due: Instant,
+    /// Only a message names the user, so reports may prolong a call that managers have, and may not begin one.
+    pub is_unverified: bool,
     /// `None` if the call began at another dispatcher.
     direction: Option<Direction>,
     other: OtherParty,
+    /// The tags of the early dialogs of a calling phone, and whether each is live.
+    forks: Vec<(String, bool)>,
     shown: Shown,
     /// What the managers have confirmed.
     confirmed: Option<Shown>,
     /// The report without a response.
     sent: Option<(Key, Shown)>,
-    /// When a ringing call is recorded for too short a time.
-    renew_at: Instant,
+    /// When the last report expires at the managers.
+    reported_until: Instant,
     /// When to report again.
     retry_at: Option<Instant>,
     /// When the call ends by itself, or its record if it has ended.
     ends_at: Instant,
-    /// The session was refreshed through this dispatcher, so a missing refresh means that the call has ended.
-    is_refreshed: bool,
     /// The phone was sent elsewhere and has not called again yet, or the caller has hung up.
     is_redirected: bool,
     /// When to give up an end that no manager records.
@@ -56,6 +58,8 @@ pub struct OtherParty {
     tag: Option<String>,
     /// Absent if it is too long.
     uri: Option<String>,
+    /// The display name; absent if it is too long.
+    name: Option<String>,
 }
 
 /// The state that lamps show.
@@ -73,8 +77,10 @@ pub(super) const ENDED: Duration = Duration::from_secs(32);
 const UNCONFIRMED: Duration = Duration::from_secs(40);
 /// The time for a phone to call again after a redirection, or to confirm a CANCEL.
 const REDIRECTED: Duration = Duration::from_secs(3);
-/// The longest address of the other party that is reported, in bytes.
+/// The longest address, name or tag of the other party that is kept, in bytes.
 const LONGEST_URI: usize = 256;
+/// The most early dialogs of a call that are told apart.
+const MAX_FORKS: usize = 16;
 
 impl CallKey {
     /// Returns a key before all those with this Call-ID.
@@ -92,7 +98,8 @@ impl CallKey {
         let (own, other) = if from_phone { (from, to) } else { (to, from) };
         let call = CallKey { call_id: message.call_id().to_owned(), tag: own.tag()?.to_owned() };
         let uri = (other.uri.len() <= LONGEST_URI).then(|| other.uri.to_owned());
-        Some((call, OtherParty { tag: other.tag().map(str::to_owned), uri }))
+        let name = message.text(if from_phone { Name::To } else { Name::From }).and_then(display_name);
+        Some((call, OtherParty { tag: other.tag().map(str::to_owned), uri, name }))
     }
 }
 
@@ -110,15 +117,16 @@ impl Call {
             phone,
             invite: None,
             due: now,
+            is_unverified: false,
             direction,
             other,
+            forks: Vec::new(),
             shown: Shown { state: DialogState::Early, is_held: false },
             confirmed: None,
             sent: None,
-            renew_at: now,
+            reported_until: now,
             retry_at: None,
             ends_at: now + RINGING,
-            is_refreshed: false,
             is_redirected: false,
             gives_up_at: now,
         }
@@ -131,6 +139,13 @@ impl Call {
     /// Handles a provisional response. One that arrives late changes nothing.
     pub fn rings(&mut self, other: OtherParty, now: Instant) {
         if self.rings_now() {
+            if let Some(tag) = other.tag.as_ref().filter(|tag| tag.len() <= LONGEST_URI)
+                && self.direction == Some(Direction::Initiator)
+                && self.forks.len() < MAX_FORKS
+                && self.forks.iter().all(|(known, _)| known != tag)
+            {
+                self.forks.push((tag.clone(), true));
+            }
             self.other.tag = other.tag.or(self.other.tag.take());
             (self.ends_at, self.is_redirected) = (now + RINGING, false);
         }
@@ -138,15 +153,16 @@ impl Call {
 
     /// Handles the 200 to an INVITE. Of several forks the first one counts.
     pub fn answered(&mut self, other: OtherParty, response: &Message, max_call: Duration, now: Instant) {
-        if !self.rings_now() {
-            return self.refresh(response, max_call, now);
+        if self.rings_now() {
+            self.other.tag = other.tag.or(self.other.tag.take());
+            (self.shown.state, self.is_redirected, self.forks) = (DialogState::Confirmed, false, Vec::new());
+        } else if self.is_with_another(&other) {
+            return;
         }
-        self.other.tag = other.tag.or(self.other.tag.take());
-        self.shown.state = DialogState::Confirmed;
-        self.ends_at = now + max_call;
+        self.refresh(response, max_call, now);
     }
 
-    /// Handles a session timer (RFC 4028) in the response to a request within the call.
+    /// Handles a session timer (RFC 4028) in the response to an INVITE or UPDATE.
     pub fn refresh(&mut self, response: &Message, max_call: Duration, now: Instant) {
         if self.shown.state != DialogState::Confirmed {
             return;
@@ -154,7 +170,6 @@ impl Call {
         let timer = response.text(Name::SessionExpires);
         let seconds = timer.and_then(|value| value.split(';').next()?.trim().parse::<u32>().ok());
         // Without the header the session has no end.
-        self.is_refreshed = seconds.is_some();
         self.ends_at = match seconds {
             Some(seconds) => now + Duration::from_secs(seconds.into()).min(max_call) + ENDED,
             None => now + max_call,
@@ -174,6 +189,16 @@ impl Call {
         }
     }
 
+    /// Ends one early dialog of a calling phone, whose INVITE goes on (RFC 3261 section 15). Returns whether `other` is one.
+    pub fn end_fork(&mut self, other: &OtherParty, now: Instant) -> bool {
+        let fork = self.forks.iter_mut().find(|(tag, _)| other.tag.as_ref() == Some(tag));
+        let Some((_, is_live)) = fork else { return false };
+        if std::mem::take(is_live) && self.forks.iter().all(|(_, is_live)| !is_live) {
+            self.redirected(now);
+        }
+        true
+    }
+
     pub fn end(&mut self, max_call: Duration, now: Instant) {
         if self.shown.state != DialogState::Terminated {
             self.shown = Shown { state: DialogState::Terminated, is_held: false };
@@ -189,8 +214,8 @@ impl Call {
 
     /// Ends a call whose time is over. Returns whether its record is no longer needed.
     ///
-    /// Without a session timer nothing is reported, because another dispatcher may have seen a later message. The managers
-    /// drop such a call at the same time.
+    /// Nothing is reported about a call without a refresh, because another dispatcher may have seen one. Otherwise the managers
+    /// drop the call at the same time.
     pub fn expire(&mut self, max_call: Duration, now: Instant) -> bool {
         if now < self.ends_at {
             return false;
@@ -201,7 +226,7 @@ impl Call {
                 self.ends_at = now + ENDED;
                 false
             }
-            _ if self.is_redirected || self.is_refreshed => {
+            _ if self.is_redirected => {
                 self.end(max_call, now);
                 false
             }
@@ -211,15 +236,23 @@ impl Call {
 
     pub fn needs_report(&self, now: Instant) -> bool {
         let is_known = self.confirmed == Some(self.shown);
-        // Managers drop a ringing call after this time.
-        let is_renewed = self.rings_now() && self.renew_at <= now && self.ends_at > now + RINGING / 2;
+        let is_renewed = match self.shown.state {
+            DialogState::Early => {
+                self.reported_until <= now + RINGING / 2 && self.ends_at > now + RINGING / 2
+            }
+            // A retransmitted response moves the end by less.
+            DialogState::Confirmed => {
+                self.ends_at > self.reported_until + ENDED || self.ends_at + ENDED < self.reported_until
+            }
+            DialogState::Terminated => false,
+        };
         self.sent.is_none() && self.retry_at.is_none_or(|at| at <= now) && (!is_known || is_renewed)
     }
 
     /// Returns the report with this key, which is now on its way.
-    pub fn report(&mut self, key: &CallKey, report: Key, max_call: Duration, now: Instant) -> Change {
+    pub fn report(&mut self, key: &CallKey, report: Key, now: Instant) -> Change {
         (self.sent, self.retry_at) = (Some((report, self.shown)), Some(now + UNCONFIRMED));
-        self.renew_at = now + RINGING / 2;
+        self.reported_until = if self.rings_now() { now + RINGING } else { self.ends_at.max(now) };
         let source =
             format!("call:{:016x}", placement::hash([&*key.call_id, &*key.tag].join("\n").as_bytes()));
         let identifiers = Identifiers {
@@ -234,11 +267,17 @@ impl Call {
             direction: self.direction,
             state,
             is_held,
-            remote: self.other.uri.as_deref().map(Into::into),
+            remote: Remote {
+                identity: self.other.uri.as_deref().map(Into::into),
+                name: self.other.name.as_deref().map(Into::into),
+                target: None,
+            },
         };
+        let write =
+            if self.is_unverified { dialog_info::partial_publication } else { dialog_info::publication };
         let document = (state != DialogState::Terminated)
-            .then(|| dialog_info::publication(&self.user.uri(), std::slice::from_ref(&dialog)));
-        Change::Call { source, document, expires: if self.rings_now() { RINGING } else { max_call } }
+            .then(|| write(&self.user.uri(), std::slice::from_ref(&dialog)));
+        Change::Call { source, document, expires: self.reported_until - now }
     }
 
     /// Handles the response of a manager that has recorded the report.
@@ -255,13 +294,16 @@ impl Call {
     }
 
     pub fn failed(&mut self, wait: Duration, now: Instant) {
-        (self.sent, self.retry_at) = (None, Some(now + wait));
+        // The report may have been stored, or may only have renewed the state.
+        (self.sent, self.confirmed, self.retry_at) = (None, None, Some(now + wait));
     }
 
     /// Returns the report that was not answered in time.
     pub fn take_unconfirmed(&mut self, now: Instant) -> Option<Key> {
         self.retry_at.take_if(|at| *at <= now)?;
-        self.sent.take().map(|(report, _)| report)
+        let (report, _) = self.sent.take()?;
+        self.confirmed = None;
+        Some(report)
     }
 
     pub fn sent_report(&self) -> Option<Key> {
@@ -271,4 +313,21 @@ impl Call {
     pub fn next_timeout(&self) -> Instant {
         self.retry_at.map_or(self.ends_at, |retry_at| retry_at.min(self.ends_at))
     }
+}
+
+/// Returns the display name in a value of From or To, without its quotes (RFC 3261 section 25.1).
+fn display_name(party: &str) -> Option<String> {
+    let mut name = String::new();
+    match party.trim_start().strip_prefix('"') {
+        Some(quoted) => {
+            let mut characters = quoted.chars();
+            while let Some(character) = characters.next().filter(|character| *character != '"') {
+                name.extend(if character == '\\' { characters.next() } else { Some(character) });
+            }
+        }
+        // Without brackets there is no name, and a parameter may have one in quotes.
+        None => name.push_str(party.split_once('<').filter(|(before, _)| !before.contains(':'))?.0.trim()),
+    }
+    name.retain(|character| !character.is_control() && !matches!(character, '\u{fffe}' | '\u{ffff}'));
+    (1..=LONGEST_URI).contains(&name.len()).then_some(name)
 }

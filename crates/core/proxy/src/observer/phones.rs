@@ -9,7 +9,8 @@ use placement::PresentityKey;
 use sip::header::{Contacts, NameAddr};
 use sip::{Instant, Message, Uri, digest};
 
-use super::Change;
+use super::removals::Removals;
+use super::{Change, Report};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
 use crate::settings::Limits;
@@ -27,8 +28,7 @@ pub struct Phones {
     /// The bindings whose report has no response yet.
     sent: Cache<Key, BindingKey>,
     changed: BTreeSet<BindingKey>,
-    /// Users who have removed all their contacts.
-    cleared: Vec<(BindingKey, Change)>,
+    removals: Removals,
     refused: u64,
 }
 
@@ -58,6 +58,8 @@ struct Binding {
     retry_at: Option<Instant>,
     call_id: String,
     cseq: u32,
+    /// The CSeq up to which all requests with this Call-ID have passed here, challenged ones too.
+    seen: u32,
     flow: Flow,
     due: Instant,
 }
@@ -86,7 +88,7 @@ impl Phones {
             invited: Cache::new(limits.observed_calls),
             sent: Cache::new(ASKED),
             changed: BTreeSet::new(),
-            cleared: Vec::new(),
+            removals: Removals::default(),
             refused: 0,
         }
     }
@@ -114,9 +116,7 @@ impl Phones {
 
     /// Handles the response to a REGISTER.
     pub fn answered(&mut self, key: Key, response: &Message, flow: &Flow, is_upstream: bool, now: Instant) {
-        if response.status() != Some(200) {
-            return;
-        }
+        let Some(status @ (200 | 401 | 407)) = response.status() else { return };
         let asked = self.asked.remove(&key);
         let user = response.to().ok().and_then(|to| PresentityKey::of(to.uri));
         let (Some(asked), Some(user), Ok(granted)) = (asked, user, response.contacts()) else { return };
@@ -125,11 +125,14 @@ impl Phones {
         let (call_id, cseq) = (response.call_id(), response.cseq().map_or(0, |cseq| cseq.number));
         for (contact, is_removed) in asked.iter() {
             let key = BindingKey { phone, user: user.clone(), contact: contact.clone() };
-            if contact == ALL {
-                self.clear(key, is_upstream.then_some((call_id, cseq)), flow);
+            if status != 200 {
+                let challenged =
+                    self.known.get_mut(&key).filter(|binding| binding.is_followed_by(call_id, cseq));
+                challenged.into_iter().for_each(|binding| binding.seen = cseq);
                 continue;
             }
             let seconds = match granted.iter().find(|granted| is_same(granted.uri, contact)) {
+                _ if contact == ALL => 0,
                 Some(granted) => expires(granted).unwrap_or(default),
                 None if *is_removed => 0,
                 // Some registrars answer with another address, or with none.
@@ -142,10 +145,14 @@ impl Phones {
                 retry_at: None,
                 call_id: call_id.to_owned(),
                 cseq,
+                seen: cseq,
                 flow: *flow,
                 due: now,
             };
-            self.set(key, binding, now);
+            match seconds {
+                0 => self.log_out(&key, &binding, now),
+                _ => self.set(key, binding, now),
+            }
         }
     }
 
@@ -195,7 +202,7 @@ impl Phones {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at)
+        self.timers.first().map(|(at, _)| *at).into_iter().chain(self.removals.poll_timeout()).min()
     }
 
     /// Finds the bindings that have ended, and those whose report was lost.
@@ -204,7 +211,7 @@ impl Phones {
             self.timers.remove(&(at, key.clone()));
             let Some(binding) = self.known.get_mut(&key) else { continue };
             if binding.expires_at <= now {
-                self.end(&key, now);
+                self.expire(&key, now);
                 continue;
             }
             if binding.retry_at.take_if(|retry_at| *retry_at <= now).is_some() {
@@ -215,36 +222,34 @@ impl Phones {
         }
     }
 
-    /// Returns the next change that managers must learn.
-    pub fn poll_change(&mut self, now: Instant) -> Option<(BindingKey, PresentityKey, Change)> {
-        if let Some((key, change)) = self.cleared.pop() {
-            let user = key.user.clone();
-            return Some((key, user, change));
+    /// Returns the next change that managers must learn, as the report with this key.
+    pub fn poll_report(&mut self, report: Key, now: Instant) -> Option<Report> {
+        if let Some(removal) = self.removals.poll_report(report, now) {
+            return Some(removal);
         }
         while let Some(key) = self.changed.pop_first() {
             let Some(binding) = self.known.get_mut(&key) else { continue };
             let expires = binding.expires_at - now + LONGER;
             (binding.reported_until, binding.retry_at) = (now + expires, Some(now + RETRY));
-            let change = binding.change(&key.contact, expires);
+            let change = binding.change(&key.contact, expires, false);
             self.schedule(&key, now);
             let user = key.user.clone();
-            return Some((key, user, change));
+            self.sent.insert(report, key);
+            return Some(Report { key: report, user, change });
         }
         None
     }
 
-    /// A report about this binding is on its way.
-    pub fn reported(&mut self, report: Key, binding: BindingKey) {
-        self.sent.insert(report, binding);
-    }
-
     pub fn confirmed(&mut self, report: Key) {
+        self.removals.confirmed(report);
         if let Some(binding) = self.sent.remove(&report).and_then(|key| self.known.get_mut(&key)) {
             binding.retry_at = None;
         }
     }
 
-    pub fn failed(&mut self, report: Key, now: Instant) {
+    /// A removal is reported again after `wait`.
+    pub fn failed(&mut self, report: Key, wait: Duration, now: Instant) {
+        self.removals.failed(report, now + wait);
         let Some(key) = self.sent.remove(&report) else { return };
         if let Some(binding) = self.known.get_mut(&key) {
             binding.retry_at = Some(now + RETRY);
@@ -274,56 +279,62 @@ impl Phones {
         found.map(|key| key.user.clone()).or_else(|| self.only_user(phone))
     }
 
-    /// Records a binding, or removes it if its lifetime is 0.
     fn set(&mut self, key: BindingKey, mut binding: Binding, now: Instant) {
+        for contact in [&key.contact, ALL] {
+            self.removals.cancel(&(key.user.clone(), contact.to_owned()));
+        }
         let previous = self.known.get(&key);
-        if previous.is_none() && (self.known.len() >= self.max_bindings || binding.expires_at <= now) {
-            self.refused += u64::from(binding.expires_at > now);
+        if previous.is_none() && self.known.len() >= self.max_bindings {
+            self.refused += 1;
             return;
         }
         if let Some(previous) = previous {
-            (binding.reported_until, binding.due) = (previous.reported_until, previous.due);
-            binding.retry_at = previous.retry_at;
+            (binding.due, binding.retry_at) = (previous.due, previous.retry_at);
+            // Otherwise the phone may have logged out over another flow meanwhile.
+            if previous.is_followed_by(&binding.call_id, binding.cseq) {
+                binding.reported_until = previous.reported_until;
+            }
         }
-        let is_unreported = binding.is_upstream && binding.reported_until < binding.expires_at;
-        let has_ended = binding.expires_at <= now;
-        self.known.insert(key.clone(), binding);
-        if has_ended {
-            return self.end(&key, now);
-        }
-        if is_unreported {
+        if binding.is_upstream && binding.reported_until < binding.expires_at {
             self.changed.insert(key.clone());
         }
+        self.known.insert(key.clone(), binding);
         self.schedule(&key, now);
     }
 
-    /// Removes a binding, and reports that if managers have it.
-    fn end(&mut self, key: &BindingKey, now: Instant) {
-        let Some(binding) = self.known.remove(key) else { return };
-        self.timers.remove(&(binding.due, key.clone()));
-        self.changed.remove(key);
-        if binding.reported_until > now {
-            self.cleared.push((key.clone(), binding.change(&key.contact, Duration::ZERO)));
+    /// Handles a removal that the registrar has accepted. It is reported also if the contact was registered over another flow, or
+    /// before this dispatcher started.
+    fn log_out(&mut self, key: &BindingKey, request: &Binding, now: Instant) {
+        let is_removed =
+            |known: &&BindingKey| known.user == key.user && [&known.contact, ALL].contains(&&*key.contact);
+        for removed in self.bindings(key.phone).filter(is_removed).cloned().collect::<Vec<_>>() {
+            self.take(&removed);
+        }
+        if request.is_upstream {
+            self.report_removal(key, request.change(&key.contact, Duration::ZERO, true), now);
         }
     }
 
-    /// Removes all bindings of a user at a phone. `request`: Call-ID and CSeq, if the upstream keeps them.
-    fn clear(&mut self, all: BindingKey, request: Option<(&str, u32)>, phone: &Flow) {
-        let of_user = self.bindings(all.phone).filter(|key| key.user == all.user).cloned();
-        for key in of_user.collect::<Vec<_>>() {
-            if let Some(binding) = self.known.remove(&key) {
-                self.timers.remove(&(binding.due, key));
-            }
+    /// Removes a binding whose lifetime is over, and reports that if managers have it.
+    fn expire(&mut self, key: &BindingKey, now: Instant) {
+        if let Some(mut binding) = self.take(key).filter(|binding| binding.reported_until > now) {
+            // The removal by this dispatcher follows the phone's own request.
+            binding.cseq = binding.cseq.saturating_add(1);
+            self.report_removal(key, binding.change(&key.contact, Duration::ZERO, false), now);
         }
-        if let Some((call_id, cseq)) = request {
-            let change = Change::Binding {
-                contact: ALL.to_owned(),
-                expires: Duration::ZERO,
-                call_id: call_id.to_owned(),
-                cseq,
-                phone: *phone,
-            };
-            self.cleared.push((all, change));
+    }
+
+    fn take(&mut self, key: &BindingKey) -> Option<Binding> {
+        let binding = self.known.remove(key)?;
+        self.timers.remove(&(binding.due, key.clone()));
+        self.changed.remove(key);
+        Some(binding)
+    }
+
+    fn report_removal(&mut self, key: &BindingKey, change: Change, now: Instant) {
+        match self.removals.len() < self.max_bindings {
+            true => self.removals.add((key.user.clone(), key.contact.clone()), change, now),
+            false => self.refused += 1,
         }
     }
 
@@ -343,13 +354,17 @@ impl Phone {
 }
 
 impl Binding {
-    fn change(&self, contact: &str, expires: Duration) -> Change {
+    /// Returns whether no request of the phone came between the last one here and this one.
+    fn is_followed_by(&self, call_id: &str, cseq: u32) -> bool {
+        self.call_id == call_id && cseq <= self.seen.saturating_add(1)
+    }
+
+    fn change(&self, contact: &str, expires: Duration, _is_log_out: bool) -> Change {
         Change::Binding {
             contact: contact.to_owned(),
             expires,
             call_id: self.call_id.clone(),
-            // The removal by this dispatcher follows the phone's own request.
-            cseq: self.cseq.saturating_add(u32::from(expires.is_zero())),
+            cseq: self.cseq,
             phone: self.flow,
         }
     }

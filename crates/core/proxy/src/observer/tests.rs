@@ -65,9 +65,14 @@ impl Lab {
     }
 
     fn register_at(&mut self, upstream: bool, expires: u32) -> Vec<Duration> {
+        self.ask_registrar(&phone(), 1, 200, upstream, expires);
+        self.bindings()
+    }
+
+    fn ask_registrar(&mut self, flow: &Flow, cseq: u32, status: u16, upstream: bool, expires: u32) {
         let contact = "sip:a1@192.0.2.7:5062";
         let head = format!(
-            "Via: SIP/2.0/UDP 192.0.2.7:5062\nFrom: <{ALICE}>;tag=r\nTo: <{ALICE}>;tag=s\nCall-ID: reg\nCSeq: 1 REGISTER\n"
+            "Via: SIP/2.0/UDP 192.0.2.7:5062\nFrom: <{ALICE}>;tag=r\nTo: <{ALICE}>;tag=s\nCall-ID: reg\nCSeq: {cseq} REGISTER\n"
         );
         let request = parse(&format!(
             "REGISTER sip:lab.test SIP/2.0\n{head}Contact: <{contact};ob>\nExpires: {expires}\nContent-Length: 0\n\n"
@@ -75,10 +80,14 @@ impl Lab {
         let granted =
             if expires == 0 { String::new() } else { format!("Contact: <{contact}>;expires={expires}\n") };
         let answer = parse(&format!(
-            "SIP/2.0 200 OK\n{head}Contact: <sip:other@192.0.2.8>;expires=60\n{granted}Content-Length: 0\n\n"
+            "SIP/2.0 {status} x\n{head}Contact: <sip:other@192.0.2.8>;expires=60\n{granted}Content-Length: 0\n\n"
         ));
         self.observer.register(Key(7), &request);
-        self.observer.registered(Key(7), &answer, &phone(), upstream, self.now);
+        self.observer.registered(Key(7), &answer, flow, upstream, self.now);
+    }
+
+    /// Returns the lifetimes in the reports about bindings. Confirms them.
+    fn bindings(&mut self) -> Vec<Duration> {
         let reports: Vec<_> = std::iter::from_fn(|| self.observer.poll_report()).collect();
         reports
             .into_iter()
@@ -107,6 +116,24 @@ impl Lab {
         });
         let is_held = document.as_ref().is_some_and(|document| document.contains("pval=\"no\""));
         Some((source, if is_held { "held".to_owned() } else { state.to_owned() }))
+    }
+
+    /// The phone sends a request within the call, and the upstream answers it.
+    fn within(&mut self, method: &str, status: u16, more: &str) {
+        let request = message(&format!("{method} sip:777@192.0.2.9 SIP/2.0"), method, "ours", "theirs", "");
+        let response = message(&format!("SIP/2.0 {status} x"), method, "ours", "theirs", more);
+        self.observer.request(Key(3), &request, &phone(), true, self.now);
+        if is_of_call(&response) {
+            self.observer.response(Key(3), &response, &phone(), false, self.now);
+        }
+    }
+
+    /// Returns the document and the lifetime in the next report about a call. Confirms it.
+    fn document(&mut self) -> (String, Duration) {
+        let Report { key, change, .. } = self.observer.poll_report().expect("a report");
+        self.observer.confirmed(key, self.now);
+        let Change::Call { document, expires, .. } = change else { panic!("{change:?}") };
+        (String::from_utf8(document.unwrap_or_default().to_vec()).unwrap(), expires)
     }
 
     fn states(&mut self) -> Vec<String> {
@@ -189,7 +216,9 @@ fn a_phone_that_holds_a_call_is_reported_when_the_other_party_has_accepted_it() 
         [("sendonly", 488, &[][..]), ("sendonly", 200, &["held"]), ("sendrecv", 200, &["confirmed"])]
     {
         lab.observer.request(OTHER, &offer(direction), &phone(), true, lab.now);
-        lab.responds(status, false, "");
+        lab.observer.response(OTHER, &response(status, ""), &phone(), false, lab.now);
+        // A refresh without an offer changes nothing.
+        lab.within("INVITE", 200, "");
         assert_eq!(lab.states(), states);
     }
 }
@@ -198,7 +227,7 @@ fn a_phone_that_holds_a_call_is_reported_when_the_other_party_has_accepted_it() 
 fn a_call_without_a_refresh_is_left_to_the_expiry_of_the_managers() {
     for (status, lasts) in [(200, 120 * MINUTE), (180, RINGING)] {
         let mut lab = Lab::new();
-        lab.responds(status, false, "Session-Expires: 1800\n");
+        lab.responds(status, false, "");
         lab.states();
 
         lab.pass(lasts - Duration::from_millis(1));
@@ -210,21 +239,112 @@ fn a_call_without_a_refresh_is_left_to_the_expiry_of_the_managers() {
 }
 
 #[test]
-fn a_call_whose_refreshes_stop_has_ended() {
+fn a_call_with_a_session_timer_lasts_from_refresh_to_refresh() {
     // The largest number must not overflow.
-    for (timer, lasts) in [("1800", Duration::from_secs(1_800)), ("4294967295", 120 * MINUTE)] {
+    for (timer, lasts) in [("1800", 30 * MINUTE), ("4294967295", 120 * MINUTE)] {
+        let (mut lab, header) = (Lab::new(), format!("Session-Expires: {timer};refresher=uac\n"));
+        lab.register(7 * 86_400);
+        lab.responds(200, false, &header);
+        assert_eq!(lab.document().1, lasts + ENDED);
+
+        for method in ["UPDATE", "INVITE"].repeat(6) {
+            lab.pass(lasts / 2);
+            lab.within(method, 200, &header);
+            assert_eq!(lab.document().1, lasts + ENDED);
+        }
+        lab.pass(lasts + ENDED);
+
+        // The refreshes may pass another dispatcher by now.
+        assert_eq!((lab.states(), lab.observer.calls()), (vec![], 0), "{timer}");
+    }
+}
+
+#[test]
+fn a_refresh_of_an_unknown_phone_prolongs_a_call_and_begins_none() {
+    for (mut lab, state) in [(Lab::new(), "state=\"full\""), (Lab::restarted(), "state=\"partial\"")] {
+        lab.within("UPDATE", 200, "Session-Expires: 1800\n");
+
+        let (document, expires) = lab.document();
+
+        assert!(document.contains(state) && document.contains("confirmed"), "{document}");
+        assert_eq!(expires, 30 * MINUTE + ENDED);
+    }
+}
+
+#[test]
+fn a_481_within_a_call_ends_it() {
+    for (method, status, ends) in [
+        ("INVITE", 481, true),
+        ("UPDATE", 481, true),
+        ("INFO", 481, true),
+        ("OPTIONS", 481, true),
+        ("NOTIFY", 481, false),
+        ("INVITE", 491, false),
+    ] {
         let mut lab = Lab::new();
         lab.responds(200, false, "");
         lab.states();
-        let refreshed =
-            message("SIP/2.0 200 x", "UPDATE", "ours", "theirs", &format!("Session-Expires: {timer}\n"));
-        lab.observer.response(OTHER, &refreshed, &phone(), false, lab.now);
 
-        lab.pass(lasts);
-        assert_eq!(lab.states(), [""; 0]);
-        lab.pass(ENDED);
+        lab.within(method, status, "");
 
-        assert_eq!(lab.states(), ["ended"], "{timer}");
+        assert_eq!(lab.states() == ["ended"], ends, "{method} {status}");
+    }
+}
+
+#[test]
+fn a_481_to_the_request_of_another_phone_ends_no_call() {
+    let mut lab = Lab::new();
+    lab.responds(200, false, "");
+    lab.states();
+    let stranger = Flow { remote: "192.0.2.99:5060".parse().unwrap(), ..phone() };
+
+    let refused = message("SIP/2.0 481 x", "INFO", "ours", "theirs", "");
+    lab.observer.response(OTHER, &refused, &stranger, false, lab.now);
+
+    assert_eq!(lab.states(), [""; 0]);
+}
+
+#[test]
+fn a_bye_in_one_early_dialog_ends_a_call_only_with_the_last_one() {
+    for (ended, states) in [(&["fork"][..], &[][..]), (&["fork", "theirs"], &["ended"])] {
+        let mut lab = Lab::new();
+        lab.responds(180, false, "");
+        let other = message("SIP/2.0 180 x", "INVITE", "ours", "fork", "");
+        lab.observer.response(INVITE, &other, &phone(), false, lab.now);
+        lab.states();
+
+        for tag in ended {
+            let bye = message("BYE sip:777@192.0.2.9 SIP/2.0", "BYE", "ours", tag, "");
+            lab.observer.request(OTHER, &bye, &phone(), true, lab.now);
+            lab.observer.response(
+                OTHER,
+                &message("SIP/2.0 200 x", "BYE", "ours", tag, ""),
+                &phone(),
+                false,
+                lab.now,
+            );
+        }
+        lab.pass(MINUTE);
+
+        assert_eq!(lab.states(), states);
+    }
+}
+
+#[test]
+fn the_name_of_the_other_party_is_reported() {
+    for (name, identity) in [
+        (r#""Front \"Door\" <1>" "#, "<identity display=\"Front &quot;Door&quot; &lt;1"),
+        ("Front Door ", "<identity display=\"Front Door\">"),
+        ("", "<identity>sip:777"),
+    ] {
+        let mut lab = Lab::new();
+        let ringing =
+            String::from_utf8_lossy(response(180, "").bytes()).replace("To: ", &format!("To: {name}"));
+
+        lab.observer.response(INVITE, &parse(&ringing.replace('\r', "")), &phone(), false, lab.now);
+
+        let (document, _) = lab.document();
+        assert!(document.contains(identity), "{document}");
     }
 }
 
@@ -489,8 +609,9 @@ fn a_phone_that_removes_all_its_contacts_is_reported() {
     lab.observer.register(Key(8), &request);
     lab.observer.registered(Key(8), &answer, &phone(), true, lab.now);
 
-    let change = lab.observer.poll_report().map(|report| report.change);
-    assert!(matches!(change, Some(Change::Binding { contact, .. }) if contact == "*"));
+    let Report { key, change, .. } = lab.observer.poll_report().unwrap();
+    lab.observer.confirmed(key, lab.now);
+    assert!(matches!(change, Change::Binding { contact, .. } if contact == "*"));
     assert_eq!(lab.observer.poll_timeout(), None);
 }
 
@@ -519,4 +640,44 @@ fn a_binding_of_the_upstream_is_reported_rarely_and_its_end_at_once() {
     lab.pass(2 * MINUTE);
     let expired = lab.observer.poll_report().map(|report| report.change);
     assert!(matches!(expired, Some(Change::Binding { expires: Duration::ZERO, .. })), "{expired:?}");
+}
+
+#[test]
+fn a_log_out_is_reported_from_any_port_and_until_a_manager_has_recorded_it() {
+    let moved = Flow { remote: "192.0.2.7:40000".parse().unwrap(), ..phone() };
+    for mut lab in [Lab::new(), Lab::restarted()] {
+        lab.ask_registrar(&moved, 2, 200, true, 0);
+        let report = lab.observer.poll_report().expect("a report");
+        lab.observer.failed(report.key, Duration::from_secs(2), lab.now);
+
+        lab.pass(Duration::from_secs(2));
+
+        assert_eq!(lab.bindings(), [Duration::ZERO]);
+        lab.pass(MINUTE);
+        assert_eq!(lab.bindings(), []);
+    }
+}
+
+#[test]
+fn a_removal_is_not_repeated_after_the_phone_has_registered_again() {
+    let mut lab = Lab::new();
+    lab.ask_registrar(&phone(), 2, 200, true, 0);
+    lab.observer.poll_report().expect("a report");
+
+    assert_eq!(lab.register(3_600).len(), 1);
+    lab.pass(MINUTE);
+
+    assert_eq!(lab.bindings(), []);
+}
+
+#[test]
+fn a_binding_is_reported_again_if_the_phone_has_sent_a_request_elsewhere() {
+    let mut lab = Lab::new();
+
+    lab.ask_registrar(&phone(), 2, 401, true, 3_600);
+    lab.ask_registrar(&phone(), 3, 200, true, 3_600);
+    assert_eq!(lab.bindings(), []);
+    lab.ask_registrar(&phone(), 5, 200, true, 3_600);
+
+    assert_eq!(lab.bindings().len(), 1);
 }

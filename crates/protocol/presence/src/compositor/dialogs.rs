@@ -5,13 +5,18 @@
 //! terminated one.
 //!
 //! Calls are reported in two ways: as dialogs, and as a status such as "on the phone". The lamp shows either.
+//!
+//! While a PBX reports dialogs, its state counts. The calls that dispatchers observe then only add what the PBX leaves out: the
+//! PBX changes Call-IDs, so the two cannot be compared.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use sip::Uri;
+
 use super::sources::{self, Sources};
 use super::{Composed, Contribution, Origin, View};
-use crate::format::dialog_info::{self, Dialog, DialogInfo, Direction};
+use crate::format::dialog_info::{self, Dialog, DialogInfo, Direction, Remote};
 use crate::format::pidf::DocumentLimits;
 use crate::status::{DialogState, Status};
 
@@ -29,10 +34,10 @@ pub fn compose(view: View, entity: &str, dialogs: &[Contribution], statuses: &[C
         direction: None,
         state: DialogState::Terminated,
         is_held: false,
-        remote: None,
+        remote: Remote::default(),
     };
     let mut shown = match (foremost(&parsed), statuses.lamp()) {
-        (Some(dialog), _) => dialog,
+        (Some((origin, dialog)), _) => completed(origin, dialog, &parsed),
         (None, Some(state)) => {
             let direction = (state == DialogState::Early).then_some(Direction::Recipient);
             Dialog { direction, state, ..idle }
@@ -45,7 +50,11 @@ pub fn compose(view: View, entity: &str, dialogs: &[Contribution], statuses: &[C
         shown.identifiers = None;
     }
     if view != (View::Colleague { sees_remote: true }) {
-        shown.remote = None;
+        let target = shown.remote.target.take().and_then(|target| pickup_code(&target, entity));
+        // A PBX finds the call by Replaces, whichever of its numbers is dialled.
+        let can_pick_up = shown.state == DialogState::Early && matches!(view, View::Colleague { .. });
+        let target = target.map(Into::into).or(shown.identifiers.as_ref().map(|_| entity.into()));
+        shown.remote = Remote { target: target.filter(|_| can_pick_up), ..Remote::default() };
     }
     let (document, version_at) = dialog_info::write(entity, &[shown]);
     Composed { version_at: Some(version_at), ..Composed::of(document) }
@@ -54,32 +63,77 @@ pub fn compose(view: View, entity: &str, dialogs: &[Contribution], statuses: &[C
 /// Returns the status that dialogs cause.
 pub fn status(dialogs: &[Contribution]) -> Option<Status> {
     let parsed = parse(dialogs);
-    let Dialog { state, direction, .. } = foremost(&parsed)?;
+    let (_, Dialog { state, direction, .. }) = foremost(&parsed)?;
     // A phone that dials is busy, too.
     let rings = state == DialogState::Early && direction != Some(Direction::Initiator);
     Some(if rings { Status::Ringing } else { Status::OnThePhone })
 }
 
-/// Parses the documents, the newest first. While a PBX publishes the dialogs, the calls that dispatchers observe do not
-/// count: the PBX changes their Call-IDs, so they cannot be compared.
-fn parse<'a>(dialogs: &[Contribution<'a>]) -> Vec<DialogInfo<'a>> {
-    let is_published = dialogs.iter().any(|one| one.origin != Origin::Observed);
-    let mut used: Vec<_> =
-        dialogs.iter().filter(|one| !is_published || one.origin != Origin::Observed).collect();
-    used.sort_by_key(|one| (Reverse(one.newest), one.scope, one.document));
-    used.iter().filter_map(|one| DialogInfo::parse(one.document, &DocumentLimits::COMPOSED).ok()).collect()
+/// Parses the documents, the newest first.
+fn parse<'a>(dialogs: &[Contribution<'a>]) -> Vec<(Origin, DialogInfo<'a>)> {
+    let mut order: Vec<_> = dialogs.iter().collect();
+    order.sort_by_key(|one| (Reverse(one.newest), one.scope, one.document));
+    let parse = |one: &Contribution<'a>| DialogInfo::parse(one.document, &DocumentLimits::COMPOSED).ok();
+    order.into_iter().filter_map(|one| Some((one.origin, parse(one)?))).collect()
+}
+
+fn all<'a>(documents: &'a [(Origin, DialogInfo<'_>)]) -> impl Iterator<Item = (Origin, Dialog<'a>)> {
+    documents.iter().flat_map(|(origin, info)| info.dialogs().map(|dialog| (*origin, dialog)))
 }
 
 /// Returns the live dialog that lamps show: one that rings, else the newest.
-fn foremost<'a>(documents: &'a [DialogInfo<'_>]) -> Option<Dialog<'a>> {
+fn foremost<'a>(documents: &'a [(Origin, DialogInfo<'_>)]) -> Option<(Origin, Dialog<'a>)> {
+    let is_published = documents.iter().any(|(origin, _)| *origin != Origin::Observed);
+    let counted = all(documents).filter(|(origin, _)| !is_published || *origin != Origin::Observed);
     let mut seen = BTreeSet::new();
     // Of several reports about a dialog the newest counts, also if it says that the dialog has ended.
     // The ids of two phones may be equal.
-    let newest = documents.iter().flat_map(DialogInfo::dialogs).filter(|dialog| {
+    let newest = counted.filter(|(_, dialog)| {
         let call_id = dialog.identifiers.as_ref().map(|of| of.call_id.to_string());
         seen.insert((dialog.id.clone(), call_id))
     });
-    newest.filter(|dialog| dialog.state != DialogState::Terminated).min_by_key(|dialog| dialog.state)
+    newest
+        .filter(|(_, dialog)| dialog.state != DialogState::Terminated)
+        .min_by_key(|(_, dialog)| dialog.state)
+}
+
+/// Completes the dialog of a PBX from the other reports of a call in the same state.
+fn completed<'a>(
+    origin: Origin,
+    mut shown: Dialog<'a>,
+    documents: &'a [(Origin, DialogInfo<'_>)],
+) -> Dialog<'a> {
+    if origin != Origin::Pbx && shown.identifiers.is_some() {
+        return shown;
+    }
+    let (state, direction) = (shown.state, shown.direction);
+    let alike = |wanted| {
+        let alike = all(documents).filter(move |(origin, other)| {
+            (*origin, other.state) == (wanted, state)
+                && direction.zip(other.direction).is_none_or(|(a, b)| a == b)
+        });
+        alike.map(|(_, other)| other)
+    };
+    let call_id = |dialog: &Dialog<'a>| dialog.identifiers.as_ref().map(|of| of.call_id.clone());
+    if let Some(observed) = alike(Origin::Observed).min_by_key(|other| call_id(other) != call_id(&shown)) {
+        shown.identifiers = observed.identifiers;
+        shown.direction = direction.or(observed.direction);
+    }
+    if shown.remote.identity.is_none()
+        && let Some(other) =
+            alike(Origin::Pbx).chain(alike(Origin::Observed)).find(|other| other.remote.identity.is_some())
+    {
+        shown.remote = Remote { target: shown.remote.target.or(other.remote.target), ..other.remote };
+    }
+    shown
+}
+
+/// Returns a target that is a feature code and the presentity's own number, such as `sip:**102@pbx`. Other targets may name the caller.
+fn pickup_code(target: &str, entity: &str) -> Option<String> {
+    let (target, own) = (Uri::parse(target.trim()).ok()?, Uri::parse(entity).ok()?.user?);
+    let (user, port) = (target.user?, target.port.map_or_else(String::new, |port| format!(":{port}")));
+    let code = user.strip_suffix(own)?;
+    (code.starts_with('*') && code.len() <= 4).then(|| format!("sip:{user}@{}{port}", target.host))
 }
 
 #[cfg(test)]
@@ -196,5 +250,51 @@ mod tests {
         let dialing = [dialog("a", "early").replace("recipient", "initiator")];
 
         assert_eq!(status(&contributions(&dialing, Origin::Device)), Some(Status::OnThePhone));
+    }
+
+    #[test]
+    fn a_colleague_who_does_not_see_the_caller_gets_a_target_for_the_pickup() {
+        let with = |target: &str| {
+            let named = format!("display='Bob'>sip:bob@lab.test</identity><target uri='{target}'/>");
+            [dialog("a", "early").replace(">sip:bob@lab.test</identity>", &format!(" {named}"))]
+        };
+        for (view, target, remote) in [
+            (COLLEAGUE, "sip:bob@192.0.2.7", "<remote><target uri=\"sip:alice@lab.test\"/></remote>"),
+            (
+                COLLEAGUE,
+                "sip:**alice@pbx.test;of=bob",
+                "<remote><target uri=\"sip:**alice@pbx.test\"/></remote>",
+            ),
+            (
+                View::Colleague { sees_remote: true },
+                "sip:pickup-7@pbx.test",
+                "<remote><identity display=\"Bob\">sip:bob@lab.test</identity><target uri=\"sip:pickup-7@pbx.test\"/></remote>",
+            ),
+            (View::Watcher, "sip:**alice@pbx.test", ""),
+        ] {
+            let shown = shown_in(view, &contributions(&with(target), Origin::Device), &[]);
+
+            assert!(shown.ends_with(&format!("</local>{remote}</dialog>")), "{shown}");
+        }
+    }
+
+    #[test]
+    fn a_call_that_a_pbx_reports_keeps_the_call_id_that_a_dispatcher_observed() {
+        let bare = info("<dialog id='101' direction='recipient'><state>early</state></dialog>");
+        let observed = [dialog("observed", "early"), dialog("other", "confirmed")];
+        for (origin, document, call_id) in [
+            (Origin::Pbx, bare.clone(), "observed"),
+            (Origin::Device, bare, "observed"),
+            (Origin::Pbx, dialog("internal", "early"), "observed"),
+            (Origin::Device, dialog("published", "early"), "published"),
+        ] {
+            let reported = [document];
+            let both =
+                [contributions(&observed, Origin::Observed), contributions(&reported, origin)].concat();
+
+            let shown = shown_in(COLLEAGUE, &both, &[]);
+
+            assert!(shown.contains(&format!("call-id=\"{call_id}\"")), "{origin:?}: {shown}");
+        }
     }
 }

@@ -77,6 +77,8 @@ pub enum Origin {
     Person,
     /// A dispatcher that relays the presentity's calls.
     Observed,
+    /// The PBX of the domain, at which the managers subscribe. It reports the state of the presentity's own phones.
+    Pbx,
 }
 
 impl Origin {
@@ -87,6 +89,7 @@ impl Origin {
         match kind.to_ascii_lowercase().as_str() {
             "ctl" | "portal" | "feature-code" => Origin::Person,
             "icalendar" => Origin::Calendar,
+            "vedette-pbx" | "vedette-ami" => Origin::Pbx,
             _ => Origin::Program,
         }
     }

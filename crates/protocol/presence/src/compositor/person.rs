@@ -85,7 +85,11 @@ fn write_newest(sources: &Sources, page: &mut Page, summary: &mut Summary, is_as
     let unknown = of_decisive.filter(|(_, element)| element.namespace() == Namespace::Foreign);
     let mut winners: BTreeMap<_, _> =
         unknown.map(|(source, element)| (element.expanded_name(), source)).collect();
-    for (source, element) in elements().filter(|(_, element)| is_asked_for(element)) {
+    let counts = |(source, element): &(usize, Node)| {
+        is_asked_for(element)
+            && !(is_activities(element) && sources.get(*source).statement.activities.is_empty())
+    };
+    for (source, element) in elements().filter(counts) {
         // An element that the schema refuses does not replace an older valid one, such as an empty <mood/>.
         let won = winners.get(&element.expanded_name()).is_none_or(|&winner| winner == source);
         if won && write_extension(page, element, Namespace::DataModel) {

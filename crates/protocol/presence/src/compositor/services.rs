@@ -27,6 +27,8 @@ struct Shown<'s> {
 
 enum What<'s> {
     Published(Tuple<'s>),
+    /// A tuple of a PBX with another contact: Asterisk writes the address of the subscriber there.
+    OfPbx(Tuple<'s>),
     /// Represents the bindings if no source reports the basic status of the presentity's own phones.
     Reachability {
         lives: bool,
@@ -44,9 +46,10 @@ impl<'s> Services<'s> {
         placed.sort_by_key(|tuple| (Some(tuple.source) != decisive, tuple.source));
 
         // Another number that a program set does not report the state of the phones.
+        let origin = |source| sources.get(source).contribution.origin;
+        let has_other_contact = |tuple: Tuple| tuple.contact().is_some_and(|contact| contact.uri != entity);
         let is_elsewhere = |tuple: &Placed<Tuple>| {
-            sources.get(tuple.source).contribution.origin != Origin::Device
-                && tuple.part.contact().is_some_and(|contact| contact.uri != entity)
+            !matches!(origin(tuple.source), Origin::Device | Origin::Pbx) && has_other_contact(tuple.part)
         };
         let of_phones =
             |tuple: &Placed<Tuple>| document_summary::basic(tuple.part).filter(|_| !is_elsewhere(tuple));
@@ -64,7 +67,10 @@ impl<'s> Services<'s> {
             id,
             basic: document_summary::basic(part).map(|basic| under(status, basic, || part.is_for_text())),
             precedence: if Some(source) == decisive { u16::MAX } else { part.priority() },
-            what: What::Published(part),
+            what: match origin(source) == Origin::Pbx && has_other_contact(part) {
+                true => What::OfPbx(part),
+                false => What::Published(part),
+            },
         });
         let mut services = Services { entity, in_order: published.collect() };
         if bindings_count {
@@ -95,7 +101,7 @@ impl<'s> Services<'s> {
     pub fn add_words(&self, summary: &mut Summary) {
         for shown in &self.in_order {
             match &shown.what {
-                What::Published(tuple) => summary.add_tuple(*tuple),
+                What::Published(tuple) | What::OfPbx(tuple) => summary.add_tuple(*tuple),
                 What::Reachability { lives: false } => summary.add_note(&offline()),
                 _ => {}
             }
@@ -124,6 +130,10 @@ impl Shown<'_> {
     fn write(&self, page: &mut Page, entity: &str) {
         match &self.what {
             What::Published(tuple) => tuple.write(page, &self.id, self.basic),
+            What::OfPbx(tuple) => {
+                let service = Service::of(entity, &self.id, self.basic.unwrap_or(Basic::Closed));
+                Service { note: tuple.notes().next(), ..service }.write(page);
+            }
             What::Reachability { lives } => {
                 let service = Service::of(entity, &self.id, self.basic.unwrap_or(Basic::Closed));
                 match lives {

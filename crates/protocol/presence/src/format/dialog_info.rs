@@ -1,8 +1,11 @@
 //! dialog-info documents (RFC 4235): reads what PBXs and phones publish, and writes what watchers receive.
 
+mod updates;
+
 use std::borrow::Cow;
 
 use bytes::Bytes;
+pub use updates::{Previous, merge, published};
 
 use super::lexis::{escape_attribute, escape_text};
 use super::markup::{Markup, Node};
@@ -26,8 +29,17 @@ pub struct Dialog<'d> {
     pub state: DialogState,
     /// The presentity has put the other party on hold.
     pub is_held: bool,
-    /// The URI of the other party.
-    pub remote: Option<Cow<'d, str>>,
+    pub remote: Remote<'d>,
+}
+
+/// The other party of a dialog (RFC 4235 section 4.1.6).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Remote<'d> {
+    pub identity: Option<Cow<'d, str>>,
+    /// The display name of the identity.
+    pub name: Option<Cow<'d, str>>,
+    /// Where phones send the INVITE that picks up the call.
+    pub target: Option<Cow<'d, str>>,
 }
 
 /// What another phone needs to take over the dialog (RFC 3891). "Local" is the presentity's side.
@@ -95,8 +107,11 @@ impl<'a> DialogInfo<'a> {
     }
 
     pub fn dialogs(&self) -> impl Iterator<Item = Dialog<'_>> {
-        let nodes = self.markup.root().children().filter(|node| is(*node, "dialog"));
-        nodes.filter_map(dialog)
+        self.nodes().filter_map(dialog)
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = Node<'_>> {
+        self.markup.root().children().filter(|node| is(*node, "dialog"))
     }
 }
 
@@ -110,15 +125,22 @@ fn dialog(node: Node<'_>) -> Option<Dialog<'_>> {
         Direction::ALL.into_iter().find(|one| one.as_str().eq_ignore_ascii_case(name.trim()))
     });
     let remote = child(node, "remote");
-    let identity = remote.and_then(|remote| child(remote, "identity")).and_then(Node::text);
-    let target = || remote.and_then(|remote| child(remote, "target"))?.attribute("uri");
+    let [identity, target] = ["identity", "target"].map(|name| remote.and_then(|remote| child(remote, name)));
+    let is_given = |text: &Cow<'_, str>| !text.trim().is_empty();
+    // The RFC's schema has `display`, its text `display-name`.
+    let name = identity.and_then(|node| node.attribute("display").or_else(|| node.attribute("display-name")));
+    let remote = Remote {
+        identity: identity.and_then(Node::text).filter(is_given),
+        name: name.filter(is_given),
+        target: target.and_then(|node| node.attribute("uri")).filter(is_given),
+    };
     Some(Dialog {
         id: attribute("id").unwrap_or_default(),
         identifiers,
         direction,
         state: state(node)?,
         is_held: child(node, "local").and_then(|local| child(local, "target")).is_some_and(is_held),
-        remote: identity.filter(|uri| !uri.trim().is_empty()).or_else(target),
+        remote,
     })
 }
 
@@ -190,15 +212,36 @@ pub fn select<'r>(
     let (state, direction, is_held) = selected.map_or((DialogState::Terminated, None, false), |dialog| {
         (dialog.state, dialog.direction, dialog.is_held)
     });
-    let dialog = Dialog { id: shown.id, identifiers: None, direction, state, is_held, remote: None };
+    let dialog =
+        Dialog { id: shown.id, identifiers: None, direction, state, is_held, remote: Remote::default() };
     Some(write(&lamp.markup.root().attribute("entity")?, &[dialog]))
+}
+
+/// Writes a composed document for a watcher who knows the presentity as `entity`. The result is as of [`write`].
+pub fn renamed(lamp: &[u8], entity: &str) -> Option<(Bytes, usize)> {
+    let lamp = DialogInfo::parse(lamp, &DocumentLimits::COMPOSED).ok()?;
+    let main = lamp.markup.root().attribute("entity");
+    let mut dialogs: Vec<_> = lamp.dialogs().collect();
+    for dialog in dialogs.iter_mut().filter(|dialog| dialog.remote.target == main) {
+        dialog.remote.target = Some(entity.into());
+    }
+    Some(write(entity, &dialogs))
 }
 
 /// Writes a document for publication.
 pub fn publication(entity: &str, dialogs: &[Dialog<'_>]) -> Bytes {
-    let (document, version_at) = write(entity, dialogs);
+    with_version(write(entity, dialogs), 0)
+}
+
+/// Writes a publication that only continues dialogs of which the receiver has the full state.
+pub fn partial_publication(entity: &str, dialogs: &[Dialog<'_>]) -> Bytes {
+    let full = publication(entity, dialogs);
+    String::from_utf8_lossy(&full).replacen("state=\"full\"", "state=\"partial\"", 1).into()
+}
+
+fn with_version((document, version_at): (Bytes, usize), version: u64) -> Bytes {
     let (before, behind) = document.split_at(version_at);
-    [before, b"0", behind].concat().into()
+    [before, version.to_string().as_bytes(), behind].concat().into()
 }
 
 fn write_dialog(page: &mut String, entity: &str, dialog: &Dialog<'_>) {
@@ -215,17 +258,33 @@ fn write_dialog(page: &mut String, entity: &str, dialog: &Dialog<'_>) {
     page.push_str(state.as_str());
     page.push_str("</state>");
     if *state != DialogState::Terminated {
-        party(page, "local", entity, if *is_held { HELD } else { "" });
-        remote.iter().for_each(|remote| party(page, "remote", remote, ""));
+        party(page, "local", Some((entity, None)), entity, if *is_held { HELD } else { "" });
+        let identity = remote.identity.as_deref().map(|uri| (uri, remote.name.as_deref()));
+        if let Some(target) = remote.target.as_deref().or(remote.identity.as_deref()) {
+            party(page, "remote", identity, target, "");
+        }
     }
     page.push_str("</dialog>\n");
 }
 
-fn party(page: &mut String, name: &str, uri: &str, parameters: &str) {
-    page.extend(["<", name, "><identity>"]);
-    escape_text(uri, page);
-    page.push_str("</identity><target");
-    attribute(page, "uri", uri);
+/// `identity`: a URI and its display name.
+fn party(
+    page: &mut String,
+    name: &str,
+    identity: Option<(&str, Option<&str>)>,
+    target: &str,
+    parameters: &str,
+) {
+    page.extend(["<", name, ">"]);
+    if let Some((uri, display)) = identity {
+        page.push_str("<identity");
+        display.iter().for_each(|display| attribute(page, "display", display));
+        page.push('>');
+        escape_text(uri, page);
+        page.push_str("</identity>");
+    }
+    page.push_str("<target");
+    attribute(page, "uri", target);
     match parameters {
         "" => page.push_str("/>"),
         parameters => page.extend([">", parameters, "</target>"]),
@@ -266,7 +325,11 @@ mod tests {
             direction: Some(Direction::Recipient),
             state: DialogState::Early,
             is_held: true,
-            remote: Some("sip:bob@lab.test;x=<1>".into()),
+            remote: Remote {
+                identity: Some("sip:bob@lab.test;x=<1>".into()),
+                name: Some("\"Bob\" & <Co>".into()),
+                target: Some("sip:**1@lab.test".into()),
+            },
         };
 
         let (document, version_at) = write(ALICE, std::slice::from_ref(&dialog));
@@ -294,7 +357,7 @@ mod tests {
         ] {
             let read = dialog(text).unwrap().remove(0);
             assert_eq!((read.state, read.direction), (state, Some(Direction::Initiator)), "{text}");
-            assert_eq!(read.remote.as_deref(), Some("sip:bob@lab.test"));
+            assert_eq!(read.remote.identity.as_deref(), Some("sip:bob@lab.test"));
         }
         assert_eq!(dialog("gone"), Err(BadDocument::UnknownDialogState("gone".into())));
     }

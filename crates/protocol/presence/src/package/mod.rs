@@ -18,6 +18,7 @@ use crate::compositor::{self, Composed, Contribution, View};
 use crate::document_summary::DocumentSummary;
 use crate::format::feature_event::Forward;
 use crate::format::pidf::BadDocument;
+use crate::format::{dialog_info, escape_attribute};
 use crate::policy::Permissions;
 use crate::time::Timestamp;
 
@@ -218,6 +219,24 @@ impl Package {
         let form = self.forms.iter().find(|known| known.name == form)?;
         let document = (form.render?)(&entity(), composed);
         Some(Composed { content_type: Some(form.content_type.into()), ..Composed::of(document) })
+    }
+
+    /// Returns the document for a watcher who subscribed to another address of the presentity: phones find their key by `entity`.
+    pub fn renamed(&self, composed: &Composed, entity: &str) -> Option<Composed> {
+        let (document, version_at) = match self.name {
+            DIALOG => {
+                dialog_info::renamed(&composed.document, entity).map(|(document, at)| (document, Some(at)))?
+            }
+            PRESENCE if composed.content_type.is_none() => {
+                let (before, rest) =
+                    std::str::from_utf8(&composed.document).ok()?.split_once(" entity=\"")?;
+                let mut text = [before, " entity=\""].concat();
+                escape_attribute(entity, &mut text);
+                ((text + &rest[rest.find('"')?..]).into(), None)
+            }
+            _ => return None,
+        };
+        Some(Composed { document, version_at, hash: 0, ..composed.clone() })
     }
 
     /// Returns whether watchers may subscribe to a list of presentities.

@@ -11,7 +11,7 @@ mod source;
 mod table;
 
 pub use contact::{AltContact, BadContact};
-pub use source::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_source_name};
+pub use source::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, PHONE, is_listed_name, is_source_name};
 
 use crate::format::pidf::Basic;
 

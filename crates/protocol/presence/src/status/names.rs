@@ -28,12 +28,12 @@ impl Status {
         find(|row| row.asterisk.contains(&state))
     }
 
-    /// Returns the status of a note that a phone has generated: one of snom's, or one of ours with or without a comment.
+    /// Returns the status of a note that a phone has generated: one of snom's or Asterisk's, or one of ours with or without a comment.
     pub(crate) fn from_note(note: &str) -> Option<Status> {
         let note = note.trim();
         let ours = note.split_once(": ").map_or(note, |(ours, _)| ours);
         find(|row| {
-            row.snom.iter().any(|known| same(known, note)) || row.note.is_some_and(|known| same(known, ours))
+            row.notes.iter().any(|known| same(known, note)) || row.note.is_some_and(|known| same(known, ours))
         })
     }
 
@@ -59,7 +59,7 @@ fn find(is: impl Fn(&Row) -> bool) -> Option<Status> {
 }
 
 fn names(row: &Row) -> impl Iterator<Item = &'static str> {
-    let of_products = [row.aliases, row.asterisk, row.snom, row.graph_names];
+    let of_products = [row.aliases, row.asterisk, row.notes, row.graph_names];
     of_products.into_iter().flatten().copied().chain([row.name])
 }
 

@@ -90,6 +90,51 @@ fn calls_follow_the_shown_status_apart_from_calls_and_meetings() {
     }
 }
 
+#[test]
+fn the_notes_of_asterisk_give_the_status_with_and_without_its_activities() {
+    for (note, basic, activity, status, for_calls) in [
+        ("Ready", "open", "", Status::Available, Status::Available),
+        ("Ringing", "open", "on-the-phone", Status::Ringing, Status::Available),
+        ("On the phone", "open", "on-the-phone", Status::OnThePhone, Status::Available),
+        ("On hold", "open", "on-the-phone", Status::OnThePhone, Status::Available),
+        ("Unavailable", "closed", "away", Status::Unreachable, Status::Unreachable),
+    ] {
+        for activity in ["", activity] {
+            let sources = [of_asterisk(note, basic, activity)];
+
+            let shown = composed("presence", &sources, false);
+
+            assert_eq!((shown.status, shown.status_for_calls), (status, for_calls), "{note} {activity}");
+            assert_eq!(is_lit(&sources), matches!(status, Status::Ringing | Status::OnThePhone), "{note}");
+            let text = String::from_utf8_lossy(&shown.document);
+            assert!(!text.contains("sip:199@") && !text.contains("away"), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_user_who_is_registered_only_at_a_pbx_can_choose_available() {
+    let sources = [of_asterisk("Ready", "open", ""), stated(Origin::Person, Status::Available)];
+
+    let shown = composed("presence", &sources, false);
+
+    assert_eq!((shown.status_for_calls, &*shown.notes[0]), (Status::Available, "Available"));
+}
+
+/// Returns the document that Asterisk sends to its subscriber 199.
+fn of_asterisk(note: &str, basic: &str, activity: &str) -> Source {
+    let person = match activity {
+        "" => String::new(),
+        name => format!("<dm:person><rpid:activities><rpid:{name}/></rpid:activities></dm:person>"),
+    };
+    let document = format!(
+        "<presence xmlns='urn:ietf:params:xml:ns:pidf' xmlns:dm='urn:ietf:params:xml:ns:pidf:data-model' \
+         xmlns:rpid='urn:ietf:params:xml:ns:pidf:rpid' entity='sip:101@pbx.test'><note>{note}</note><tuple id='101'>\
+         <status><basic>{basic}</basic></status><contact priority='1'>sip:199@pbx.test</contact></tuple>{person}</presence>"
+    );
+    ("presence", Origin::of_source("vedette-pbx:presence"), document.into())
+}
+
 fn stated(origin: Origin, status: Status) -> Source {
     ("presence", origin, Status::document(Some(status), ENTITY, None, &[]))
 }

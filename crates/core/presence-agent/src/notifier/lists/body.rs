@@ -168,6 +168,12 @@ impl List {
         let is_number =
             watch.entry.key.as_str().starts_with(|first: char| first == '+' || first.is_ascii_digit());
         let state = match (state, &watch.decision) {
+            (WatchState::Active(shown), Some(decision)) if decision.main != watch.entry.key => {
+                WatchState::Active(watch::renamed(&self.subscription.dialog, shown, &watch.entry.key))
+            }
+            (state, _) => state,
+        };
+        let state = match (state, &watch.decision) {
             (WatchState::Active(shown), Some(decision))
                 if is_number && self.subscription.dialog.is_list_of_linphone() =>
             {

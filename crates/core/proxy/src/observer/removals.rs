@@ -1,0 +1,93 @@
+//! The removals of bindings that no manager has confirmed. Without its report a user would stay available until the binding expires.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use placement::PresentityKey;
+use sip::Instant;
+
+use super::{Change, Report};
+use crate::branch::Key;
+
+#[derive(Default)]
+pub struct Removals {
+    open: BTreeMap<Removed, Removal>,
+    due: BTreeSet<(Instant, Removed)>,
+    sent: BTreeMap<Key, Removed>,
+}
+
+/// A user and a contact.
+pub type Removed = (PresentityKey, String);
+
+struct Removal {
+    change: Change,
+    due: Instant,
+    /// The report without a response.
+    sent: Option<Key>,
+    gives_up_at: Instant,
+}
+
+/// Longer than a request to the managers is retried.
+const UNCONFIRMED: Duration = Duration::from_secs(40);
+/// After this time the phone may have registered through another dispatcher.
+const MAX_AGE: Duration = Duration::from_secs(600);
+
+impl Removals {
+    pub fn add(&mut self, removed: Removed, change: Change, now: Instant) {
+        self.cancel(&removed);
+        self.schedule(removed, Removal { change, due: now, sent: None, gives_up_at: now + MAX_AGE });
+    }
+
+    /// Drops a removal, because the contact is registered again.
+    pub fn cancel(&mut self, removed: &Removed) {
+        self.take(removed);
+    }
+
+    /// Returns the next report that is due, which gets this key.
+    pub fn poll_report(&mut self, key: Key, now: Instant) -> Option<Report> {
+        loop {
+            let (_, removed) = self.due.first().filter(|(due, _)| *due <= now)?.clone();
+            let removal = self.take(&removed)?;
+            if now < removal.gives_up_at {
+                let report = Report { key, user: removed.0.clone(), change: removal.change.clone() };
+                self.sent.insert(key, removed.clone());
+                self.schedule(removed, Removal { due: now + UNCONFIRMED, sent: Some(key), ..removal });
+                return Some(report);
+            }
+        }
+    }
+
+    pub fn confirmed(&mut self, report: Key) {
+        if let Some(removed) = self.sent.remove(&report) {
+            self.take(&removed);
+        }
+    }
+
+    pub fn failed(&mut self, report: Key, retry_at: Instant) {
+        if let Some(removed) = self.sent.remove(&report)
+            && let Some(removal) = self.take(&removed)
+        {
+            self.schedule(removed, Removal { due: retry_at, sent: None, ..removal });
+        }
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.due.first().map(|(due, _)| *due)
+    }
+
+    pub fn len(&self) -> usize {
+        self.open.len()
+    }
+
+    fn schedule(&mut self, removed: Removed, removal: Removal) {
+        self.due.insert((removal.due, removed.clone()));
+        self.open.insert(removed, removal);
+    }
+
+    fn take(&mut self, removed: &Removed) -> Option<Removal> {
+        let removal = self.open.remove(removed)?;
+        self.due.remove(&(removal.due, removed.clone()));
+        removal.sent.and_then(|report| self.sent.remove(&report));
+        Some(removal)
+    }
+}
