@@ -8,6 +8,7 @@ mod access;
 mod calls;
 mod clients;
 mod known_faults;
+mod lamps;
 mod limits;
 mod lists;
 mod messages;

@@ -62,7 +62,15 @@ pub enum Change {
     /// Set the state of a call, for at most this time; without a document the call has ended.
     Call { source: String, document: Option<Bytes>, expires: Duration },
     /// The upstream has registered this contact of a phone, or removed it: 0. `*` removes all contacts.
-    Binding { contact: String, expires: Duration, call_id: String, cseq: u32, phone: Flow },
+    Binding {
+        contact: String,
+        expires: Duration,
+        call_id: String,
+        cseq: u32,
+        phone: Flow,
+        /// The phone has asked for the removal. Otherwise the binding has expired here, and may have been renewed elsewhere.
+        is_log_out: bool,
+    },
 }
 
 /// Offers within calls that wait for a response at most.

@@ -11,7 +11,9 @@ use placement::{Directory, NodeId, PresentityKey};
 use presence::document_summary::summarize;
 use presence::format::pidf::{Document, DocumentLimits};
 use presence::position::Position;
-use presence::status::{AltContact, MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, Status, is_source_name};
+use presence::status::{
+    AltContact, MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, Status, is_listed_name, is_source_name,
+};
 use presence_agent::api::{
     Counts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials, SetSource,
     SourceState, WatcherState, Write,
@@ -160,7 +162,8 @@ pub fn dial(
 pub fn remove_source(request: v1::RemoveRequest, domains: &[String]) -> Result<SetSource, Invalid> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
-    let source = source(request.source)?;
+    // The publications of a phone can be removed too.
+    let source = if is_listed_name(&request.source) { request.source } else { source(request.source)? };
     Ok(SetSource { presentity, source, state: None, credentials, write: Write::default() })
 }
 

@@ -14,15 +14,21 @@ use sip::{Message, Method, OwnRequests};
 #[derive(Clone)]
 pub struct Demux {
     table: SlotTable,
+    domains: Arc<[String]>,
     serving: Arc<BTreeMap<GroupId, AtomicBool>>,
     /// Pairs of nodes with different states.
     diverged: Arc<Mutex<BTreeSet<[NodeId; 2]>>>,
 }
 
 impl Demux {
-    pub fn new(table: SlotTable) -> Demux {
+    pub fn new(table: SlotTable, domains: &[String]) -> Demux {
         let serving = table.groups().into_iter().map(|group| (group, AtomicBool::new(false)));
-        Demux { serving: Arc::new(serving.collect()), table, diverged: Arc::default() }
+        Demux {
+            serving: Arc::new(serving.collect()),
+            table,
+            domains: domains.into(),
+            diverged: Arc::default(),
+        }
     }
 
     pub fn group_of(&self, key: &PresentityKey) -> GroupId {
@@ -67,9 +73,11 @@ impl Demux {
         {
             return Some(GroupId(tag.group));
         }
+        let resource =
+            || presence_agent::resource(message.request_uri(), &self.domains).map(|key| Slot::of(&key));
         let slot = match message.method() {
-            Method::Subscribe => slot_of_dialog(message).or_else(|| slot_of(message.request_uri())),
-            Method::Publish => slot_of(message.request_uri()),
+            Method::Subscribe => slot_of_dialog(message).or_else(resource),
+            Method::Publish => resource(),
             // A dispatcher asks about a call.
             Method::Options if OwnRequests::is_signed(message) => slot_of(message.request_uri()),
             Method::Register => slot_of(message.to().ok()?.uri),

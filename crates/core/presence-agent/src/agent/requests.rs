@@ -349,7 +349,9 @@ impl Agent {
             }
             // The entity-tag is checked first (RFC 3903 section 6), and only the log has the current one.
             Intent::Publish(publish) if publish.flaw.is_some() => Kind::Read(v1::Read {}),
-            Intent::Publish(publish) => Kind::Publish(publish.command(&client)),
+            Intent::Publish(publish) => {
+                Kind::Publish(publish.command(&client, account, &self.shard, now.log))
+            }
             Intent::Register(register) if register.action == RegisterAction::Query => Kind::Read(v1::Read {}),
             Intent::Register(register) => Kind::Register(register.command(request, client.repeat_key())),
             Intent::Dial(dial) => {

@@ -1,19 +1,23 @@
 //! Parses PUBLISH and makes the command that records it (RFC 3903 section 6, in the order of its steps).
 
 use std::borrow::Cow;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use placement::PresentityKey;
-use presence::document_summary::DocumentSummary;
+use presence::document_summary::{DocumentSummary, tuple_ids};
+use presence::format::dialog_info::{self, Previous};
 use presence::package::{self, Checked, Package};
+use presence::time::{Lifetime, Timestamp};
 use proto::v1;
 use sip::{Message, Name};
 
 use crate::agent::pending::ClientRequest;
 use crate::config::{Config, Expires};
-use crate::requests::common::{extensions, lifetime, presentity};
+use crate::requests::common::{extensions, lifetime, served_resource};
 use crate::requests::responses::Refusal;
 use crate::requests::summary;
+use crate::shard::{Capability, Shard};
 
 #[derive(Debug)]
 pub(crate) struct PublishRequest {
@@ -34,10 +38,16 @@ pub(crate) struct PublishRequest {
     pub flaw: Option<Refusal>,
 }
 
+/// How long the publication of a PBX outlasts its lifetime, in seconds. Asterisk refreshes at the expiry, and does not publish
+/// the state again after a 412.
+const GRACE: u32 = 10;
+/// How long after a document an earlier one of its sender can arrive: the lifetime of a transaction.
+const REORDERED: Lifetime = Lifetime(32);
+
 impl PublishRequest {
     pub fn parse(request: &Message, config: &Config) -> Result<PublishRequest, Refusal> {
         extensions(request, &[])?;
-        let presentity = presentity(request.request_uri(), config)?;
+        let presentity = served_resource(request.request_uri(), config)?;
         let event = request.event().map_err(Refusal::Fault)?.ok_or(Refusal::UnknownEvent)?;
         let package = package::find(event.package).filter(|package| package.reports_on.is_none());
         let package = package.ok_or(Refusal::UnknownEvent)?;
@@ -90,26 +100,73 @@ impl PublishRequest {
         Ok(())
     }
 
-    pub fn command(&self, client: &ClientRequest) -> v1::Publish {
+    /// Returns the command for the authenticated `account`. An account that publishes for another presentity counts as a PBX.
+    pub fn command(
+        &self,
+        client: &ClientRequest,
+        account: &str,
+        shard: &Shard,
+        now: Timestamp,
+    ) -> v1::Publish {
+        let pbx = Some(account).filter(|account| *account != self.presentity.as_str());
+        let mut document = match self.expires {
+            0 => Bytes::new(),
+            _ => self.converted.clone().unwrap_or_else(|| client.request.body()),
+        };
         let (mut call, mut cseq) = client.call();
-        if call != 0 && !self.subject.is_empty() {
-            let subject = [&*client.source, &self.subject].join("\n");
-            (call, cseq) = (placement::hash(subject.as_bytes()).max(1), 1);
+        let is_dialog = self.package.name == package::DIALOG;
+        if call != 0 && (is_dialog || pbx.is_some()) {
+            let stored =
+                || shard.presentity(&self.presentity).into_iter().flat_map(|state| state.publications.iter());
+            let quoted = stored().find(|(tag, _)| tag.as_str() == self.if_match).map(|(_, quoted)| quoted);
+            let of_subject = match document.is_empty() {
+                true => quoted.and_then(|quoted| quoted.client).map(|last| (last.call, last.cseq)),
+                false => self.subject_key(&document, &client.source, pbx).map(|key| (key, 1)),
+            };
+            (call, cseq) = of_subject.unwrap_or((call, cseq));
+
+            let mut others = stored().map(|(_, other)| other).filter(|other| other.event == package::DIALOG);
+            let replaced =
+                quoted.or_else(|| others.find(|other| other.client.is_some_and(|last| last.call == call)));
+            if let Some(replaced) = replaced.filter(|_| is_dialog && !document.is_empty()) {
+                let changed_at = Timestamp(u64::from(replaced.changed_by.applied_at()) * 1_000);
+                let previous = Previous {
+                    document: &replaced.document,
+                    is_same_publication: quoted.is_some(),
+                    is_recent: now < changed_at + REORDERED,
+                };
+                document = dialog_info::published(previous, &document).unwrap_or(document);
+            }
         }
-        let document = || self.converted.clone().unwrap_or_else(|| client.request.body());
         v1::Publish {
             repeat_key: client.repeat_key(),
             presentity: self.presentity.as_str().to_owned(),
             event: self.package.name.to_owned(),
             if_match: self.if_match.clone(),
-            document: if self.expires == 0 { Bytes::new() } else { document() },
+            document,
             expires: self.expires,
             source: client.source.clone(),
             summary: summary::encode(&self.summary),
             call,
             cseq,
+            grace: if pbx.is_some() && shard.level().has(Capability::PublicationGrace) { GRACE } else { 0 },
             ..v1::Publish::default()
         }
+    }
+
+    /// Returns a hash of the sender and of what the document is about. It stands for the client, so that a new publication replaces
+    /// the one whose entity-tag the sender has lost. A PBX may have another port after a restart.
+    fn subject_key(&self, document: &[u8], source: &str, pbx: Option<&str>) -> Option<u64> {
+        let subject = match self.package.name {
+            package::PRESENCE => &tuple_ids(document),
+            package::MAILBOX => package::MAILBOX,
+            _ => &self.subject,
+        };
+        let key = match pbx.zip(source.parse::<SocketAddr>().ok()) {
+            Some((account, source)) => format!("{account} {}\n{subject}", source.ip()),
+            None => [source, subject].join("\n"),
+        };
+        (!subject.is_empty()).then(|| placement::hash(key.as_bytes()).max(1))
     }
 }
 

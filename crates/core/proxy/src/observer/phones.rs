@@ -359,13 +359,14 @@ impl Binding {
         self.call_id == call_id && cseq <= self.seen.saturating_add(1)
     }
 
-    fn change(&self, contact: &str, expires: Duration, _is_log_out: bool) -> Change {
+    fn change(&self, contact: &str, expires: Duration, is_log_out: bool) -> Change {
         Change::Binding {
             contact: contact.to_owned(),
             expires,
             call_id: self.call_id.clone(),
             cseq: self.cseq,
             phone: self.flow,
+            is_log_out,
         }
     }
 }

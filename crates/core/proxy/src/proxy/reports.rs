@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use presence::registration::LOG_OUT;
 use sip::control::{CallDecision, Origin};
 use sip::{Instant, Message, Method, Name};
 
@@ -108,11 +109,13 @@ impl Proxy {
             Change::Call { source, document, expires } => {
                 origin.call_report(&uri, source, document.as_deref(), *expires)
             }
-            Change::Binding { contact, expires, call_id, cseq, phone } => origin
-                .binding_report(&uri, user.domain(), contact, call_id, *cseq)
-                .header("Path", self.forwarder.route_to(phone, &self.local))
-                .header("Expires", expires.as_secs())
-                .finish(),
+            Change::Binding { contact, expires, call_id, cseq, phone, is_log_out } => {
+                let report = origin
+                    .binding_report(&uri, user.domain(), contact, call_id, *cseq)
+                    .header("Path", self.forwarder.route_to(phone, &self.local))
+                    .header("Expires", expires.as_secs());
+                if *is_log_out { report.header(LOG_OUT, "yes") } else { report }.finish()
+            }
         };
         if !self.send_own_request(*key, report, now, network)
             && let Some(observer) = &mut self.observer

@@ -12,6 +12,7 @@ use crate::forward;
 use crate::incoming::Request;
 use crate::local_addresses::Flow;
 use crate::network::{DropReason, Network, Note, Queue, Unsent};
+use crate::observer::is_of_call;
 use crate::refusal::Refusal;
 use crate::throttle::Source;
 use crate::upstream::acknowledge::acknowledgement;
@@ -391,8 +392,4 @@ impl Proxy {
         let (listener, bytes) = edited.ok_or(Unsent::Gone)?;
         network.request_server(listener, target, bytes)
     }
-}
-
-fn is_of_call(response: &Message) -> bool {
-    matches!(response.method(), Method::Invite | Method::Update | Method::Bye)
 }
