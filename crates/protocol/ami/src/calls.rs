@@ -1,0 +1,109 @@
+//! The calls that a user starts through the API. The user's own phone rings first; when it is answered, the PBX dials the number.
+
+use call_rules::{Pattern, is_separator};
+
+use crate::message::Action;
+use crate::{MAX_NAME, NameTemplate};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct CallSettings {
+    /// The user's own phone.
+    pub channel: NameTemplate,
+    /// Where the number is dialled.
+    pub context: String,
+    pub allowed: Numbers,
+    /// The prefix of directed pickup; `None` disables pickup.
+    pub pickup: Option<String>,
+    /// The most calls of one user per minute, and of all users.
+    pub per_minute: u32,
+    pub all_per_minute: u32,
+}
+
+/// Numbers, and patterns as in Asterisk's dialplan.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Numbers {
+    exact: Vec<String>,
+    patterns: Vec<Pattern>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallKind {
+    Dial,
+    /// Takes the call that rings at the number.
+    PickUp,
+}
+
+/// Why no call was started.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CallRefusal {
+    #[error("the PBX of this domain has no `ami.calls`")]
+    Disabled,
+    #[error("the PBX of this domain has no `ami.calls.pickup`")]
+    PickupDisabled,
+    #[error("the number is empty, too long, or has other characters than digits, letters, `*`, `#` and `+`")]
+    BadNumber,
+    #[error("{0} is not in `ami.calls.allowed` of the PBX")]
+    NotAllowed(String),
+    #[error("no address of this user is an extension with a hint at the PBX")]
+    NoExtension,
+    #[error("too many calls were started in the last minute; the next is possible in {0} s")]
+    TooOften(u64),
+    #[error("there is no AMI connection to the PBX, or it has too many open actions")]
+    NotConnected,
+    #[error("the PBX refuses the call: {0}")]
+    Refused(String),
+}
+
+/// How long the user's own phone rings.
+const RING_MILLISECONDS: &str = "30000";
+
+impl CallSettings {
+    /// Returns what the PBX dials for a number as people write it.
+    pub(crate) fn dialled(&self, kind: CallKind, typed: &str) -> Result<String, CallRefusal> {
+        let prefix = match kind {
+            CallKind::Dial => "",
+            CallKind::PickUp => self.pickup.as_deref().ok_or(CallRefusal::PickupDisabled)?,
+        };
+        let number = number(typed).ok_or(CallRefusal::BadNumber)?;
+        let is_allowed = self.allowed.exact.contains(&number)
+            || self.allowed.patterns.iter().any(|pattern| pattern.matches(&number));
+        if is_allowed { Ok(format!("{prefix}{number}")) } else { Err(CallRefusal::NotAllowed(number)) }
+    }
+
+    pub(crate) fn originate(&self, extension: &str, dialled: &str) -> Action {
+        Action::new("Originate")
+            .with("Channel", &self.channel.of(extension))
+            .with("Context", &self.context)
+            .with("Exten", dialled)
+            .with("Priority", "1")
+            // The called party sees it too, and dialplans derive the rights of a caller from it.
+            .with("CallerID", &format!("<{extension}>"))
+            .with("Timeout", RING_MILLISECONDS)
+            .with("Async", "true")
+    }
+}
+
+impl Numbers {
+    /// Adds a number, or a pattern that begins with `_`. The error is the reason and the remedy.
+    pub fn add(&mut self, text: &str) -> Result<(), &'static str> {
+        let text = text.trim();
+        if text.starts_with('_') {
+            self.patterns.push(Pattern::parse(text)?);
+        } else if text.contains(['X', 'Z', 'N']) && !text.contains(char::is_lowercase)
+            || text.ends_with(['.', '!'])
+        {
+            return Err("looks like a pattern; write _ before it");
+        } else {
+            self.exact
+                .push(number(text).ok_or("is no number; write one such as 600, or a pattern such as _1XX")?);
+        }
+        Ok(())
+    }
+}
+
+/// Removes separators. The rest of a pattern matches any character, so those with a meaning in a dialplan are refused here.
+fn number(typed: &str) -> Option<String> {
+    let number: String = typed.chars().filter(|one| !is_separator(*one)).collect();
+    let is_dialled = |byte: u8| byte.is_ascii_alphanumeric() || b"*#+".contains(&byte);
+    ((1..=MAX_NAME).contains(&number.len()) && number.bytes().all(is_dialled)).then_some(number)
+}

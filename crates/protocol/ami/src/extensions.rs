@@ -1,0 +1,368 @@
+//! The states of the extensions and mailboxes of a PBX, and their documents.
+//!
+//! A hint joins the states of its devices, so do not disturb and a lamp that Vedette has lit both look like a call. The state of
+//! a hint with such a device is therefore derived from its other devices.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use placement::PresentityKey;
+use presence::format::dialog_info::{self, Dialog, Direction};
+use presence::format::message_summary::MessageSummary;
+use presence::package;
+use presence::status::{DialogState, Status};
+
+use crate::lamps::{LIT, OWN_SUBTYPE};
+use crate::message::AmiMessage;
+use crate::{SessionSettings, is_name, shortened};
+
+#[derive(Debug, Default)]
+pub(crate) struct Extensions {
+    hints: BTreeMap<String, Hint>,
+    /// The devices and presence providers that concern a hint, by their name in lower case.
+    devices: BTreeMap<String, Device>,
+    /// New and old messages. An empty mailbox has no entry.
+    mailboxes: BTreeMap<String, (u32, u32)>,
+    /// The names whose state may differ from the one in `shown`.
+    changed: BTreeSet<String>,
+    shown: BTreeMap<String, State>,
+}
+
+#[derive(Debug)]
+struct Hint {
+    context: String,
+    /// In lower case.
+    devices: Vec<String>,
+    provider: Option<String>,
+    phone: Phone,
+    /// The present list has named it.
+    is_listed: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Device {
+    extensions: BTreeSet<String>,
+    /// Empty while unknown. Of a device in upper case, of a presence provider in lower case.
+    pub state: String,
+    /// Vedette has written the state of this presence provider.
+    pub is_own: bool,
+    pub message: String,
+}
+
+/// The state of the phones of an extension. The greatest state of its devices counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Phone {
+    #[default]
+    Unregistered,
+    Idle,
+    Held,
+    Talking,
+    Ringing,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct State {
+    status: Option<(Status, String)>,
+    /// The call that the status does not show.
+    dialog: Option<Phone>,
+    mailbox: Option<(u32, u32)>,
+}
+
+/// A limit of names was reached.
+pub(crate) struct Full;
+
+const MAX_DEVICES: usize = 32;
+const MAX_DEVICE_NAME: usize = 160;
+const MAX_MESSAGE: usize = 200;
+
+impl Extensions {
+    pub fn handle_event(&mut self, event: &AmiMessage, settings: &SessionSettings) -> Result<(), Full> {
+        let count = |key| event.get(key).parse::<u32>().ok();
+        match event.get("Event") {
+            "ExtensionStatus" => return self.set_hint(event, settings),
+            "DeviceStateChange" => {
+                if let Some(device) = self.change(event.get("Device")) {
+                    device.state = shortened(event.get("State"), 16).to_ascii_uppercase();
+                }
+            }
+            "PresenceStateChange" => {
+                if let Some(provider) = self.change(event.get("Presentity")) {
+                    provider.state = shortened(event.get("Status"), 16).to_ascii_lowercase();
+                    provider.is_own = event.get("Subtype") == OWN_SUBTYPE;
+                    provider.message = shortened(event.get("Message"), MAX_MESSAGE);
+                }
+            }
+            "MessageWaiting" => {
+                let mailbox = event.get("Mailbox");
+                let new = count("New").or(count("Waiting"));
+                return self.set_mailbox(
+                    mailbox.split_once('@').unwrap_or((mailbox, "default")),
+                    (new, count("Old")),
+                    settings,
+                );
+            }
+            "VoicemailUserEntry" => {
+                let counts = (count("NewMessageCount"), count("OldMessageCount"));
+                return self.set_mailbox(
+                    (event.get("VoiceMailbox"), event.get("VMContext")),
+                    counts,
+                    settings,
+                );
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Removes the hints that no event has named since the last call.
+    pub fn remove_unlisted(&mut self, settings: &SessionSettings) {
+        let unlisted = self
+            .hints
+            .iter_mut()
+            .filter_map(|(name, hint)| (!std::mem::take(&mut hint.is_listed)).then(|| name.clone()));
+        for name in unlisted.collect::<Vec<_>>() {
+            self.replace_hint(&name, None, settings);
+        }
+    }
+
+    /// Returns the names whose hint, devices or mailbox have changed since the last call.
+    pub fn take_changed(&mut self) -> BTreeSet<String> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Returns the documents of a name that differ from those of the last call, each with its package. An empty one is no state.
+    pub fn show(
+        &mut self,
+        name: &str,
+        address: &PresentityKey,
+        settings: &SessionSettings,
+    ) -> Vec<(&'static str, Bytes)> {
+        let state = State { mailbox: self.mailboxes.get(name).copied(), ..self.state(name, settings) };
+        let (before, entity, mut documents) =
+            (self.shown.remove(name).unwrap_or_default(), address.uri(), Vec::new());
+        if state.status != before.status {
+            let document = |(status, note): &(Status, String)| {
+                Status::document(Some(*status), &entity, Some(note), &[]).into()
+            };
+            documents.push((package::PRESENCE, state.status.as_ref().map_or_else(Bytes::new, document)));
+        }
+        if state.dialog != before.dialog {
+            let document = |phone: Phone| dialog_info::publication(&entity, &[phone.dialog()]);
+            documents.push((package::DIALOG, state.dialog.map_or_else(Bytes::new, document)));
+        }
+        if state.mailbox != before.mailbox {
+            let document = |(new, old)| {
+                MessageSummary { is_waiting: new > 0, voice: Some((new, old)) }.document().into()
+            };
+            documents.push((package::MAILBOX, state.mailbox.map_or_else(Bytes::new, document)));
+        }
+        if state != State::default() {
+            self.shown.insert(name.to_owned(), state);
+        }
+        documents
+    }
+
+    pub fn count(&self) -> usize {
+        self.hints.len()
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.hints.contains_key(name)
+    }
+
+    pub fn contexts(&self) -> BTreeSet<&str> {
+        self.hints.values().map(|hint| &*hint.context).collect()
+    }
+
+    pub fn device(&self, name: &str) -> Option<&Device> {
+        self.devices.get(&name.to_ascii_lowercase())
+    }
+
+    /// Returns the presence provider in the hint of an extension.
+    pub fn provider(&self, name: &str) -> Option<&str> {
+        self.hints.get(name)?.provider.as_deref()
+    }
+
+    fn set_hint(&mut self, event: &AmiMessage, settings: &SessionSettings) -> Result<(), Full> {
+        let (name, context) = (event.get("Exten"), event.get("Context"));
+        // Of the hints of one name in several contexts the first one counts.
+        let place = |context: &str| settings.contexts.iter().position(|listed| listed == context);
+        let is_outranked = self
+            .hints
+            .get(name)
+            .is_some_and(|known| (place(&known.context), &*known.context) < (place(context), context));
+        let is_read = settings.contexts.is_empty() || place(context).is_some();
+        if !is_name(name) || name.starts_with('_') || !is_name(context) || !is_read || is_outranked {
+            return Ok(());
+        }
+        if !self.has(name) && self.hints.len() >= settings.max_names {
+            return Err(Full);
+        }
+        let (devices, provider) = event.get("Hint").split_once(',').unwrap_or((event.get("Hint"), ""));
+        let is_device = |name: &&str| (1..=MAX_DEVICE_NAME).contains(&name.len());
+        let hint = event.get("Status").parse().ok().and_then(Phone::of_hint).map(|phone| Hint {
+            context: context.to_owned(),
+            devices: devices
+                .split('&')
+                .map(str::trim)
+                .filter(is_device)
+                .take(MAX_DEVICES)
+                .map(str::to_ascii_lowercase)
+                .collect(),
+            provider: Some(provider.trim()).filter(is_device).map(str::to_owned),
+            phone,
+            is_listed: true,
+        });
+        if hint.is_some() || self.hints.get(name).is_some_and(|known| known.context == context) {
+            self.replace_hint(name, hint, settings);
+        }
+        Ok(())
+    }
+
+    fn replace_hint(&mut self, name: &str, hint: Option<Hint>, settings: &SessionSettings) {
+        let devices = |hint: Option<&Hint>| -> BTreeSet<String> {
+            let of_hint = |hint: &Hint| {
+                [
+                    hint.devices.clone(),
+                    masked(name, settings),
+                    hint.provider.iter().map(|one| one.to_ascii_lowercase()).collect(),
+                ]
+            };
+            hint.into_iter().flat_map(of_hint).flatten().collect()
+        };
+        let (before, after) = (devices(self.hints.remove(name).as_ref()), devices(hint.as_ref()));
+        for removed in before.difference(&after) {
+            if self
+                .devices
+                .get_mut(removed)
+                .is_some_and(|device| device.extensions.remove(name) && device.extensions.is_empty())
+            {
+                self.devices.remove(removed);
+            }
+        }
+        for added in after.difference(&before) {
+            self.devices.entry(added.clone()).or_default().extensions.insert(name.to_owned());
+        }
+        self.hints.extend(hint.map(|hint| (name.to_owned(), hint)));
+        self.note_change(name);
+    }
+
+    /// A name that came and went before it was shown leaves nothing.
+    fn note_change(&mut self, name: &str) {
+        match self.has(name) || self.mailboxes.contains_key(name) || self.shown.contains_key(name) {
+            true => self.changed.insert(name.to_owned()),
+            false => self.changed.remove(name),
+        };
+    }
+
+    fn change(&mut self, device: &str) -> Option<&mut Device> {
+        let device = self.devices.get_mut(&device.to_ascii_lowercase())?;
+        self.changed.extend(device.extensions.iter().cloned());
+        Some(device)
+    }
+
+    fn set_mailbox(
+        &mut self,
+        (name, context): (&str, &str),
+        (new, old): (Option<u32>, Option<u32>),
+        settings: &SessionSettings,
+    ) -> Result<(), Full> {
+        if !is_name(name) || context != settings.mailbox_context {
+            return Ok(());
+        }
+        self.mailboxes.remove(name);
+        let counts =
+            Some((new.unwrap_or_default(), old.unwrap_or_default())).filter(|counts| *counts != (0, 0));
+        if counts.is_some() && self.mailboxes.len() >= settings.max_names {
+            return Err(Full);
+        }
+        self.mailboxes.extend(counts.map(|counts| (name.to_owned(), counts)));
+        self.note_change(name);
+        Ok(())
+    }
+
+    fn state(&self, name: &str, settings: &SessionSettings) -> State {
+        let Some(hint) = self.hints.get(name) else { return State::default() };
+        let phone = self.phone(name, hint, settings);
+        let provider = hint
+            .provider
+            .as_deref()
+            .and_then(|provider| self.device(provider))
+            .filter(|provider| !provider.is_own);
+        let chosen = provider
+            .and_then(|provider| Some((Status::from_asterisk(&provider.state)?, provider.message.clone())));
+        let is_shared =
+            settings.lamps.as_ref().is_some_and(|lamps| lamps.device.as_ref() == Some(&settings.dnd));
+        let has_dnd = self
+            .device(&settings.dnd.of(name))
+            .is_some_and(|dnd| dnd.state == "BUSY" || dnd.state == LIT && !is_shared);
+        let status = match (phone, chosen) {
+            (_, Some((Status::DoNotDisturb, note))) => Some((Status::DoNotDisturb, note)),
+            _ if has_dnd => Some((Status::DoNotDisturb, String::new())),
+            (Phone::Ringing, _) => Some((Status::Ringing, String::new())),
+            (Phone::Talking | Phone::Held, _) => Some((Status::OnThePhone, String::new())),
+            (Phone::Idle, chosen) => chosen.or(Some((Status::Available, String::new()))),
+            (Phone::Unregistered, _) => None,
+        };
+        // A lamp follows the status. A dialog would hide the one from a subscription, which names the caller.
+        let is_hidden = phone > Phone::Idle && matches!(status, Some((Status::DoNotDisturb, _)));
+        State { status, dialog: (is_hidden || phone == Phone::Held).then_some(phone), mailbox: None }
+    }
+
+    fn phone(&self, name: &str, hint: &Hint, settings: &SessionSettings) -> Phone {
+        let (masked, others): (Vec<_>, Vec<_>) = {
+            let names = masked(name, settings);
+            hint.devices.iter().partition(|device| names.contains(device))
+        };
+        let greatest = |devices: &[&String]| {
+            devices.iter().filter_map(|device| Phone::of_device(&self.devices.get(*device)?.state)).max()
+        };
+        match greatest(&others) {
+            _ if masked.is_empty() || others.is_empty() => hint.phone,
+            Some(phone) => phone,
+            // The list has no state of a device that Asterisk does not cache.
+            None if greatest(&masked) > Some(Phone::Idle) => Phone::Unregistered,
+            None => hint.phone,
+        }
+    }
+}
+
+impl Phone {
+    /// Reads `Status` of `ExtensionStatus`, a set of bits. A negative value means that the hint is removed.
+    fn of_hint(status: i32) -> Option<Phone> {
+        let bits =
+            [(8, Phone::Ringing), (1 | 2, Phone::Talking), (16, Phone::Held), (4, Phone::Unregistered)];
+        (status >= 0).then(|| {
+            bits.into_iter().find(|(mask, _)| status & mask != 0).map_or(Phone::Idle, |(_, phone)| phone)
+        })
+    }
+
+    fn of_device(state: &str) -> Option<Phone> {
+        match state {
+            "RINGING" | "RINGINUSE" => Some(Phone::Ringing),
+            "INUSE" | "BUSY" => Some(Phone::Talking),
+            "ONHOLD" => Some(Phone::Held),
+            "NOT_INUSE" => Some(Phone::Idle),
+            "UNAVAILABLE" | "INVALID" => Some(Phone::Unregistered),
+            _ => None,
+        }
+    }
+
+    fn dialog(self) -> Dialog<'static> {
+        let is_ringing = self == Phone::Ringing;
+        Dialog {
+            id: "ami".into(),
+            identifiers: None,
+            direction: is_ringing.then_some(Direction::Recipient),
+            state: if is_ringing { DialogState::Early } else { DialogState::Confirmed },
+            is_held: self == Phone::Held,
+            remote: dialog_info::Remote::default(),
+        }
+    }
+}
+
+/// Returns the devices of an extension that are no phones, in lower case.
+fn masked(name: &str, settings: &SessionSettings) -> Vec<String> {
+    let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
+    [&settings.dnd].into_iter().chain(lamp).map(|device| device.of(name).to_ascii_lowercase()).collect()
+}

@@ -1,0 +1,401 @@
+//! The exchange with one PBX: the login, the lists of all states, the events that change them, and the actions that write.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use md5::{Digest, Md5};
+use placement::PresentityKey;
+use sip::{Instant, Rate, RateLimiter};
+
+use crate::calls::{CallKind, CallRefusal};
+use crate::extensions::Extensions;
+use crate::lamps::{Lamps, Wish};
+use crate::message::{Action, AmiFramer, AmiMessage};
+use crate::{SessionSettings, shortened};
+
+/// Outlasts its connections, because it has the statuses for the lamps and the rates of calls.
+///
+/// Call [`Self::connect`] for each new connection, then [`Self::handle_bytes`] and [`Self::handle_timeout`] until one of them returns
+/// a [`Loss`], and then [`Self::disconnect`]; all states are unknown from then on. Only [`Self::write_lamps`] and [`Self::call`] change
+/// anything at the PBX, so the caller needs its lease for these. Read [`Self::poll_output`] after each call.
+pub struct Session {
+    settings: Arc<SessionSettings>,
+    connection: Option<Connection>,
+    lamps: Lamps,
+    calls_of_user: RateLimiter<String>,
+    all_calls: RateLimiter<()>,
+    last_action: u64,
+    outputs: VecDeque<SessionOutput>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum SessionOutput {
+    Send(String),
+    /// An empty document is no state.
+    State {
+        address: PresentityKey,
+        package: &'static str,
+        document: Bytes,
+    },
+    /// All states are known. `warning` is an action that the PBX has refused since the previous list.
+    Listed {
+        extensions: usize,
+        warning: Option<String>,
+    },
+    /// The PBX has answered [`Session::call`]. Without this output the result is unknown.
+    Called(ActionId, Result<(), CallRefusal>),
+    /// A name was dropped at `max_names`.
+    TooManyNames,
+    /// A message was skipped at `max_message`.
+    Oversize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ActionId(u64);
+
+/// Why the connection must be closed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Loss {
+    #[error("the server does not greet as AMI does; check the port, and whether it needs tls://")]
+    NotAmi,
+    #[error("the PBX refuses the login ({0}); check user and password, and `permit` in manager.conf")]
+    WrongAccount(String),
+    #[error("the PBX refuses ExtensionStateList ({0}); give the user `write = reporting` in manager.conf")]
+    NoList(String),
+    #[error("the PBX has not answered for {} s", ANSWER_TIME.as_secs())]
+    Silent,
+}
+
+struct Connection {
+    /// The number of bytes of [`GREETING`] that have arrived.
+    greeted: usize,
+    framer: AmiFramer,
+    extensions: Extensions,
+    /// The actions without a complete answer, and those that wait for room among them.
+    open: BTreeMap<ActionId, Purpose>,
+    waiting: VecDeque<(Purpose, Action)>,
+    /// When the PBX must have completed the next of the open actions.
+    answer_by: Instant,
+    ping_at: Instant,
+    /// `None` before the login and during a list.
+    list_at: Option<Instant>,
+    lists: u32,
+    mailbox_lists: u32,
+    warning: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Purpose {
+    Challenge,
+    Login,
+    /// `Ping` and `ExtensionState`, whose answers are not needed.
+    Ask,
+    Hints,
+    Mailboxes,
+    Providers,
+    /// The last action of a list.
+    Devices,
+    Lamp,
+    Call,
+}
+
+const GREETING: &[u8] = b"Asterisk Call Manager";
+const PING_EVERY: Duration = Duration::from_secs(10);
+const ANSWER_TIME: Duration = Duration::from_secs(20);
+/// Asterisk accepts logins before it has loaded its dialplan, and no event reports a new hint. So the list is repeated.
+const EARLY_LISTS: u32 = 3;
+const LIST_SOON: Duration = Duration::from_secs(3);
+const LIST_EVERY: Duration = Duration::from_secs(60);
+/// Open actions. Their bytes fit into the buffers of a socket, so the two sides never both wait for room.
+const MAX_OPEN: usize = 32;
+/// Further open actions that only calls may use.
+const MAX_OPEN_CALLS: usize = 32;
+/// The contexts in which a hint with a pattern is searched.
+const MAX_ASKED_CONTEXTS: usize = 8;
+/// The characters of a PBX's message that operators see.
+const MAX_REASON: usize = 80;
+
+impl Session {
+    pub fn new(settings: Arc<SessionSettings>) -> Session {
+        let per_minute = |calls: u32| Rate { per_second: f64::from(calls) / 60.0, burst: calls };
+        let (of_user, all) =
+            settings.calls.as_ref().map_or((1, 1), |calls| (calls.per_minute, calls.all_per_minute));
+        Session {
+            connection: None,
+            lamps: Lamps::default(),
+            calls_of_user: RateLimiter::new(per_minute(of_user), 2 * settings.max_names),
+            all_calls: RateLimiter::new(per_minute(all), 2),
+            last_action: 0,
+            outputs: VecDeque::new(),
+            settings,
+        }
+    }
+
+    /// Sends nothing before the greeting, so another kind of server gets no bytes.
+    pub fn connect(&mut self, now: Instant) {
+        self.connection = Some(Connection {
+            greeted: 0,
+            framer: AmiFramer::new(self.settings.max_message),
+            extensions: Extensions::default(),
+            open: BTreeMap::new(),
+            waiting: VecDeque::new(),
+            answer_by: now + ANSWER_TIME,
+            ping_at: now + ANSWER_TIME,
+            list_at: None,
+            lists: 0,
+            mailbox_lists: 0,
+            warning: None,
+        });
+    }
+
+    /// Also drops the outputs, so that no action is sent on the next connection.
+    pub fn disconnect(&mut self) {
+        self.connection = None;
+        self.outputs.retain(|output| matches!(output, SessionOutput::Called(..)));
+    }
+
+    /// Returns the number of complete messages.
+    pub fn handle_bytes(&mut self, bytes: &[u8], now: Instant) -> Result<usize, Loss> {
+        let Some(connection) = &mut self.connection else { return Ok(0) };
+        if connection.greeted < GREETING.len() {
+            if bytes.iter().zip(&GREETING[connection.greeted..]).any(|(byte, expected)| byte != expected) {
+                return Err(Loss::NotAmi);
+            }
+            connection.greeted += bytes.len();
+            if connection.greeted >= GREETING.len() {
+                // The password itself does not travel.
+                connection
+                    .waiting
+                    .push_back((Purpose::Challenge, Action::new("Challenge").with("AuthType", "MD5")));
+            }
+        }
+        connection.framer.push(bytes);
+        let mut count = 0;
+        while let Some(message) =
+            self.connection.as_mut().and_then(|connection| connection.framer.poll_message())
+        {
+            count += 1;
+            match message {
+                Ok(message) => self.handle_message(&message, now)?,
+                Err(_) => self.outputs.push_back(SessionOutput::Oversize),
+            }
+            self.show_changes();
+        }
+        self.send_waiting(now);
+        Ok(count)
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let connection = self.connection.as_ref()?;
+        let next = if connection.is_waiting() { connection.answer_by } else { connection.ping_at };
+        Some(connection.list_at.map_or(next, |at| at.min(next)))
+    }
+
+    pub fn handle_timeout(&mut self, now: Instant) -> Result<(), Loss> {
+        let Some(connection) = &mut self.connection else { return Ok(()) };
+        if connection.is_waiting() && connection.answer_by <= now {
+            return Err(Loss::Silent);
+        }
+        if connection.list_at.is_some_and(|at| at <= now) {
+            connection.begin_list(&self.settings);
+        } else if !connection.is_waiting() && connection.ping_at <= now {
+            connection.waiting.push_back((Purpose::Ask, Action::new("Ping")));
+        }
+        self.send_waiting(now);
+        Ok(())
+    }
+
+    pub fn set_wish(&mut self, wish: Wish) {
+        if self.settings.lamps.is_some() && self.lamps.set(wish, self.settings.max_names).is_err() {
+            self.outputs.push_back(SessionOutput::TooManyNames);
+        }
+    }
+
+    /// Returns whether [`Self::write_lamps`] has work. During a list the state of a device may be unknown.
+    pub fn has_lamps_due(&self) -> bool {
+        let has_room =
+            |connection: &Connection| connection.list_at.is_some() && connection.open.len() < MAX_OPEN;
+        self.lamps.is_due() && self.connection.as_ref().is_some_and(has_room)
+    }
+
+    pub fn write_lamps(&mut self, now: Instant) {
+        while self.has_lamps_due()
+            && let (Some(connection), Some(settings)) = (&self.connection, &self.settings.lamps)
+            && let Some(actions) = self.lamps.poll_actions(&connection.extensions, settings)
+        {
+            for action in actions {
+                self.send(Purpose::Lamp, action, now);
+            }
+        }
+    }
+
+    /// Starts a call of the user with these names, of which the first is the main one. The action is never repeated.
+    pub fn call(
+        &mut self,
+        names: &[String],
+        kind: CallKind,
+        number: &str,
+        now: Instant,
+    ) -> Result<ActionId, CallRefusal> {
+        let calls = self.settings.calls.as_ref().ok_or(CallRefusal::Disabled)?;
+        let dialled = calls.dialled(kind, number)?;
+        let is_ready = |connection: &&Connection| {
+            connection.lists > 0 && connection.open.len() < MAX_OPEN + MAX_OPEN_CALLS
+        };
+        let connection = self.connection.as_ref().filter(is_ready).ok_or(CallRefusal::NotConnected)?;
+        let extension =
+            names.iter().find(|name| connection.extensions.has(name)).ok_or(CallRefusal::NoExtension)?;
+        self.calls_of_user
+            .admit(extension.clone(), now)
+            .map_err(|limit| CallRefusal::TooOften(limit.retry_after))?;
+        if let Err(limit) = self.all_calls.admit((), now) {
+            self.calls_of_user.refund(extension.clone(), now);
+            return Err(CallRefusal::TooOften(limit.retry_after));
+        }
+        Ok(self.send(Purpose::Call, calls.originate(extension, &dialled), now))
+    }
+
+    pub fn poll_output(&mut self) -> Option<SessionOutput> {
+        self.outputs.pop_front()
+    }
+
+    fn handle_message(&mut self, message: &AmiMessage, now: Instant) -> Result<(), Loss> {
+        let Some(connection) = &mut self.connection else { return Ok(()) };
+        let (is_event, list) = (!message.get("Event").is_empty(), message.get("EventList"));
+        if is_event && connection.extensions.handle_event(message, &self.settings).is_err() {
+            self.outputs.push_back(SessionOutput::TooManyNames);
+        }
+        let is_complete = if is_event {
+            list.eq_ignore_ascii_case("complete")
+        } else {
+            !list.eq_ignore_ascii_case("start")
+        };
+        let id = message.get("ActionID").parse().ok().filter(|_| is_complete).map(ActionId);
+        let Some((id, purpose)) = id.and_then(|id| connection.open.remove_entry(&id)) else { return Ok(()) };
+        (connection.answer_by, connection.ping_at) = (now + ANSWER_TIME, now + PING_EVERY);
+
+        let is_refused = message.get("Response").eq_ignore_ascii_case("error");
+        let refusal = is_refused.then(|| shortened(message.get("Message"), MAX_REASON));
+        match (purpose, refusal) {
+            (Purpose::Challenge | Purpose::Login, Some(reason)) => return Err(Loss::WrongAccount(reason)),
+            (Purpose::Challenge, None) => {
+                let account = &self.settings.account;
+                let key = sip::hex(&Md5::digest(format!("{}{}", message.get("Challenge"), account.password)));
+                let login = Action::new("Login").with("AuthType", "MD5").with("Username", &account.username);
+                connection
+                    .waiting
+                    .push_back((Purpose::Login, login.with("Key", &key).with("Events", "call")));
+            }
+            (Purpose::Login, None) => connection.begin_list(&self.settings),
+            (Purpose::Hints, Some(reason)) => return Err(Loss::NoList(reason)),
+            (Purpose::Hints, None) => connection.extensions.remove_unlisted(&self.settings),
+            (Purpose::Mailboxes, None) => connection.mailbox_lists += 1,
+            (Purpose::Devices, refusal) => {
+                let remedy = "load res_manager_devicestate, or do not disturb looks like a call";
+                let refusal =
+                    refusal.map(|reason| format!("the PBX refuses DeviceStateList ({reason}); {remedy}"));
+                connection.lists += 1;
+                connection.list_at =
+                    Some(now + if connection.lists < EARLY_LISTS { LIST_SOON } else { LIST_EVERY });
+                let warning = connection.warning.take().or(refusal);
+                self.outputs
+                    .push_back(SessionOutput::Listed { extensions: connection.extensions.count(), warning });
+                self.lamps.check_all();
+            }
+            (Purpose::Lamp, Some(reason)) => {
+                let warning = format!(
+                    "the PBX refuses Setvar ({reason}); give the user `write = call` in manager.conf"
+                );
+                if connection.warning.replace(warning.clone()).is_none() {
+                    let extensions = connection.extensions.count();
+                    self.outputs.push_back(SessionOutput::Listed { extensions, warning: Some(warning) });
+                }
+            }
+            (Purpose::Call, refusal) => {
+                self.outputs.push_back(SessionOutput::Called(
+                    id,
+                    refusal.map(CallRefusal::Refused).map_or(Ok(()), Err),
+                ));
+            }
+            // A PBX need not have voicemail or CustomPresence.
+            (Purpose::Ask | Purpose::Lamp | Purpose::Mailboxes | Purpose::Providers, _) => {}
+        }
+        Ok(())
+    }
+
+    /// Before the first list is complete, do not disturb would look like a call.
+    fn show_changes(&mut self) {
+        let Some(connection) = self.connection.as_mut().filter(|connection| connection.lists > 0) else {
+            return;
+        };
+        for name in connection.extensions.take_changed() {
+            if let Some(address) =
+                PresentityKey::of(&format!("sip:{}@{}", name.replace('#', "%23"), self.settings.domain))
+            {
+                let documents = connection.extensions.show(&name, &address, &self.settings);
+                let state = |(package, document)| SessionOutput::State {
+                    address: address.clone(),
+                    package,
+                    document,
+                };
+                self.outputs.extend(documents.into_iter().map(state));
+            }
+            self.lamps.check(name);
+        }
+    }
+
+    fn send_waiting(&mut self, now: Instant) {
+        while let Some(connection) =
+            self.connection.as_mut().filter(|connection| connection.open.len() < MAX_OPEN)
+            && let Some((purpose, action)) = connection.waiting.pop_front()
+        {
+            self.send(purpose, action, now);
+        }
+    }
+
+    fn send(&mut self, purpose: Purpose, action: Action, now: Instant) -> ActionId {
+        self.last_action += 1;
+        if let Some(connection) = &mut self.connection {
+            if connection.open.is_empty() {
+                connection.answer_by = now + ANSWER_TIME;
+            }
+            connection.open.insert(ActionId(self.last_action), purpose);
+            self.outputs.push_back(SessionOutput::Send(action.finish(self.last_action)));
+        }
+        ActionId(self.last_action)
+    }
+}
+
+impl Connection {
+    fn is_waiting(&self) -> bool {
+        !self.open.is_empty() || self.greeted < GREETING.len()
+    }
+
+    /// A hint with a pattern exists for a number only after `ExtensionState` has asked for that number. Asterisk performs actions in
+    /// their order, so the list has these hints, and the devices follow the hints that they concern.
+    fn begin_list(&mut self, settings: &SessionSettings) {
+        self.list_at = None;
+        let contexts = match settings.contexts.is_empty() {
+            true => self.extensions.contexts().into_iter().take(MAX_ASKED_CONTEXTS).collect::<Vec<_>>(),
+            false => settings.contexts.iter().map(String::as_str).take(MAX_ASKED_CONTEXTS).collect(),
+        };
+        for name in settings.asked.iter().filter(|name| !self.extensions.has(name)) {
+            let ask = |context: &&str| {
+                (Purpose::Ask, Action::new("ExtensionState").with("Exten", name).with("Context", context))
+            };
+            self.waiting.extend(contexts.iter().map(ask));
+        }
+        self.waiting.push_back((Purpose::Hints, Action::new("ExtensionStateList")));
+        // It makes the PBX count the files of every mailbox.
+        if self.mailbox_lists < EARLY_LISTS {
+            self.waiting.push_back((Purpose::Mailboxes, Action::new("VoicemailUsersList")));
+        }
+        self.waiting.push_back((Purpose::Providers, Action::new("PresenceStateList")));
+        self.waiting.push_back((Purpose::Devices, Action::new("DeviceStateList")));
+    }
+}
