@@ -28,6 +28,7 @@ tls:
 managers:
   replicas: 3           # 1, 3, 5 or 7
   persistence: {enabled: true, size: 5Gi, storageClass: ""}
+  files: ""             # a Secret mounted at /etc/vedette-pbx, for settings such as `password_file` in config.manager.pbxs
   resources: {requests: {cpu: 250m, memory: 512Mi}, limits: {memory: 512Mi}}
   pod: {}               # here and below: fields of the pod spec, such as {tolerations: [...], priorityClassName: ...}
 

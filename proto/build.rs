@@ -1,12 +1,13 @@
 //! Compiles the .proto files with a compiler written in Rust, so that the build needs no protoc.
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "auth",
     "presence",
     "call_policy",
     "readers",
     "record",
     "connectors",
+    "pbxs",
     "admin",
     "replica",
     "raft",

@@ -30,6 +30,8 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "calendar",
             "call-rules",
             "connectors",
+            "ami",
+            "pbx",
             "facts",
             "limits",
             "presence",
@@ -62,6 +64,11 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/protocol/call-rules", &["presence", "sip", "placement"]),
     ("crates/protocol/calendar", &["presence"]),
     ("crates/features/connectors", &["http-client", "presence", "sip", "placement", "settings", "tls"]),
+    ("crates/protocol/ami", &["call-rules", "placement", "presence", "sip"]),
+    (
+        "crates/features/pbx",
+        &["ami", "connectors", "placement", "presence", "proxy", "settings", "sip", "tls"],
+    ),
     ("crates/features/history", &[]),
     (
         "crates/roles/ctl",
@@ -83,6 +90,7 @@ const PURE: &[&str] = &[
     "crates/protocol/xcap",
     "crates/protocol/call-rules",
     "crates/protocol/calendar",
+    "crates/protocol/ami",
 ];
 
 /// Dependencies that a pure crate must not have.

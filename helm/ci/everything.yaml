@@ -7,6 +7,7 @@ secret: {existing: vedette-secrets}
 tls: {mode: prefer, renewed: "2026"}
 managers:
   replicas: 5
+  files: vedette-pbx
   persistence: {size: 20Gi, storageClass: fast}
   pod: {priorityClassName: high, tolerations: [{key: sip, operator: Exists}]}
 dispatchers: {autoscaling: {enabled: true, connections: 0}, phoneTls: sip-example-com, service: {type: LoadBalancer, address: sip.example.com, annotations: {pool: sip}, sourceRanges: [192.0.2.0/24]}}

@@ -95,6 +95,13 @@ groups:
         annotations:
           summary: "{{ $labels.pod }} has reached a limit ({{ $labels.limit }}) and refused requests"
           runbook_url: docs/operations.md#vedettelimitreached
+      - alert: VedettePbxDown
+        expr: sum by (namespace, pbx, link) (vedette_pbx_down) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The PBX of {{ $labels.pbx }} is not reached ({{ $labels.link }}); its lamps are dark
+          runbook_url: docs/operations.md#vedettepbxdown
       - alert: VedetteTwoVersions
         expr: count by (namespace) (count by (namespace, version, commit) (vedette_build_info)) > 1
         for: 1h

@@ -40,6 +40,10 @@ spec:
       "ports" (list (dict "name" "grpc" "containerPort" 7201 "protocol" "TCP") (dict "name" "sip" "containerPort" 7101 "protocol" "TCP") (dict "name" "http" "containerPort" 8080 "protocol" "TCP"))
       "mounts" (list (dict "name" "data" "mountPath" "/var/lib/vedette")) }}
     {{- if not $persistence.enabled }}{{ $_ := set $pod "volumes" (list (dict "name" "data" "emptyDir" dict)) }}{{ end }}
+    {{- with .Values.managers.files }}
+    {{- $_ := set $pod "volumes" (append ($pod.volumes | default list) (dict "name" "pbx" "secret" (dict "secretName" . "defaultMode" 0440))) }}
+    {{- $_ := set $pod "mounts" (append $pod.mounts (dict "name" "pbx" "mountPath" "/etc/vedette-pbx" "readOnly" true)) }}
+    {{- end }}
     {{- include "vedette.pod" $pod | nindent 4 }}
   {{- if $persistence.enabled }}
   volumeClaimTemplates:

@@ -3,6 +3,7 @@
 //! the .proto files.
 
 mod failure;
+mod pbx_link;
 
 pub use failure::reason;
 

@@ -49,3 +49,18 @@ tests:
       - {series: 'vedette_build_info{namespace="sip", pod="b", version="0.3.0", commit="abcdef1", level="2"}', values: 1+0x70}
     alert_rule_test:
       - {alertname: VedetteTwoVersions, eval_time: 65m, exp_alerts: []}
+
+  - name: a lost PBX fires once, also when another manager takes the group over
+    interval: 1m
+    input_series:
+      - {series: 'vedette_pbx_down{namespace="sip", pod="a", pbx="acme.example", link="ami"}', values: 0 1 0 0}
+      - {series: 'vedette_pbx_down{namespace="sip", pod="b", pbx="acme.example", link="ami"}', values: 0 0 1 0}
+    alert_rule_test:
+      - alertname: VedettePbxDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pbx: acme.example, link: ami, severity: warning}
+            exp_annotations:
+              summary: The PBX of acme.example is not reached (ami); its lamps are dark
+              runbook_url: docs/operations.md#vedettepbxdown
+      - {alertname: VedettePbxDown, eval_time: 3m, exp_alerts: []}

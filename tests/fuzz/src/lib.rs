@@ -10,7 +10,8 @@ use placement::PresentityKey;
 use presence::compositor::{self, Contribution};
 use presence::format::pidf;
 use presence::package;
-use sip::digest::{self, Nonces};
+use sip::digest::{self, Challenge, ClientAccount, Nonces};
+use sip::remote::{RemoteServer, SubscriberTag};
 use sip::{FlowToken, Frame, Limits, Message, NameAddr, NotSip, Secret, StreamFramer, Uri};
 
 // The file instead of its crate, whose gRPC dependencies would make a fuzz build take many minutes.
@@ -24,7 +25,7 @@ pub mod exercise;
 pub type Target = fn(&[u8]);
 
 /// The targets by name.
-pub const ALL: [(&str, Target); 7] = [
+pub const ALL: [(&str, Target); 10] = [
     ("message", exercise::exercise),
     ("framing", framing),
     ("uri", uri),
@@ -32,6 +33,9 @@ pub const ALL: [(&str, Target); 7] = [
     ("flow_token", flow_token),
     ("document", document),
     ("sdp", sdp),
+    ("ami", ami),
+    ("challenge", challenge),
+    ("remote", remote),
 ];
 
 /// Segmentation does not change the frames of a stream, except that a header beyond its limit ends the stream as soon as it is
@@ -153,6 +157,97 @@ pub fn sdp(input: &[u8]) {
     let streams: Vec<_> = answer.lines().filter(|line| line.starts_with("m=")).collect();
     assert!(!streams.is_empty());
     assert!(streams.iter().filter(|line| line.split(' ').nth(1) != Some("0")).count() <= 1, "{answer}");
+}
+
+/// A session sends only whole actions of its own, reports only valid documents of its domain, and gives the same outputs in any
+/// segmentation. The first byte is the segment size minus one.
+pub fn ami(input: &[u8]) {
+    let Some((&cut, stream)) = input.split_first() else { return };
+    let run = |size: usize| {
+        let (mut session, now) = (ami::Session::new(ami_settings().into()), sip::Instant(0));
+        let note = Some(String::from_utf8_lossy(&stream[stream.len().saturating_sub(60)..]).into_owned());
+        session.set_wish(ami::Wish {
+            user: "a".into(),
+            names: vec!["101".into()],
+            status: presence::status::Status::DoNotDisturb,
+            note,
+        });
+        session.connect(now);
+        let answers: String =
+            (1..=6).map(|id| format!("Response: Success\r\nActionID: {id}\r\n\r\n")).collect();
+        let login = ["Asterisk Call Manager/11\r\n"].into_iter().chain(answers.split_inclusive("\r\n\r\n"));
+        for piece in login.map(str::as_bytes).chain(stream.chunks(size)) {
+            session.handle_bytes(piece, now).expect("no open action can fail");
+        }
+        session.write_lamps(now);
+        std::iter::from_fn(|| session.poll_output()).collect::<Vec<_>>()
+    };
+    let outputs = run(usize::from(cut) + 1);
+    assert_eq!(outputs, run(stream.len().max(1)));
+    for output in outputs {
+        match output {
+            ami::SessionOutput::Send(action) => {
+                let lines = action.strip_suffix("\r\n\r\n").expect("an action is complete").split("\r\n");
+                let keys =
+                    ["Action", "ActionID", "AuthType", "Username", "Key", "Events", "Variable", "Value"];
+                for (place, line) in lines.enumerate() {
+                    let key = line.split(':').next().unwrap_or_default();
+                    assert!(
+                        keys.contains(&key)
+                            && (key == "Action") == (place == 0)
+                            && !line.contains(['\r', '\n']),
+                        "{action}"
+                    );
+                }
+            }
+            ami::SessionOutput::State { address, package, document } if !document.is_empty() => {
+                assert_eq!(address.domain(), "lab.test");
+                package::find(package)
+                    .expect("the package exists")
+                    .check_body(&document, None)
+                    .expect("the document is valid");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The answer to a challenge is one header line.
+pub fn challenge(input: &[u8]) {
+    let response = [b"SIP/2.0 401 Unauthorized\r\nWWW-Authenticate: ", input, b"\r\n\r\n"].concat();
+    let Some(message) = parse(&response) else { return };
+    let Some(challenge) = Challenge::of(&message) else { return };
+    let account = ClientAccount { username: "199".into(), password: "secret".into() };
+    let (_, value) = challenge.answer(&account, "SUBSCRIBE", "sip:101@lab.test", "cnonce");
+    assert!(!value.contains(['\r', '\n']), "{value:?}");
+}
+
+/// No Route names a server without the secret, and the tag of a subscription is read as it was written.
+pub fn remote(input: &[u8]) {
+    let notify = |lines: &[u8]| parse(&[b"NOTIFY sip:a@b SIP/2.0\r\n", lines, b"\r\n\r\n"].concat());
+    let Some(request) = notify(input) else { return };
+    assert_eq!(RemoteServer::of(&request, &Secret::new("fuzz")), None);
+    if let Some(tag) = SubscriberTag::of(&request) {
+        let again = notify(format!("To: <sip:a@b>;tag={tag}").as_bytes()).expect("the request is valid");
+        assert_eq!(SubscriberTag::of(&again), Some(tag));
+    }
+}
+
+fn ami_settings() -> ami::SessionSettings {
+    let dnd = ami::NameTemplate::parse("Custom:DND{user}").expect("the template is valid");
+    let statuses = vec![presence::status::Status::DoNotDisturb];
+    ami::SessionSettings {
+        domain: "lab.test".into(),
+        account: ClientAccount { username: "vedette".into(), password: "secret".into() },
+        contexts: Vec::new(),
+        mailbox_context: "default".into(),
+        lamps: Some(ami::LampSettings { device: Some(dnd.clone()), statuses, writes_presence: true }),
+        dnd,
+        asked: Vec::new(),
+        calls: None,
+        max_names: 3,
+        max_message: 400,
+    }
 }
 
 fn parse(bytes: &[u8]) -> Option<Message> {

@@ -56,6 +56,10 @@ impl Client {
         Client { token: Ok(Token { text, origin: "this process".to_owned() }), ..self }
     }
 
+    pub fn has_token(&self) -> bool {
+        self.token.is_ok()
+    }
+
     /// Returns the URL for messages.
     pub fn api(&self) -> &str {
         self.api.as_str().trim_end_matches('/')
@@ -185,6 +189,22 @@ impl Client {
 
     pub async fn remove_connector(&self, name: &str) -> Result<(), Failure> {
         self.delete(&["v1", "connectors", name]).await
+    }
+
+    pub async fn pbxs(&self) -> Result<json::Pbxs, Failure> {
+        self.get(&["v1", "pbxs"], &[]).await.map_err(|failure| older_api(failure, "PBXs"))
+    }
+
+    pub async fn pbx(&self, domain: &str) -> Result<json::Pbx, Failure> {
+        self.get(&["v1", "pbxs", domain], &[]).await
+    }
+
+    pub async fn set_pbx(&self, domain: &str, settings: String) -> Result<json::Pbx, Failure> {
+        self.put(&["v1", "pbxs", domain], settings).await
+    }
+
+    pub async fn remove_pbx(&self, domain: &str) -> Result<(), Failure> {
+        self.delete(&["v1", "pbxs", domain]).await
     }
 
     pub async fn upgrade(&self) -> Result<json::UpgradeStatus, Failure> {

@@ -13,6 +13,7 @@ mod connectors;
 mod failure;
 mod history;
 mod member;
+mod pbx;
 mod policy;
 mod probe;
 mod sse;
@@ -175,6 +176,15 @@ Examples:
 
 docs/connectors.md describes the settings. Secrets are not shown, and stay if the file leaves them out.")]
     Connectors(connectors::Args),
+    /// List, set or remove the PBXs of domains, and show whether they are reached
+    #[command(after_help = "\
+Examples:
+  vedette ctl pbx                                 all, with their subscriptions and the last error
+  vedette ctl pbx acme.example --set pbx.json     {\"server\": \"pbx.acme.example\", \"user\": \"199\", \"password\": \"...\"}
+  vedette ctl pbx acme.example --remove
+
+docs/pbx.md describes the settings. Passwords are not shown, and stay if the file leaves them out.")]
+    Pbx(pbx::Args),
     /// Explain why a watcher sees of a presentity what it sees: rules, subscription, last NOTIFY, sources
     #[command(after_help = "Example:\n  vedette ctl explain bob@vedette.test alice@vedette.test")]
     Explain(policy::Explain),
@@ -292,7 +302,10 @@ async fn perform(
     out: &mut impl Write,
 ) -> Result<(), Failure> {
     match command {
-        Command::Status => answer(out, as_json, &client.status().await?, view::status),
+        Command::Status => {
+            answer(out, as_json, &client.status().await?, view::status)?;
+            if as_json { Ok(()) } else { pbx::add_to_status(client, out).await }
+        }
         Command::Presence { uri, consistent } => {
             answer(out, as_json, &client.presence(&uri, consistent).await?, view::presence)
         }
@@ -318,6 +331,7 @@ async fn perform(
         Command::List(args) => policy::list(client, args, as_json, out).await,
         Command::Calls(args) => calls::run(client, args, as_json, out).await,
         Command::Connectors(args) => connectors::run(client, args, as_json, out).await,
+        Command::Pbx(args) => pbx::run(client, args, as_json, out).await,
         Command::Explain(args) => policy::explain(client, args, as_json, out).await,
         Command::Member { step } => member::run(client, step, as_json, out).await,
         Command::Upgrade { step } => upgrade::run(client, step, as_json, out).await,

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::{Backups, Group, Members, Upgrade};
@@ -34,6 +34,7 @@ use crate::codec;
 use crate::demux::Demux;
 use crate::driver::Input;
 use crate::known_connectors::KnownConnectors;
+use crate::known_pbxs::KnownPbxs;
 use crate::record_reader::RecordReader;
 
 /// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
@@ -77,6 +78,7 @@ pub struct Api {
     pub connectors: KnownConnectors,
     /// The most connectors of one domain that come through the API.
     pub max_connectors: usize,
+    pub pbxs: KnownPbxs,
     /// Encrypts the credentials that the cookie of a session carries.
     pub session_key: Secret,
 }
@@ -96,6 +98,11 @@ impl WriteId {
             repeat_key: key.map(|key| RepeatKey(key.to_be_bytes())),
             deadline: text("vedette-deadline").and_then(|deadline| deadline.parse().ok()),
         }
+    }
+
+    /// Returns the time until the deadline; none if the write has no deadline.
+    pub fn time_left(self, api: &Api) -> Duration {
+        Duration::from_millis(self.deadline.unwrap_or_default().saturating_sub(api.system.log_now()))
     }
 
     /// Returns the id of the part of this write that concerns one of several addresses.

@@ -32,6 +32,8 @@ pub struct Config {
     pub traces: traces::Traces,
     /// Other systems that get the states of presentities.
     pub connectors: connectors::Connectors,
+    /// The PBXs of domains.
+    pub pbxs: pbx::Pbxs,
 }
 
 /// How requests are authorised.

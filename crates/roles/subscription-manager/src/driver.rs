@@ -29,7 +29,9 @@ use crate::demux::Demux;
 use crate::followers::{Followers, TooMany};
 use crate::job_link::{Delivered, JobLink};
 use crate::known_connectors::KnownConnectors;
+use crate::known_pbxs::KnownPbxs;
 use crate::metrics::{FULL, Gauges, Meters};
+use crate::pbx_link::{FromAmi, PbxHealth, PbxLink};
 use crate::record_writer::RecordWriter;
 use crate::sip_link::Links;
 use crate::spans::Tracer;
@@ -58,6 +60,11 @@ pub enum Input {
     Followers(PresentityKey, oneshot::Sender<Vec<String>>),
     /// Asks for the deliveries of each connector.
     Deliveries(oneshot::Sender<BTreeMap<String, Delivered>>),
+    Ami(FromAmi),
+    /// Asks for the state of each PBX.
+    PbxHealth(oneshot::Sender<PbxHealth>),
+    /// Starts a call at the PBX of a domain. The reply is whether this manager leads; otherwise nothing is done.
+    Call(String, pbx::CallOrder, oneshot::Sender<bool>),
     /// Hands everything applied to the record.
     ReportRecord(oneshot::Sender<()>),
 }
@@ -72,6 +79,7 @@ pub struct Neighbours {
     pub auth: Option<AuthLink>,
     pub demux: Demux,
     pub connectors: KnownConnectors,
+    pub pbxs: KnownPbxs,
     pub recorder: Option<Recorder>,
 }
 
@@ -90,7 +98,7 @@ impl Driver {
         inputs: mpsc::Receiver<Input>,
         neighbours: Neighbours,
     ) -> Driver {
-        let Neighbours { directory, drivers, links, shortage, auth, demux, connectors, recorder } =
+        let Neighbours { directory, drivers, links, shortage, auth, demux, connectors, pbxs, recorder } =
             neighbours;
         let (clock, id) = (Clock::start(), group.id());
         let mut agent = Agent::new(agent, clock.now(&group, 0));
@@ -100,6 +108,7 @@ impl Driver {
         let shell = ManagerShell {
             clock,
             jobs: JobLink::new(group.clone(), connectors),
+            pbxs: PbxLink::new(group.clone(), drivers.len() as u32, pbxs, drivers[&id].clone()),
             group,
             drivers,
             unsent: BTreeMap::new(),
@@ -126,7 +135,9 @@ impl Driver {
         self.follow_directory();
         loop {
             self.perform();
-            for input in self.shell.jobs.inputs(&self.agent) {
+            for input in
+                self.shell.jobs.inputs(&self.agent).into_iter().chain(self.shell.pbxs.inputs(&self.agent))
+            {
                 self.agent.handle(driver::Input::Job(input), self.now());
             }
             if self.agent.is_stopped() {
@@ -246,6 +257,7 @@ impl Driver {
             self.shell.record.restore(index, deleted);
         }
         self.shell.jobs.forget_stored();
+        self.shell.pbxs.forget_stored();
         self.update_all_followers();
     }
 
@@ -306,6 +318,13 @@ impl Driver {
             Input::Follow(..) => {}
             Input::Followers(key, reply) => drop(reply.send(self.shell.followers.of(&key))),
             Input::Deliveries(reply) => drop(reply.send(self.shell.jobs.delivered())),
+            Input::Ami(event) => {
+                if let Some(input) = self.shell.pbxs.handle_ami(event) {
+                    self.agent.handle(driver::Input::Job(input), now);
+                }
+            }
+            Input::PbxHealth(reply) => drop(reply.send(self.shell.pbxs.health())),
+            Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
             Input::ReportRecord(reply) => {
                 self.shell.record.report(self.agent.applied());
                 let _ = reply.send(());
@@ -324,6 +343,7 @@ impl Driver {
         self.shell.record.report(self.agent.applied());
         self.shell.record.set_time(self.now().log.0);
         self.shell.followers.drop_disconnected();
+        self.shell.pbxs.show_gauges();
         self.gauges.show(&self.agent.counts(), self.shell.followers.len());
     }
 

@@ -98,10 +98,8 @@ impl JobLink {
                     let _ = running.states.try_send(state(report));
                 }
             }
-            JobOutput::PbxChanged(_) => {}
-            JobOutput::PbxHealth { domain, health } => {
-                tracing::debug!(domain, ?health, "The subscriptions at a PBX")
-            }
+            // See `pbx_link`.
+            JobOutput::PbxChanged(_) | JobOutput::PbxHealth { .. } => {}
             JobOutput::Waiting { connector, states } => {
                 self.running.get_mut(&connector).into_iter().for_each(|running| running.in_agent = states);
             }

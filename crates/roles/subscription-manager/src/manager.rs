@@ -14,6 +14,7 @@ use placement::{Directory, rendezvous};
 use proto::v1::admin_server::AdminServer;
 use proto::v1::call_policy_server::CallPolicyServer;
 use proto::v1::connectors_server::ConnectorsServer;
+use proto::v1::pbxs_server::PbxsServer;
 use proto::v1::presence_server::PresenceServer;
 use proto::v1::readers_server::ReadersServer;
 use proto::v1::record_server::RecordServer;
@@ -31,6 +32,7 @@ use crate::config::{Auth, Config};
 use crate::demux::Demux;
 use crate::driver::{Driver, Neighbours};
 use crate::known_connectors::KnownConnectors;
+use crate::known_pbxs::KnownPbxs;
 use crate::record_gaps::GapFiller;
 use crate::record_reader::RecordReader;
 use crate::shortage;
@@ -124,6 +126,7 @@ impl Manager {
             .add_service(ReadersServer::new(self.api.clone()))
             .add_service(RecordServer::new(self.api.clone()))
             .add_service(ConnectorsServer::new(self.api.clone()))
+            .add_service(PbxsServer::new(self.api.clone()))
             .add_service(AdminServer::new(self.api.clone()));
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
         let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
@@ -180,6 +183,7 @@ impl ActiveManager {
         let links =
             Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone(), senders.clone());
         let connectors = KnownConnectors::new(self.config.connectors.clone());
+        let pbxs = KnownPbxs::new(self.config.pbxs.clone());
         self.api.open(Api {
             name: self.config.node.name.clone(),
             directory: self.node.directory(),
@@ -196,6 +200,7 @@ impl ActiveManager {
             keeps_record: self.config.record.keep_days > 0,
             connectors: connectors.clone(),
             max_connectors: self.config.limits.connectors,
+            pbxs: pbxs.clone(),
             session_key: self.config.secret.derive("session"),
         });
         let filling = recorder.clone().map(|recorder| {
@@ -206,6 +211,7 @@ impl ActiveManager {
         let following =
             self.auth.clone().map(|auth| tokio::spawn(auth.follow(senders.values().cloned().collect())));
         let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
+        let fresh_ami = self.config.pbxs.tls.clone().map(|tls| tokio::spawn(tls.keep_fresh()));
         let (mut peers, own_domain) =
             (JoinSet::new(), self.config.domains.first().cloned().unwrap_or_default());
         for server in self.config.peers.clone() {
@@ -225,6 +231,7 @@ impl ActiveManager {
             auth: self.auth.clone(),
             demux: self.demux.clone(),
             connectors,
+            pbxs,
             recorder,
         };
         let mut drivers = JoinSet::new();
@@ -236,7 +243,7 @@ impl ActiveManager {
         let links = tokio::spawn(links.serve(sip, connections.clone()));
         let outcome = self.until_drivers_end(drivers, shutdown).await;
         fresh.abort();
-        [following, filling].into_iter().flatten().for_each(|task| task.abort());
+        [following, filling, fresh_ami].into_iter().flatten().for_each(|task| task.abort());
         // The other managers still need this node's vote, so the links stay open until leadership is transferred.
         self.node.transfer_leadership().await;
         connections.cancel();

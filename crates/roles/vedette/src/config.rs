@@ -15,6 +15,7 @@ mod limits;
 mod log;
 mod manager;
 mod networks;
+mod pbxs;
 mod peers;
 mod problems;
 mod secrets;

@@ -95,6 +95,7 @@ fn describe_metrics() {
     auth_adapter::metrics::describe();
     cluster::metrics::describe();
     connectors::metrics::describe();
+    pbx::metrics::describe();
     dispatcher::metrics::describe();
     metrics::describe();
     history::metrics::describe();

@@ -133,13 +133,22 @@ impl Access {
 
     /// Returns whose connectors the client may see and change. Open reading does not include them.
     pub fn connector_rights(&self, caller: &Caller) -> Result<ConnectorRights, ApiError> {
+        self.rights_to("connectors", caller)
+    }
+
+    /// Returns whose PBXs the client may see and change.
+    pub fn pbx_rights(&self, caller: &Caller) -> Result<ConnectorRights, ApiError> {
+        self.rights_to("PBXs", caller)
+    }
+
+    fn rights_to(&self, things: &str, caller: &Caller) -> Result<ConnectorRights, ApiError> {
         match &caller.rights {
-            None => Err(self.needs_token("connectors need a bearer token")),
+            None => Err(self.needs_token(&format!("{things} need a bearer token"))),
             Some(Rights::Everything) => Ok(ConnectorRights { is_operator: true, domains: Vec::new() }),
             Some(Rights::Domains(domains)) => {
                 Ok(ConnectorRights { is_operator: false, domains: domains.to_vec() })
             }
-            Some(rights) => Err(outside(rights, "connectors are for operators and tenants")),
+            Some(rights) => Err(outside(rights, &format!("{things} are for operators and tenants"))),
         }
     }
 

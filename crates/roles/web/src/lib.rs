@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `service` | the operations of the API, with their checks |
 //! | `api` | the routes and handlers of HTTP |
-//! | `connectors`, `operations` | the operations about connectors, and about the cluster |
+//! | `connectors`, `pbxs`, `operations` | the operations about connectors, about PBXs, and about the cluster |
 //! | `grpc` | the gRPC server, on the same port |
 //! | `pages` | web pages: "My status", the wallboard, and pages for operators |
 //! | `events` | follows presentities, across failures of managers |
@@ -43,6 +43,7 @@ mod openapi;
 mod operations;
 mod outages;
 mod pages;
+mod pbxs;
 mod proxies;
 mod readers;
 mod refusals;

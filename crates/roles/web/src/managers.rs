@@ -19,6 +19,7 @@ use presence::position::Position;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::call_policy_client::CallPolicyClient;
 use proto::v1::connectors_client::ConnectorsClient;
+use proto::v1::pbxs_client::PbxsClient;
 use proto::v1::presence_client::PresenceClient;
 use proto::v1::readers_client::ReadersClient;
 use proto::v1::record_client::RecordClient;
@@ -168,6 +169,34 @@ impl Managers {
         if is_unknown {
             sleep_until(stamp.settled()).await;
             return Err(timed_out());
+        }
+        Err(failures.into_status(self))
+    }
+
+    /// Performs a call that only one manager takes, and that must not take effect twice. The next manager is asked only if the last one
+    /// has certainly done nothing; a manager that is not responsible answers ABORTED. DEADLINE_EXCEEDED: the result is unknown.
+    pub async fn once<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
+        let stamp = Stamp::new(*self.clock.lock());
+        let mut failures = Failures::default();
+        for manager in self.in_turn().iter().take_while(|_| Instant::now() < stamp.deadline) {
+            let answer = timeout_at(stamp.settled(), call(manager.clients(Some(stamp)))).await;
+            match answer.unwrap_or_else(|_| Err(timed_out())) {
+                Ok(answer) => return Ok(answer.into_inner()),
+                Err(status) if may_be_stored(&status) => {
+                    sleep_until(stamp.settled()).await;
+                    return Err(timed_out());
+                }
+                Err(status) if status.code() == Code::Aborted => {
+                    failures.refusal.get_or_insert_with(|| {
+                        Status::unavailable("no leader takes the request; nothing was done")
+                    });
+                }
+                // The responsible manager sends a remedy.
+                Err(status) if is_retryable(&status) && status.details().is_empty() => {
+                    failures.record(manager, status, false)
+                }
+                Err(status) => return Err(status),
+            }
         }
         Err(failures.into_status(self))
     }
@@ -451,6 +480,10 @@ impl ManagerClients {
 
     pub fn connectors(&self) -> ConnectorsClient<Link> {
         ConnectorsClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
+    }
+
+    pub fn pbxs(&self) -> PbxsClient<Link> {
+        PbxsClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
     pub fn record(&self) -> RecordClient<Link> {

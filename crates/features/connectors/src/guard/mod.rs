@@ -83,6 +83,11 @@ impl Guard {
         Guard { hides_inner_hosts: true, ..Guard::default() }
     }
 
+    /// Also permits these networks.
+    pub fn permitting(self, permitted: Vec<IpNet>) -> Guard {
+        Guard { permitted, ..self }
+    }
+
     /// Checks a URL when it is entered. The addresses behind a name are checked when [`Client`] connects.
     pub fn check_url(&self, url: &str) -> Result<Uri, Forbidden> {
         let uri: Uri = url.parse().map_err(|_| Forbidden::NotHttp)?;
@@ -98,7 +103,12 @@ impl Guard {
         if authority.as_str().contains('@') {
             return Err(Forbidden::Credentials);
         }
-        match Host::of(authority.host())? {
+        self.check_host(authority.host())
+    }
+
+    /// Checks the host of a URL when it is entered.
+    pub fn check_host(&self, host: &str) -> Result<(), Forbidden> {
+        match Host::of(host)? {
             Host::Address(address) => self.check_address(address),
             Host::Name(_) => Ok(()),
         }

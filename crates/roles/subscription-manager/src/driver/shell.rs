@@ -26,6 +26,7 @@ use crate::job_link::JobLink;
 use crate::metrics::{
     ASKED_AGAIN, DIVERGED, FULL, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED, UNREADABLE,
 };
+use crate::pbx_link::PbxLink;
 use crate::record_writer::RecordWriter;
 use crate::refusals;
 use crate::sip_link::Links;
@@ -46,6 +47,7 @@ pub struct ManagerShell {
     pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
     pub followers: Followers,
     pub jobs: JobLink,
+    pub pbxs: PbxLink,
     pub record: RecordWriter,
     pub tracer: Tracer,
     pub meters: Meters,
@@ -109,7 +111,10 @@ impl Shell for ManagerShell {
             Output::Hidden { address, main } => {
                 warn!(%address, %main, "What is stored under a further address does not apply; set it again for the main address");
             }
-            Output::Job(output) => self.jobs.perform(output, agent, &self.drivers[&self.group.id()]),
+            Output::Job(output) => {
+                self.pbxs.perform(&output, agent);
+                self.jobs.perform(output, agent, &self.drivers[&self.group.id()]);
+            }
             Output::PeerHealth { peer, health, is_news } => {
                 crate::peer_link::show(self.group.id(), &peer, &health, is_news)
             }

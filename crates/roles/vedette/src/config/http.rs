@@ -46,6 +46,9 @@ pub struct Tenant {
     /// Names of the tenants whose users may watch the users of this one; "*" for all.
     #[serde(default)]
     pub watched_by: Vec<String>,
+    /// Addresses and networks besides public ones in which a PBX that this tenant enters may be.
+    #[serde(default)]
+    pub pbx_networks: Vec<String>,
 }
 
 /// Has one of `token` and `sha256`, and one of `tenant`, `domain` and `user`.

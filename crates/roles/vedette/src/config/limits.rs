@@ -17,6 +17,7 @@ pub struct Limits {
     pub agent: presence_agent::config::AgentLimits,
     pub links: LinkLimits,
     pub room: RoomLimits,
+    pub pbx: pbx::PbxLimits,
     pub cluster: cluster::Limits,
     pub record: history::Limits,
     pub traces: traces::TraceLimits,
@@ -93,6 +94,12 @@ keys! {
     questions: usize => links.questions, not_zero;
     followers: usize => links.followers;
     connectors: usize => links.connectors;
+    pbxs: usize => pbx.stored;
+    pbx_subscriptions: usize => pbx.subscriptions, not_zero;
+    pbx_requests_per_second: u32 => pbx.requests_per_second, not_zero;
+    pbx_calls_per_minute: u32 => pbx.calls_per_minute, not_zero;
+    ami_message: usize => pbx.ami_message, not_zero;
+    ami_messages_per_second: u32 => pbx.ami_messages_per_second, not_zero;
     proposals: usize => cluster.proposals, not_zero;
     message_wait_ms: Milliseconds => dispatcher.message_wait, not_zero;
     verdict_timeout_ms: Milliseconds => links.verdict_timeout, not_zero;
@@ -233,6 +240,7 @@ mod tests {
         bounds.extend(fields("agent", &limits.agent));
         bounds.extend(fields("document", &presence::format::pidf::DocumentLimits::default()));
         bounds.extend(fields("links", &limits.links));
+        bounds.extend(fields("pbx", &limits.pbx));
         bounds.extend(fields("record", &limits.record));
         bounds.extend(fields("room", &limits.room));
         bounds.extend(fields("cluster", &limits.cluster));
@@ -318,6 +326,7 @@ mod tests {
             "roles/auth-adapter",
             "roles/web",
             "features/history",
+            "features/pbx",
             "support/traces",
         ]
         .map(|role| crates.join(role));

@@ -48,6 +48,11 @@ pub struct Manager {
     /// The CA of the TLS certificates of both, a PEM file; the default is the system's CAs.
     #[serde(deserialize_with = "home::setting")]
     pub connector_ca: Option<PathBuf>,
+    /// The PBXs of domains.
+    pub pbxs: Vec<pbx::PbxSettings>,
+    /// The CA of their AMI over TLS, a PEM file; the default is the system's CAs.
+    #[serde(deserialize_with = "home::setting")]
+    pub ami_ca: Option<PathBuf>,
     /// The StatefulSet of this manager's pod, which leaves the cluster when it is removed by a scale-down.
     pub kubernetes: Option<String>,
     /// The time after which the feature level is raised automatically once all managers run a newer release; 0: never.
@@ -80,6 +85,8 @@ impl Default for Manager {
             connector_networks: Vec::new(),
             calendar_networks: Vec::new(),
             connector_ca: None,
+            pbxs: Vec::new(),
+            ami_ca: None,
             kubernetes: None,
             finish_upgrade_seconds: 3600,
             agent: Default::default(),
@@ -152,6 +159,7 @@ impl Settings {
             record: history::Limits { keep_days: self.history.keep_days, ..self.limits.record },
             traces: self.traces.of("manager", &own.name),
             connectors: problems.take(connectors(own), Connectors::default()),
+            pbxs: self.pbxs(&mut problems),
         };
         problems.take(self.limits.check_for_manager(), ());
         if !own.name.is_empty() {

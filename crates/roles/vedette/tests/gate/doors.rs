@@ -111,6 +111,7 @@ pub fn all() -> Vec<Door> {
             [of_sip(uri), of_api(uri), of_xcap(uri), of_pages(uri), of_grpc(uri)].into_iter().flatten(),
         );
     }
+    doors.extend(of_pbx());
     let elsewhere = |name: &str, shows| door(name, name, Way::Elsewhere, shows);
     doors.extend([
         elsewhere(WEBHOOK, &[Status, Note]),
@@ -294,6 +295,24 @@ fn of_server() -> Vec<Door> {
         grpc(Call::GetDocument(Fact::Connector.name()), facts::connector_key("helpdesk").as_str(), &[]).closed(),
         grpc(Call::SetDocument(Fact::Rules.name()), "@vedette.test", &[]).for_writers(&[ADMINS]),
         grpc(Call::SetDocument(Fact::List.name()), ALL, &[]).for_writers(&[ADMINS]),
+    ]
+}
+
+/// Returns the routes about the PBX. The calls need the PBX, so they come before its change and its removal.
+#[rustfmt::skip]
+fn of_pbx() -> Vec<Door> {
+    let call = |route, uri, body| api("POST", route, uri, body, &[]).for_writers(&[&[Owner, OwnersToken, Operator]]);
+    let write = |method, body| api(method, "/v1/pbxs/{domain=vedette.test}", "", body, &[]).for_writers(&[ADMINS]);
+    vec![
+        api("GET", "/v1/pbxs", "", "", &[PbxSettings]),
+        api("GET", "/v1/pbxs/{domain=vedette.test}", "", "", &[PbxSettings]),
+        grpc(Call::GetDocument(Fact::Pbx.name()), facts::pbx_key("vedette.test").as_str(), &[]).closed(),
+        call("/v1/calls/{uri}", OWNER, r#"{"to": "202"}"#),
+        call("/v1/calls/{uri}", OWNERS_NUMBER, r#"{"to": "202"}"#),
+        call("/v1/calls/{uri}/pickup", OWNER, r#"{"of": "202"}"#),
+        // The guard refuses the address of this host, so nothing is sent.
+        write("PUT", r#"{"server": "localhost:9", "host": "intrusion"}"#),
+        write("DELETE", ""),
     ]
 }
 

@@ -13,6 +13,10 @@
 //! | `visitor`, `phone`, `http`, `grpc` | the clients of a reader |
 //! | `record` | the search for markers |
 
+// The office needs only the address.
+#[allow(dead_code)]
+#[path = "../up/asterisk.rs"]
+mod asterisk;
 mod completeness;
 mod documents;
 mod doors;

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -10,6 +10,7 @@ use facts::Fact;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::asterisk::Asterisk;
 use crate::doors::{self, ALL, LOG, MY_LIST, OWNERS_LIST, PARTNERS, TEAM};
 use crate::http::{self, OTHER_TENANTS_PATH, Request, Response};
 use crate::phone::{self, Phone};
@@ -32,6 +33,8 @@ pub struct Office {
     owner: Phone,
     watcher: Phone,
     sender: Phone,
+    /// The SIP port of the PBX, which answers nothing.
+    pbx: UdpSocket,
     process: Process,
     folder: TempDir,
 }
@@ -67,10 +70,11 @@ impl Office {
         let phone = |account| Phone::connect(sip, Some(account), Record::default().sink(Owner, ""));
         let [watcher, sender] = readers::bystanders().map(phone);
         let (owner, grpc) = (phone(owner()), grpc::Client::connect(http, Operator));
-        Office { sip, http, web, record, grpc, owner, watcher, sender, process, folder }
+        let pbx = UdpSocket::bind("127.0.0.1:0").expect("loopback has free ports");
+        Office { sip, http, web, record, grpc, owner, watcher, sender, pbx, process, folder }
     }
 
-    /// Stores what must exist before the readers subscribe: the rules, the lists, the past, and the connectors.
+    /// Stores what must exist before the readers subscribe: the rules, the lists, the past, the connectors, and the PBX.
     pub fn store_rules(&self) {
         let rules = [
             (Family.address(), json!({ "handling": "allow", "shows": ["everything", "location"] })),
@@ -94,6 +98,7 @@ impl Office {
         self.set_status("away", "marker-history");
         self.accepted(Operator, &Request::new("DELETE", &format!("/v1/presence/{OWNER}/sources/portal"), ""));
         self.store_connectors();
+        self.store_pbx();
     }
 
     /// Takes the account of [`Removed`] out of the accounts file.
@@ -195,6 +200,7 @@ impl Office {
             &["source", "event", "position"],
         ));
         contents.extend(list("/v1/connectors", "connectors", &["name", "url", "domains"]));
+        contents.extend(list("/v1/pbxs", "pbxs", &["domain", "server", "host"]));
         contents.extend(list("/v1/members", "members", &["name", "state"]));
         contents
     }
@@ -226,6 +232,15 @@ impl Office {
             TenantsToken,
             &Request::new("PUT", "/v1/connectors/marker-connector", &of_tenant.to_string()),
         );
+    }
+
+    fn store_pbx(&self) {
+        let calls = json!({ "context": "phones", "allowed": ["202"] });
+        let ami = json!({ "server": Asterisk::start().address, "user": "ami", "password": "marker-ami-password", "calls": calls });
+        let server = self.pbx.local_addr().expect("a bound socket has an address");
+        let pbx = json!({ "server": server, "host": "marker-pbx-host.test", "user": "199", "password": "marker-pbx-password", "ami": ami });
+        self.put("/v1/pbxs/vedette.test", pbx);
+        self.wait_for("/v1/pbxs", "\"status\":\"up\"");
     }
 
     fn put(&self, path: &str, body: Value) {

@@ -1,7 +1,7 @@
 //! The list of private things, with their markers and with the readers who have the right to each of them.
 //!
-//! The rights are those of docs/policy.md, docs/api.md, docs/pages.md, docs/calls.md and docs/connectors.md. Change a row only
-//! together with the document that grants the right.
+//! The rights are those of docs/policy.md, docs/api.md, docs/pages.md, docs/calls.md, docs/connectors.md and docs/pbx.md. Change
+//! a row only together with the document that grants the right.
 
 use Thing::*;
 use facts::Fact;
@@ -32,6 +32,8 @@ pub enum Thing {
     ConnectorName,
     ConnectorUrl,
     ConnectorHeader,
+    PbxSettings,
+    PbxPasswords,
     Secrets,
 }
 
@@ -101,13 +103,15 @@ pub const RIGHTS: &[Row] = &[
     row(ConnectorName,   &["marker-connector"],                       &[ADMINS],                                            &[&[Log]]),
     row(ConnectorUrl,    &["marker-url"],                             &[ADMINS, &[TenantsWebhook]],                         &[]),
     row(ConnectorHeader, &["marker-header"],                          &[&[TenantsWebhook]],                                 &[]),
+    row(PbxSettings,     &["marker-pbx-host"],                        &[ADMINS],                                            &[]),
+    row(PbxPasswords,    &["marker-pbx-password", "marker-ami-password"], &[],                                              &[]),
     row(Secrets,         &["marker-password", "marker-token", "bwfya2vylxnly3jldc1vzi1hlxdlymhvb2sh"], &[],                 &[]),
 ];
 
 /// The secret of the webhook: "marker-secret-of-a-webhook!" in Base64.
 pub const WEBHOOK_SECRET: &str = "whsec_bWFya2VyLXNlY3JldC1vZi1hLXdlYmhvb2sh";
 
-/// Returns whether the operator's backup may contain a marker: it has all stored state, but no password and no token.
+/// Returns whether the operator's backup may contain a marker: it has all stored state, but no password of a user and no token.
 pub fn is_in_backup(marker: &str) -> bool {
     !["marker-password", "marker-token"].contains(&marker)
 }
@@ -123,7 +127,7 @@ pub const FACTS: &[(Fact, Result<Thing, &str>)] = &[
     (Fact::CallRules, Ok(ForwardTarget)),
     (Fact::Calendar, Ok(CalendarUrl)),
     (Fact::Connector, Ok(ConnectorUrl)),
-    (Fact::Pbx, Err("is not stored yet")),
+    (Fact::Pbx, Ok(PbxSettings)),
     (Fact::Message, Ok(KeptMessage)),
     (Fact::AddressOf, Err("has only a main address, which every watcher gets")),
     (Fact::HistoryDeleted, Err("has no content of a user")),

@@ -1,11 +1,13 @@
 //! Tests of `vedette up` with the real binary and SIP phones over sockets.
 
 mod accounts;
+mod asterisk;
 mod command_line;
 mod connectors;
 mod documents;
 mod hard_state;
 mod listeners;
+mod pbx;
 mod phone;
 #[path = "../../../../../cluster/tests/it/ports.rs"]
 mod ports;

@@ -12,6 +12,7 @@ mod connectors;
 mod csv;
 mod history;
 mod input;
+mod pbxs;
 mod policy;
 mod presence;
 mod routes;

@@ -4,7 +4,7 @@ use facts::Fact;
 use serde_json::json;
 
 use super::history::NDJSON;
-use super::{CallState, calendars, calls, cluster, connectors, history, policy, presence, rules};
+use super::{CallState, calendars, calls, cluster, connectors, history, pbxs, policy, presence, rules};
 use crate::events;
 use crate::json::{self as types, Object};
 use crate::openapi::{self, Route, TEXT};
@@ -12,7 +12,10 @@ use crate::openapi::{self, Route, TEXT};
 const CSV: &str = "text/csv";
 
 pub fn routes(call_state: CallState) -> Vec<Route> {
-    [of_presence(call_state), of_documents(), of_cluster(), of_server()].into_iter().flatten().collect()
+    [of_presence(call_state), of_documents(), of_pbxs(), of_cluster(), of_server()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 // The tables are not formatted by rustfmt, which gives up on calls with long texts.
@@ -134,6 +137,32 @@ fn of_documents() -> Vec<Route> {
 }
 
 #[rustfmt::skip]
+fn of_pbxs() -> Vec<Route> {
+    let (domain, rings) = ("A served domain, such as `vedette.test`.", "The PBX lets the user's phone ring.");
+    vec![
+        Route::new("GET /v1/pbxs pbxs", pbxs::pbxs, "The PBXs beside which Vedette stands, and whether they are reached\n\
+            An operator's token lists all, a tenant's those of its domains that came through the API.")
+            .returns::<types::Pbxs>("By domain."),
+        Route::new("GET /v1/pbxs/{domain} pbx", pbxs::pbx, "The PBX of a domain")
+            .segment("domain", domain).returns::<types::PbxFields>("The PBX without its passwords."),
+        Route::new("PUT /v1/pbxs/{domain} setPbx", pbxs::set_pbx, "Set the PBX of a domain\n\
+            Passwords that are left out stay, unless their server changes or a tenant replaces the operator's entry. A tenant's PBX \
+            must have a public address, or one in the tenant's `pbx_networks`. 409: the managers' settings file has a PBX for the domain.")
+            .segment("domain", domain).returns::<types::PbxFields>("The PBX without its passwords; its state is not known yet.")
+            .takes::<types::PbxFields>(json!({ "server": "pbx.example.com", "user": "199", "password": "..." })),
+        Route::new("DELETE /v1/pbxs/{domain} removePbx", pbxs::remove_pbx, "Remove the PBX of a domain")
+            .segment("domain", domain).answers(204, &[], "The domain has no PBX."),
+        Route::new("POST /v1/calls/{uri} startCall", pbxs::call, "Let the user's phone call a number\n\
+            The phone rings, and when it is answered the PBX dials. Needs `ami.calls` at the PBX, and the token of this user or of the \
+            operator. Every request is another call: after a 504 the call may have been started, so do not repeat it automatically.")
+            .takes::<types::StartCall>(json!({ "to": "102" })).answers(202, &[], rings),
+        Route::new("POST /v1/calls/{uri}/pickup pickUpCall", pbxs::pick_up, "Let the user's phone take the call that rings at an extension\n\
+            As a call to the pickup code of the PBX, `ami.calls.pickup`, with the extension.")
+            .takes::<types::PickUp>(json!({ "of": "102" })).answers(202, &[], rings),
+    ]
+}
+
+#[rustfmt::skip]
 fn of_cluster() -> Vec<Route> {
     let (name, changed) = ("The name of a manager, such as `manager-2`.", "The members after the change.");
     vec![
@@ -161,8 +190,8 @@ fn of_cluster() -> Vec<Route> {
             while a member runs an older release or does not answer. Repeating it is harmless. Needs the operator's token.")
             .returns::<types::UpgradeStatus>("The cluster's new level; the present one if no member supports more."),
         Route::new("GET /v1/backup backup", cluster::backup, "A backup of the cluster\n\
-            One file from which `vedette restore` founds a new cluster. It holds every change that was acknowledged before, and no \
-            passwords. A manager takes one at a time. Needs the operator's token, also where reading is open.")
+            One file from which `vedette restore` founds a new cluster. It holds every change that was acknowledged before: no \
+            passwords of users, but the secrets of connectors and PBXs that came through the API. A manager takes one at a time. Needs the operator's token, also where reading is open.")
             .answers(200, &["application/octet-stream"], "The file. `vedette restore` recognises a file that was cut off."),
     ]
 }

@@ -19,12 +19,14 @@ macro_rules! from_message {
 
 mod cluster;
 mod connectors;
+mod pbxs;
 mod policy;
 mod presence;
 mod typed;
 
 pub use cluster::*;
 pub use connectors::*;
+pub use pbxs::*;
 pub use policy::*;
 pub use presence::*;
 use serde::{Deserialize, Serialize};

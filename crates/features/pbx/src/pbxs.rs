@@ -1,0 +1,159 @@
+//! What all PBXs of a process share: those of the settings file, the limits, the networks of tenants, DNS and TLS.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use connectors::Secret;
+use connectors::guard::Guard;
+use ipnet::IpNet;
+use tls::ExternalTls;
+
+use crate::checked::{BadPbx, CheckedPbx, invalid};
+use crate::resolver::Resolver;
+use crate::settings::PbxSettings;
+use crate::stored::StoredPbx;
+
+#[derive(Clone, Default)]
+pub struct Pbxs {
+    /// The served domains, each with the private networks that its tenant may use.
+    domains: Arc<BTreeMap<String, Vec<IpNet>>>,
+    in_file: BTreeMap<String, Arc<CheckedPbx>>,
+    pub limits: PbxLimits,
+    pub resolver: Resolver,
+    /// For AMI; `None` if this system trusts no CA.
+    pub tls: Option<Arc<ExternalTls>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct PbxLimits {
+    /// PBXs that come through the API. Above: the API answers FAILED_PRECONDITION.
+    pub stored: usize,
+    /// Subscriptions of one group at one PBX, and the names that its AMI reports. Above: further names have no state.
+    pub subscriptions: usize,
+    /// New requests of all groups to one PBX per second. Above: they wait.
+    pub requests_per_second: u32,
+    /// Bytes of an AMI message. Above: it is skipped.
+    pub ami_message: usize,
+    /// Messages of one AMI connection per second. Above: reading pauses.
+    pub ami_messages_per_second: u32,
+    /// Calls that the users of one group start at one PBX. Above: the API answers RESOURCE_EXHAUSTED.
+    pub calls_per_minute: u32,
+}
+
+impl Pbxs {
+    pub fn new(
+        domains: BTreeMap<String, Vec<IpNet>>,
+        limits: PbxLimits,
+        resolver: Resolver,
+        tls: Option<Arc<ExternalTls>>,
+    ) -> Pbxs {
+        Pbxs { domains: Arc::new(domains), in_file: BTreeMap::new(), limits, resolver, tls }
+    }
+
+    /// Adds a PBX of the settings file, and reads its password files.
+    pub fn add(&mut self, mut settings: PbxSettings) -> Result<(), BadPbx> {
+        read_password("password", &mut settings.password, &settings.password_file)?;
+        if let Some(ami) = &mut settings.ami {
+            read_password("ami.password", &mut ami.password, &ami.password_file)?;
+        }
+        self.networks(&settings.domain)?;
+        let pbx = CheckedPbx::new(settings, None, &self.limits)?;
+        match self.in_file.insert(pbx.settings.domain.clone(), Arc::new(pbx)) {
+            Some(_) => Err(invalid("domain", "has another PBX already; a domain has one")),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the PBXs of the settings file, by domain.
+    pub fn in_file(&self) -> &BTreeMap<String, Arc<CheckedPbx>> {
+        &self.in_file
+    }
+
+    /// Checks a PBX that came through the API.
+    pub fn check(&self, stored: &StoredPbx) -> Result<CheckedPbx, BadPbx> {
+        let settings = stored.settings();
+        let networks = self.networks(&settings.domain)?;
+        let guard = (!stored.by_operator()).then(|| Guard::for_tenants().permitting(networks.to_vec()));
+        CheckedPbx::new(settings, guard, &self.limits)
+    }
+
+    fn networks(&self, domain: &str) -> Result<&[IpNet], BadPbx> {
+        let networks = self.domains.get(&connectors::normalized(domain.trim())).map(Vec::as_slice);
+        networks.ok_or_else(|| {
+            BadPbx::Invalid(format!("`domain`: {domain:?} is not served here; use one of `domains`"))
+        })
+    }
+}
+
+impl Default for PbxLimits {
+    fn default() -> PbxLimits {
+        PbxLimits {
+            stored: 1_000,
+            subscriptions: 5_000,
+            requests_per_second: 50,
+            ami_message: 16_384,
+            ami_messages_per_second: 5_000,
+            calls_per_minute: 60,
+        }
+    }
+}
+
+impl fmt::Debug for Pbxs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.in_file.keys()).finish()
+    }
+}
+
+fn read_password(field: &str, password: &mut Option<Secret>, file: &Option<PathBuf>) -> Result<(), BadPbx> {
+    let Some(file) = file else { return Ok(()) };
+    if password.is_some() {
+        return Err(invalid(field, &format!("and `{field}_file` exclude each other; remove one")));
+    }
+    let unreadable =
+        |reason: String| BadPbx::Invalid(format!("`{field}_file`: cannot read {}: {reason}", file.display()));
+    let path = settings::in_home(file.clone(), std::env::var_os("HOME").as_deref()).map_err(unreadable)?;
+    let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
+    let decoded = settings::decode(&bytes).map_err(|problem| unreadable(problem.to_string()))?;
+    *password = Some(decoded.text.trim_end_matches(['\r', '\n']).to_owned().into());
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::stored::PbxAuthor;
+
+    #[test]
+    fn a_network_is_granted_to_one_domain() {
+        let check = |domain, author| {
+            pbxs().check(&StoredPbx::new(domain, br#"{"server": "10.0.0.5"}"#, None, author).unwrap()).is_ok()
+        };
+
+        assert!(check("acme.test", PbxAuthor::Tenant) && check("globex.test", PbxAuthor::Operator));
+        assert!(!check("globex.test", PbxAuthor::Tenant) && !check("other.test", PbxAuthor::Operator));
+    }
+
+    #[test]
+    fn the_settings_file_has_one_pbx_for_a_domain_and_may_name_a_password_file() {
+        let (mut pbxs, file) = (pbxs(), tempfile::NamedTempFile::new().unwrap());
+        std::fs::write(&file, "hunter2\r\n").unwrap();
+        let settings =
+            json!({ "domain": "ACME.test", "server": "a.test", "user": "1", "password_file": file.path() });
+        let settings: PbxSettings = serde_json::from_value(settings).unwrap();
+
+        pbxs.add(settings.clone()).unwrap();
+
+        assert_eq!(pbxs.in_file()["acme.test"].account.as_ref().unwrap().password, "hunter2");
+        assert!(pbxs.add(settings).is_err());
+    }
+
+    fn pbxs() -> Pbxs {
+        let domains =
+            [("acme.test".into(), vec!["10.0.0.0/24".parse().unwrap()]), ("globex.test".into(), Vec::new())];
+        Pbxs::new(domains.into(), PbxLimits::default(), Resolver::default(), None)
+    }
+}

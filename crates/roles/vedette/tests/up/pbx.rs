@@ -1,0 +1,170 @@
+//! A PBX that comes through the API, with three managers and several groups.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::asterisk::Asterisk;
+use crate::server::Server;
+
+const OPERATOR: &str = "the-token-of-the-operator";
+const TENANT: &str = "the-token-of-the-tenant";
+const ALICE: &str = "the-token-of-alice";
+const PBX: &str = "/v1/pbxs/vedette.test";
+const SOON: Duration = Duration::from_secs(60);
+/// The interval at which a state is read that has no event.
+const POLL: Duration = Duration::from_millis(50);
+
+#[test]
+fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
+    let (folder, asterisk) = (tempfile::tempdir().unwrap(), Asterisk::start());
+    let server = start(&folder, "[\"127.0.0.1\"]");
+    set_pbx(&server, &asterisk);
+    let lamp = || asterisk.state().devices.get("Custom:DND201").cloned().unwrap_or_default();
+
+    asterisk.state().set_device("PJSIP/201", "NOT_INUSE");
+    until_status(&server, "available");
+    server.ctl_as_operator(&["publish", "alice@vedette.test", "donotdisturb"]);
+    until("the lamp is lit", || lamp() == "INUSE");
+    server.kill();
+    let server = start(&folder, "[\"127.0.0.1\"]");
+    server.ctl_as_operator(&["publish", "alice@vedette.test", "--remove"]);
+    until("the lamp is dark", || lamp() == "UNAVAILABLE");
+    until_status(&server, "available");
+
+    asterisk.state().set_device("Custom:DND201", "BUSY");
+    until_status(&server, "donotdisturb");
+    asterisk.set_down();
+    until_status(&server, "unreachable");
+    until("the API shows the loss", || {
+        send(&server, TENANT, "GET", PBX, "").1.contains(r#""status":"down""#)
+    });
+    let metric = r#"vedette_pbx_down{pbx="(tenants)",link="ami"} 3"#;
+    until("a metric shows the loss", || send(&server, OPERATOR, "GET", "/metrics", "").1.contains(metric));
+    assert!(server.ctl_as_operator(&["status"]).contains("vedette.test, AMI: "));
+}
+
+#[test]
+fn a_call_needs_the_right_and_is_started_once() {
+    let (folder, asterisk) = (tempfile::tempdir().unwrap(), Asterisk::start());
+    let server = start(&folder, "[\"127.0.0.1\"]");
+    let call = |token, user: &str, to: &str| {
+        send(
+            &server,
+            token,
+            "POST",
+            &format!("/v1/calls/{user}@vedette.test"),
+            &json!({ "to": to }).to_string(),
+        )
+        .0
+    };
+    until("a leader answers", || call(ALICE, "alice", "202") == 409);
+    set_pbx(&server, &asterisk);
+
+    assert_eq!(
+        [call(TENANT, "alice", "202"), call(ALICE, "202", "201"), call(ALICE, "alice", "0900")],
+        [403; 3]
+    );
+    assert_eq!([call(ALICE, "alice", "202"), call(OPERATOR, "202", "201")], [202; 2]);
+    assert_eq!(send(&server, ALICE, "POST", "/v1/calls/201@vedette.test/pickup", r#"{"of": 202}"#).0, 202);
+    asterisk.state().crashes_at_calls = true;
+    assert_eq!(call(ALICE, "alice", "203"), 504);
+    until("AMI is up again", || call(ALICE, "alice", "204") == 429);
+
+    assert_eq!(
+        asterisk.state().calls,
+        ["PJSIP/201 202", "PJSIP/202 201", "PJSIP/201 **202", "PJSIP/201 203"]
+    );
+}
+
+#[test]
+fn a_tenants_pbx_is_not_reached_in_a_network_that_is_not_granted() {
+    let (folder, asterisk) = (tempfile::tempdir().unwrap(), Asterisk::start());
+    let server = start(&folder, "[]");
+    let ami = |host: &str| {
+        json!({ "ami": { "server": format!("{host}:{}", asterisk.address.port()), "user": "u", "password": "hunter2" } }).to_string()
+    };
+
+    let (status, refusal) = send(&server, TENANT, "PUT", PBX, &ami("127.0.0.1"));
+    assert!(status == 400 && refusal.contains("pbx_networks"), "{refusal}");
+    let (status, answer) = send(&server, TENANT, "PUT", PBX, &ami("localhost"));
+    assert!(status == 200 && !answer.contains("hunter2"), "{answer}");
+
+    until("the lookup is refused", || {
+        send(&server, TENANT, "GET", PBX, "").1.contains("has no address that is public")
+    });
+    assert_eq!(send(&server, TENANT, "DELETE", PBX, "").0, 204);
+    assert_eq!(send(&server, TENANT, "GET", PBX, "").0, 404);
+}
+
+fn start(folder: &TempDir, networks: &str) -> Server {
+    let path = |name: &str| folder.path().join(name).to_str().expect("a plain path").to_owned();
+    let settings = format!(
+        "tenants = [{{ name = \"acme\", domains = [\"vedette.test\"], pbx_networks = {networks} }}]\n[manager]\ngroups = 3\n\
+         [http]\ntoken = \"{OPERATOR}\"\n\
+         tokens = [{{ token = \"{TENANT}\", tenant = \"acme\" }}, {{ token = \"{ALICE}\", user = \"sip:alice@vedette.test\" }}]\n"
+    );
+    let account = "[[account]]\nuri = \"sip:alice@vedette.test\"\npassword = \"pw\"\naddresses = [\"sip:201@vedette.test\"]\n";
+    std::fs::write(path("vedette.toml"), settings)
+        .and(std::fs::write(path("accounts.toml"), account))
+        .unwrap();
+    Server::up(&[
+        "--config",
+        &path("vedette.toml"),
+        "--accounts",
+        &path("accounts.toml"),
+        "--data",
+        &path("data"),
+    ])
+}
+
+fn set_pbx(server: &Server, asterisk: &Asterisk) {
+    let ami = json!({
+        "server": asterisk.address.to_string(),
+        "user": "vedette",
+        "password": "pw",
+        "lamps": { "device": "Custom:DND{user}" },
+        "calls": { "context": "phones", "allowed": ["_2XX"], "pickup": "**", "per_minute": 3 },
+    });
+    assert_eq!(send(server, TENANT, "PUT", PBX, &json!({ "ami": ami }).to_string()).0, 200);
+    until("AMI is up", || send(server, TENANT, "GET", PBX, "").1.contains(r#""status":"up""#));
+}
+
+fn until_status(server: &Server, status: &str) {
+    let state = || send(server, ALICE, "GET", "/v1/presence/alice@vedette.test", "").1;
+    until(status, || serde_json::from_str::<Value>(&state()).is_ok_and(|state| state["status"] == status));
+}
+
+fn until(what: &str, is_true: impl Fn() -> bool) {
+    let deadline = Instant::now() + SOON;
+    while !is_true() {
+        assert!(Instant::now() < deadline, "not in time: {what}");
+        std::thread::sleep(POLL);
+    }
+}
+
+/// Returns the status and the body.
+fn send(server: &Server, token: &str, method: &str, path: &str, body: &str) -> (u16, String) {
+    let (mut stream, mut response) = (TcpStream::connect(server.http).unwrap(), String::new());
+    let head =
+        format!("Host: {}\r\nAuthorization: Bearer {token}\r\nContent-Length: {}", server.http, body.len());
+    stream.write_all(format!("{method} {path} HTTP/1.0\r\n{head}\r\n\r\n{body}").as_bytes()).unwrap();
+    stream.read_to_string(&mut response).unwrap();
+    (response[9..12].parse().unwrap(), response.split_once("\r\n\r\n").unwrap().1.to_owned())
+}
+
+impl Server {
+    fn ctl_as_operator(&self, args: &[&str]) -> String {
+        let mut command = crate::server::vedette();
+        command
+            .env("VEDETTE_TOKEN", OPERATOR)
+            .args(["ctl", "--api", &format!("http://{}", self.http)])
+            .args(args);
+        let output = command.output().expect("ctl starts");
+        assert!(output.status.success(), "ctl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+}

@@ -1,0 +1,143 @@
+//! The PBXs of domains, and the calls that users start there.
+
+use proto::v1;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use utoipa::ToSchema;
+
+use super::{Object, typed};
+
+/// `GET /v1/pbxs`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Pbxs {
+    #[schema(value_type = Vec<PbxFields>)]
+    pub pbxs: Vec<Pbx>,
+}
+
+/// `GET`, `PUT /v1/pbxs/{domain}`. It can be changed and sent back.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Pbx {
+    /// As in the settings file, without passwords.
+    #[serde(flatten)]
+    pub settings: Map<String, Value>,
+    pub state: PbxState,
+}
+
+/// The PBX of a domain. It can be changed and sent back.
+// The description of `Pbx`. The managers parse the settings.
+#[derive(ToSchema)]
+#[schema(as = Pbx)]
+#[serde(deny_unknown_fields)]
+#[expect(dead_code, reason = "only its schema is used")]
+pub(crate) struct PbxFields {
+    /// That of the path.
+    domain: Option<String>,
+    /// Where Vedette subscribes: a host, `host:port`, or a SIP URI with a transport. Without it all states come from `ami`.
+    server: Option<String>,
+    /// The account at the PBX.
+    user: Option<String>,
+    /// The name in the digest, if it is not `user`.
+    auth_user: Option<String>,
+    #[schema(write_only)]
+    password: Option<String>,
+    /// The host in the URIs at the PBX, if it is not that of `server`.
+    host: Option<String>,
+    /// Names that are subscribed to without a watcher.
+    always: Option<Vec<String>>,
+    /// Asterisk's AMI: `server`, `user` and `password`; `lamps` and `calls` write to the PBX. docs/pbx.md has all fields.
+    #[schema(nullable = false)]
+    ami: Option<Object>,
+    #[schema(nullable = false)]
+    state: Option<PbxState>,
+}
+
+/// Whether a PBX is reached; ignored in a request.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PbxState {
+    /// The settings file of the managers, or this API.
+    #[schema(pattern = "file|api")]
+    pub defined_in: String,
+    /// Why it is not used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sip: Option<PbxLinkState>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub ami: Option<PbxLinkState>,
+}
+
+/// The subscriptions at a PBX, or the connections to its AMI.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PbxLinkState {
+    /// `up` if the leaders of all groups reach the PBX, `down` if one does not.
+    #[schema(pattern = "up|down|unknown")]
+    pub status: String,
+    /// Why it is down, or else what the PBX has refused last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// Of `sip`: the subscriptions that are needed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wanted: Option<u64>,
+    /// Of `sip`: those for which the PBX has sent a state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active: Option<u64>,
+    /// Of `ami`: the hints at the last list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extensions: Option<u64>,
+}
+
+/// The body of `POST /v1/calls/{uri}`.
+#[derive(Clone, Debug, PartialEq, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StartCall {
+    /// The number, as the user's phone would dial it.
+    #[serde(deserialize_with = "typed::digits")]
+    pub to: String,
+}
+
+/// The body of `POST /v1/calls/{uri}/pickup`.
+#[derive(Clone, Debug, PartialEq, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PickUp {
+    /// The extension that rings.
+    #[serde(deserialize_with = "typed::digits")]
+    pub of: String,
+}
+
+impl Pbx {
+    /// `groups`: the number of groups in the cluster.
+    pub fn new(v1::Pbx { settings, is_in_file, problem, sip, ami, .. }: v1::Pbx, groups: u32) -> Pbx {
+        let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+        let common = |link: &v1::PbxLink| {
+            let status = match link {
+                v1::PbxLink { down: 1.., .. } => "down",
+                v1::PbxLink { up, .. } if *up >= groups => "up",
+                _ => "unknown",
+            };
+            PbxLinkState { status: status.to_owned(), error: some(&link.error), ..PbxLinkState::default() }
+        };
+        let state = PbxState {
+            defined_in: if is_in_file { "file" } else { "api" }.to_owned(),
+            problem: some(&problem),
+            sip: sip.map(|link| PbxLinkState {
+                wanted: Some(link.wanted),
+                active: Some(link.active),
+                ..common(&link)
+            }),
+            ami: ami.map(|link| PbxLinkState { extensions: Some(link.extensions), ..common(&link) }),
+        };
+        Pbx { settings: serde_json::from_slice(&settings).unwrap_or_default(), state }
+    }
+
+    pub fn domain(&self) -> &str {
+        self.settings.get("domain").and_then(Value::as_str).unwrap_or_default()
+    }
+}
+
+impl From<v1::PbxList> for Pbxs {
+    fn from(v1::PbxList { pbxs, groups }: v1::PbxList) -> Pbxs {
+        Pbxs { pbxs: pbxs.into_iter().map(|pbx| Pbx::new(pbx, groups)).collect() }
+    }
+}
