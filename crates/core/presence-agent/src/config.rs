@@ -5,7 +5,7 @@ use placement::{ClusterId, GroupId, NodeId, PresentityKey, Slot, SlotTable};
 use sip::{Rate, Secret};
 
 use crate::gate::Tenants;
-pub use crate::settings::{Expires, Settings};
+pub use crate::settings::{Expires, LampState, Lamps, Settings, SharedMailbox};
 use crate::shard::Level;
 
 #[derive(Clone, Debug)]

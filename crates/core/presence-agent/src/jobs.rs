@@ -13,6 +13,7 @@ mod pbx;
 mod reports;
 #[cfg(test)]
 mod tests;
+mod voicemail;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,6 +37,7 @@ use sip::remote::SubscriberTag;
 use sip::{Instant, Message};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use voicemail::VoicemailLamps;
 
 use crate::agent::pending::Waiting;
 use crate::agent::{LinkId, Output};
@@ -61,6 +63,7 @@ pub(crate) struct Jobs {
     reports: Reports,
     quiet_hours: QuietHours,
     pbx: PbxSources,
+    voicemail: VoicemailLamps,
     /// The job of PBXs needs all entries of lists, not only the changes.
     needs_lists: bool,
     mailboxes: Mailboxes,
@@ -149,6 +152,7 @@ enum JobName {
     Reports,
     QuietHours,
     Pbx,
+    Voicemail,
 }
 
 /// What follows a visit.
@@ -160,7 +164,8 @@ pub(crate) enum Next {
     Nothing,
 }
 
-const JOBS: [JobName; 4] = [JobName::Calendars, JobName::Reports, JobName::QuietHours, JobName::Pbx];
+const JOBS: [JobName; 5] =
+    [JobName::Calendars, JobName::Reports, JobName::QuietHours, JobName::Pbx, JobName::Voicemail];
 const RETRY: Duration = Duration::from_secs(2);
 /// A step scans until the end of the slot in which it has read this many presentities, and makes this many visits.
 const SCANNED: usize = 2_000;
@@ -184,6 +189,7 @@ impl Jobs {
             reports: Reports::default(),
             quiet_hours: QuietHours,
             pbx: PbxSources::new(config),
+            voicemail: VoicemailLamps::new(config),
             needs_lists: false,
             mailboxes: Mailboxes::new(config),
             name_migration: NameMigration::default(),
@@ -191,11 +197,18 @@ impl Jobs {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.next_work().into_iter().chain(self.mailboxes.poll_timeout()).min()
+        self.next_work()
+            .into_iter()
+            .chain(self.mailboxes.poll_timeout())
+            .chain(self.voicemail.poll_timeout())
+            .min()
     }
 
     pub fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.mailboxes.handle_timeout(cx);
+        for user in self.voicemail.handle_timeout(cx) {
+            self.wake_voicemail(user, cx);
+        }
         // A former leader has the lease of a follower, so a step needs the present term, which `tick` gets.
         if self.is_due(cx.now.monotonic) {
             cx.outbox.tick_now();
@@ -241,7 +254,10 @@ impl Jobs {
                 self.pbx.note_watcher(cx, *id);
                 self.wake_pbx(cx);
             }
-            Effect::Registered(user) => self.mailboxes.handle_new_phone(cx, user),
+            Effect::Registered(user) => {
+                self.mailboxes.handle_new_phone(cx, user);
+                self.wake_voicemail(user.clone(), cx);
+            }
             Effect::DocumentChanged(user, Fact::Message) => self.mailboxes.handle_change(cx, user),
             Effect::DocumentChanged(key, Fact::Connector) => {
                 cx.outbox.push(Output::Job(JobOutput::ConnectorChanged(key.clone())));
@@ -341,6 +357,10 @@ impl Jobs {
 
     /// Returns whether the response belongs to a request of a job.
     pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
+        if let Some(user) = self.voicemail.handle_response(cx, response) {
+            self.wake_voicemail(user, cx);
+            return true;
+        }
         let is_own = self.mailboxes.handle_response(cx, response) || self.pbx.handle_response(cx, response);
         self.wake_pbx(cx);
         is_own
@@ -360,11 +380,18 @@ impl Jobs {
         if std::mem::replace(&mut self.term, term) != term {
             (self.visits, self.due, self.reports) = Default::default();
             self.calendars.forget_users();
+            self.voicemail = VoicemailLamps::new(cx.config);
             self.name_migration.restart();
             self.pbx.follow(cx, term.is_some());
             (self.unscanned, self.needs_lists) =
                 (term.and(Slot::new(0)), term.is_some() && self.pbx.has_any());
             cx.outbox.push(Output::Job(JobOutput::Term(term)));
+        }
+    }
+
+    fn wake_voicemail(&mut self, user: PresentityKey, cx: &Context<'_>) {
+        if cx.config.settings.voicemail_without_subscribe {
+            self.schedule(JobName::Voicemail, user, self.term.and(Some(cx.now.monotonic)));
         }
     }
 
@@ -460,6 +487,7 @@ impl Jobs {
             JobName::Reports => &mut self.reports,
             JobName::QuietHours => &mut self.quiet_hours,
             JobName::Pbx => &mut self.pbx,
+            JobName::Voicemail => &mut self.voicemail,
         }
     }
 }

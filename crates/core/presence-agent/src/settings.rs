@@ -1,5 +1,6 @@
 //! The settings of `[manager]` that decide how the agent serves phones.
 
+use placement::PresentityKey;
 use serde::Deserialize;
 use sip::digest::Algorithm;
 
@@ -37,6 +38,43 @@ pub struct Settings {
     pub confirm_unlisted_watchers: Option<bool>,
     /// Whether accounts to which billing gives different tenants are refused each other's presence. `None`: as above.
     pub separate_tenants: Option<bool>,
+    /// What lights lamps besides calls. Without an entry for its domain a lamp shows calls only.
+    pub lamps: Vec<Lamps>,
+    /// A SUBSCRIBE to the mailbox with this name means the subscriber's own; empty: none does.
+    pub voicemail_code: String,
+    /// Whether registered phones get the state of their mailbox without a subscription.
+    pub voicemail_without_subscribe: bool,
+    pub mailboxes: Vec<SharedMailbox>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Lamps {
+    /// Empty: all domains that no other entry names.
+    #[serde(default)]
+    pub domains: Vec<String>,
+    pub show: Vec<LampState>,
+}
+
+/// A state that may light a lamp as a call does.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
+pub enum LampState {
+    #[serde(alias = "dnd", alias = "donotdisturb", alias = "do_not_disturb")]
+    DoNotDisturb,
+    /// All calls are forwarded.
+    Forward,
+    #[serde(alias = "unreachable")]
+    Offline,
+}
+
+/// A mailbox that other users than its owner may watch. It need not be an account.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SharedMailbox {
+    /// The main address.
+    pub address: String,
+    pub users: Vec<String>,
 }
 
 /// Granted lifetimes in seconds. A shorter one than `min` is refused with 423, a longer one than `max` is
@@ -50,6 +88,50 @@ pub struct Expires {
 }
 
 impl Settings {
+    /// Checks the domains and addresses, and writes them as keys have them. A name without a domain is in that of its mailbox.
+    pub fn normalise(&mut self, served: &[String]) -> Result<(), String> {
+        let check = |setting: &str, domain: &str| match served.iter().any(|known| known == domain) {
+            true => Ok(()),
+            false => Err(format!("`manager.{setting}`: {domain:?} is not served: add it to `domains`")),
+        };
+        let mut named = Vec::new();
+        for lamps in &mut self.lamps {
+            for domain in &mut lamps.domains {
+                *domain = domain.trim().trim_end_matches('.').to_lowercase();
+                check("lamps", domain)?;
+            }
+            named.extend(
+                lamps
+                    .domains
+                    .iter()
+                    .map(String::as_str)
+                    .chain(lamps.domains.is_empty().then_some("all domains")),
+            );
+        }
+        named.sort_unstable();
+        if let Some(twice) = named.windows(2).find(|pair| pair[0] == pair[1]) {
+            return Err(format!("`manager.lamps` has two entries for {}: keep one", twice[0]));
+        }
+
+        let read = |text: &str, domain: Option<&str>| {
+            let key = match domain.filter(|_| !text.contains('@')) {
+                Some(domain) => PresentityKey::read(&format!("{}@{domain}", text.trim())),
+                None => PresentityKey::read(text),
+            };
+            let key = key.map_err(|bad| format!("`manager.mailboxes`: {bad}"))?;
+            check("mailboxes", key.domain()).map(|()| key)
+        };
+        let only = served.first().filter(|_| served.len() == 1).map(String::as_str);
+        for mailbox in &mut self.mailboxes {
+            let address = read(&mailbox.address, only)?;
+            for user in &mut mailbox.users {
+                *user = read(user, Some(address.domain()))?.to_string();
+            }
+            mailbox.address = address.to_string();
+        }
+        Ok(())
+    }
+
     pub fn for_tests() -> Settings {
         let (md5_only, feature_code) = Default::default();
         Settings {
@@ -79,6 +161,10 @@ impl Default for Settings {
             register: Expires::default(),
             confirm_unlisted_watchers: None,
             separate_tenants: None,
+            lamps: Vec::new(),
+            voicemail_code: "*97".into(),
+            voicemail_without_subscribe: false,
+            mailboxes: Vec::new(),
         }
     }
 }

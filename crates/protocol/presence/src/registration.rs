@@ -69,6 +69,8 @@ pub struct Registered {
     pub forgotten: Vec<RequestId>,
     /// There were too many bindings, and the one that was refreshed longest ago was removed.
     pub gave_way: bool,
+    /// A contact was added, removed or changed, and not only refreshed.
+    pub has_other_contacts: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -132,9 +134,14 @@ impl Bindings {
             }
         }
         let before = std::mem::replace(&mut self.bindings, bindings);
+        let is_kept = |old: &Binding| {
+            self.iter()
+                .any(|new| (&new.contact, &new.instance, new.q) == (&old.contact, &old.instance, old.q))
+        };
+        let has_other_contacts = before.len() != self.len() || !before.iter().all(is_kept);
         let requests = before.into_iter().map(|binding| binding.changed_by.superseded()).chain([register.id]);
         let forgotten = requests.filter(|request| !self.remembers(request)).collect();
-        Ok(Registered { forgotten, gave_way: live > Self::MAX })
+        Ok(Registered { forgotten, gave_way: live > Self::MAX, has_other_contacts })
     }
 
     /// Returns whether this request has been applied already.

@@ -15,16 +15,16 @@ use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed, TRANSACTION_LIFETIME};
-use sip::{FlowToken, Instant, Message, NameAddr, RequestWriter, Uri};
+use sip::{Instant, Message, NameAddr, RequestWriter};
 
 use crate::agent::Output;
 use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
+use crate::features::PhoneRoute;
 use crate::features::calls::decision;
 use crate::jobs::JobCommand;
 use crate::mutants::{Mutant, broken};
-use crate::requests::common::{route_uri, route_user};
 use crate::requests::responses::date;
 
 /// The users with messages, while this node leads.
@@ -139,8 +139,10 @@ impl Mailboxes {
 
     /// A new phone may take messages that the others refused.
     pub fn handle_new_phone(&mut self, cx: &mut Context<'_>, user: &PresentityKey) {
-        self.schedule(user, cx.now.monotonic, FIRST_PAUSE, false);
-        cx.outbox.tick_now();
+        if next_message(cx, user, Position::default()).is_some() {
+            self.schedule(user, cx.now.monotonic, FIRST_PAUSE, false);
+            cx.outbox.tick_now();
+        }
     }
 
     /// Handles a message that was added or removed.
@@ -247,15 +249,9 @@ impl Mailboxes {
         let bindings = cx.shard.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
         let now = cx.now;
         for binding in bindings.filter(|binding| now.log < binding.expires_at) {
-            // Of several routes the first one.
-            let uri = route_uri(binding.route.as_bytes()).unwrap_or_default();
-            let Some(next_hop) = Uri::parse(uri).ok().and_then(|uri| uri.socket_addr()) else { continue };
-            let token = route_user(uri).unwrap_or_default();
-            let is_reliable = FlowToken::read(token).is_some_and(|flow| flow.transport.reliable());
-            // The secret may have been replaced since the phone registered.
-            let renewed = FlowToken::resealed(token, &cx.keys.flow);
-            let route = binding.route.replacen(token, renewed.as_deref().unwrap_or(token), 1);
-
+            let Some(PhoneRoute { next_hop, route, is_reliable }) = PhoneRoute::of(binding, cx) else {
+                continue;
+            };
             let branch = cx.outbox.next_branch();
             let via = format!("SIP/2.0/TCP {};branch={branch}", cx.config.sent_by);
             let bytes = write(user, message, &binding.contact, &route, &via);

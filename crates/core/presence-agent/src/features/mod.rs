@@ -7,10 +7,38 @@ pub(crate) mod messages;
 pub(crate) mod name_migration;
 pub(crate) mod ownership;
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
+use presence::registration::Binding;
 use presence::time::Timestamp;
+use sip::{FlowToken, Uri};
 
 use crate::context::Context;
+use crate::requests::common::{route_uri, route_user};
+
+/// The way of a request outside a dialog to a registered phone.
+pub(crate) struct PhoneRoute {
+    /// The dispatcher that has the flow of the phone.
+    pub next_hop: SocketAddr,
+    /// The value of Route.
+    pub route: String,
+    pub is_reliable: bool,
+}
+
+impl PhoneRoute {
+    pub fn of(binding: &Binding, cx: &Context<'_>) -> Option<PhoneRoute> {
+        // Of several routes the first one.
+        let uri = route_uri(binding.route.as_bytes())?;
+        let next_hop = Uri::parse(uri).ok()?.socket_addr()?;
+        let token = route_user(uri).unwrap_or_default();
+        let is_reliable = FlowToken::read(token).is_some_and(|flow| flow.transport.reliable());
+        // The secret may have been replaced since the phone registered.
+        let renewed = FlowToken::resealed(token, &cx.keys.flow);
+        let route = binding.route.replacen(token, renewed.as_deref().unwrap_or(token), 1);
+        Some(PhoneRoute { next_hop, route, is_reliable })
+    }
+}
 
 /// Returns the time of the host's clock, which hours and meetings follow.
 pub(crate) fn host_time(cx: &Context<'_>) -> Timestamp {

@@ -14,7 +14,9 @@ use presence::position::Position;
 use presence::time::Timestamp;
 use sip::Instant;
 
+use super::lamps::LampStates;
 use super::rules::Sight;
+use crate::config::Settings;
 use crate::features::calls;
 use crate::shard::Presentity;
 
@@ -24,6 +26,7 @@ pub(super) struct Documents {
     cache: Cache<PresentityKey, Vec<Cached>>,
     /// Whether colleagues see the other party of a call.
     expose_remote: bool,
+    lamps: LampStates,
     next_generation: Instant,
 }
 
@@ -44,8 +47,9 @@ const GENERATION: Duration = Duration::from_secs(15);
 
 impl Documents {
     /// `capacity`: the most presentities.
-    pub fn new(capacity: usize, expose_remote: bool) -> Documents {
-        Documents { cache: Cache::new(capacity), expose_remote, next_generation: Instant::default() }
+    pub fn new(capacity: usize, settings: &Settings) -> Documents {
+        let (expose_remote, lamps) = (settings.expose_remote, LampStates::new(settings));
+        Documents { cache: Cache::new(capacity), expose_remote, lamps, next_generation: Instant::default() }
     }
 
     /// Returns whether documents were dropped for lack of room since the last call.
@@ -80,9 +84,14 @@ impl Documents {
         let View::Presentity(_) = view else { return self.composed(key, package, view, part, presentity) };
         let shared = self.composed(key, package, View::Watcher, part, presentity);
         match presentity {
-            Some(presentity) if shared.hides_location => {
-                Arc::new(compose(view, &PresentityKey::restored(key), package, part, Some(presentity)))
-            }
+            Some(presentity) if shared.hides_location => Arc::new(compose(
+                view,
+                &PresentityKey::restored(key),
+                package,
+                part,
+                Some(presentity),
+                &self.lamps,
+            )),
             _ => shared,
         }
     }
@@ -96,8 +105,17 @@ impl Documents {
         part: Option<&Permissions>,
         presentity: Option<&Presentity>,
     ) -> Arc<Composed> {
-        let Some(presentity) = presentity else {
-            return Arc::new(compose(view, &PresentityKey::restored(key), package, None, None));
+        // The position of the contacts changes only while they are watched.
+        let Some(presentity) = presentity.filter(|_| package.name != package::REGISTRATIONS) else {
+            let part = part.filter(|_| presentity.is_some());
+            return Arc::new(compose(
+                view,
+                &PresentityKey::restored(key),
+                package,
+                part,
+                presentity,
+                &self.lamps,
+            ));
         };
         let position = presentity.position_of(package.name);
         let is_wanted = |cached: &&Cached| {
@@ -108,7 +126,7 @@ impl Documents {
             return cached.composed.clone();
         }
         let key = PresentityKey::restored(key);
-        let composed = Arc::new(compose(view, &key, package, part, Some(presentity)));
+        let composed = Arc::new(compose(view, &key, package, part, Some(presentity), &self.lamps));
         let mut documents = self.cache.remove(&key).unwrap_or_default();
         documents.retain(|known| !is_wanted(&known) && (known.part.is_none() || known.position == position));
         if documents.len() >= MAX_VIEWS {
@@ -142,7 +160,8 @@ impl Documents {
 
 /// Returns the sphere in which the presentity is (RFC 4480 section 3.11).
 pub(super) fn sphere(key: &PresentityKey, presentity: &Presentity) -> Option<String> {
-    let composed = compose(View::Watcher, key, package::presence(), None, Some(presentity));
+    let composed =
+        compose(View::Watcher, key, package::presence(), None, Some(presentity), &LampStates::default());
     Document::parse(&composed.document, &DocumentLimits::COMPOSED).ok()?.sphere()
 }
 
@@ -152,6 +171,7 @@ fn compose(
     package: &Package,
     part: Option<&Permissions>,
     presentity: Option<&Presentity>,
+    lamps: &LampStates,
 ) -> Composed {
     let entity = key.uri();
     let mut facts = Facts { entity: &entity, ..Facts::default() };
@@ -166,6 +186,13 @@ fn compose(
             .collect();
         (facts.contributions, facts.is_reachable) =
             (contributions(presentity, &scopes), presentity.is_reachable());
+        if package.name == package::REGISTRATIONS {
+            facts.bindings = presentity.bindings.iter().collect();
+            facts.was_registered = presentity.position_of(package.name) != Position::default();
+        }
+    }
+    if package.name == package::DIALOG {
+        facts.is_lit = lamps.is_lit((key, presentity), &facts, view, part);
     }
     if package.name == package::FEATURE_KEYS {
         let status = package::presence().compose(View::Watcher, &facts).status_for_calls;
@@ -214,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_document_is_shared_until_it_was_not_used_for_two_generations() {
-        let mut documents = Documents::new(8, false);
+        let mut documents = Documents::new(8, &Settings::default());
         let first = shown(&mut documents, "alice@lab.test");
         documents.forget_old(Instant(0));
         assert!(Arc::ptr_eq(&first, &shown(&mut documents, "alice@lab.test")));
@@ -228,7 +255,7 @@ mod tests {
 
     #[test]
     fn a_document_is_composed_again_when_its_presentity_changed() {
-        let mut documents = Documents::new(8, false);
+        let mut documents = Documents::new(8, &Settings::default());
         let first = shown(&mut documents, "alice@lab.test");
         documents.forget_old(Instant(0));
 
@@ -243,7 +270,7 @@ mod tests {
 
     #[test]
     fn each_package_and_view_has_its_own_document() {
-        let (mut documents, alice) = (Documents::new(8, false), Presentity::default());
+        let (mut documents, alice) = (Documents::new(8, &Settings::default()), Presentity::default());
         let dialog = package::find("dialog").unwrap();
         let mut shown_to = |watcher, package| {
             let now = Timestamp(0);
@@ -273,7 +300,7 @@ mod tests {
 
     #[test]
     fn the_cache_is_limited_and_reports_dropped_documents_once() {
-        let mut documents = Documents::new(4, false);
+        let mut documents = Documents::new(4, &Settings::default());
         documents.forget_old(Instant(0));
         for n in 0..4 {
             shown(&mut documents, &format!("user{n}@lab.test"));

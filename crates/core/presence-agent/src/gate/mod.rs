@@ -5,10 +5,12 @@
 //! rules of the presentity or of its domain.
 
 mod documents;
+mod lamps;
 mod own_status;
 mod rules;
 mod tenants;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use documents::Documents;
@@ -54,6 +56,8 @@ pub(crate) struct Gate<'a> {
 pub(crate) struct Caches {
     rules: Rules,
     documents: Documents,
+    /// The users of each shared mailbox.
+    mailboxes: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// Why a watcher sees what it sees.
@@ -66,8 +70,12 @@ pub(crate) struct Reason {
 
 impl Caches {
     pub fn new(config: &Config) -> Caches {
-        let documents = Documents::new(config.limits.documents, config.settings.expose_remote);
-        Caches { rules: Rules::default(), documents }
+        let documents = Documents::new(config.limits.documents, &config.settings);
+        let mut mailboxes = BTreeMap::<_, BTreeSet<_>>::new();
+        for mailbox in &config.settings.mailboxes {
+            mailboxes.entry(mailbox.address.clone()).or_default().extend(mailbox.users.iter().cloned());
+        }
+        Caches { rules: Rules::default(), documents, mailboxes }
     }
 
     pub fn gate<'a>(&'a mut self, shard: &'a Shard, config: &'a Config, now: Timestamp) -> Gate<'a> {
@@ -192,6 +200,7 @@ impl Gate<'_> {
     ) -> Arc<Composed> {
         let permit = self.permit(watcher, addresses, presentity);
         let sight = match self.may_ask(watcher, presentity, package) {
+            _ if self.shares_mailbox(watcher, addresses, presentity, package) => Sight::Everything,
             _ if broken(Mutant::RulesIgnored) => Sight::Everything,
             true => rules::sight(permit.as_ref()),
             false => Sight::Nothing,
@@ -298,6 +307,22 @@ impl Gate<'_> {
         !is_private && self.may_reach(watcher, domain_of(presentity))
     }
 
+    /// Returns whether the operator lets the watcher see this mailbox. That needs no approval, and the rules about presence do not apply.
+    fn shares_mailbox(
+        &self,
+        watcher: &str,
+        addresses: &[PresentityKey],
+        mailbox: &str,
+        package: &Package,
+    ) -> bool {
+        let users = (package.name == package::MAILBOX).then(|| self.caches.mailboxes.get(mailbox)).flatten();
+        users.is_some_and(|users| {
+            let mut further = addresses.iter().chain(self.shard.further_addresses(watcher));
+            (users.contains(watcher) || further.any(|address| users.contains(address.as_str())))
+                && self.may_reach(watcher, domain_of(mailbox))
+        })
+    }
+
     /// Returns whether billing assigns the watcher and the presentity to different tenants, and that separates them.
     fn is_other_tenant(&self, billing: &Authorisation) -> bool {
         let (own, other) = (&billing.tenant, &billing.presentity_tenant);
@@ -314,6 +339,11 @@ impl Gate<'_> {
         package: &Package,
         billing: SubscriptionState,
     ) -> SubscriptionState {
+        if billing != SubscriptionState::Rejected
+            && self.shares_mailbox(watcher, addresses, presentity, package)
+        {
+            return SubscriptionState::Active;
+        }
         if billing == SubscriptionState::Rejected || !self.may_ask(watcher, presentity, package) {
             return SubscriptionState::Rejected;
         }

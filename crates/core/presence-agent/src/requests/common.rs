@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use placement::PresentityKey;
+use presence::package;
 use sip::{Checked, FlowToken, Message, Name, Scheme, Transport, Uri, Via};
 
 use crate::config::{Config, Expires};
@@ -33,6 +34,15 @@ pub(crate) fn served_resource(uri: &str, config: &Config) -> Result<PresentityKe
     presentity(uri, config).or_else(|refusal| {
         resource(uri, &config.domains).filter(|key| config.serves(key.domain())).ok_or(refusal)
     })
+}
+
+/// Returns the sender of a SUBSCRIBE to the mailbox `uri`, if that is the code that users dial for their voicemail.
+pub fn own_mailbox(request: &Message, uri: &str, code: &str) -> Option<PresentityKey> {
+    let is_mailbox = request.event().ok()??.package == package::MAILBOX;
+    if !is_mailbox || sip::unescape(Uri::parse(uri).ok()?.user?) != code {
+        return None;
+    }
+    sender(request.from().ok()?.uri, uri)
 }
 
 /// Returns the user in From. A telephone number is a user of the domain in To.

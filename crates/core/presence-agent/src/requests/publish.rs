@@ -1,4 +1,7 @@
 //! Parses PUBLISH and makes the command that records it (RFC 3903 section 6, in the order of its steps).
+//!
+//! Voicemail servers send a NOTIFY outside a dialog instead. It is checked in the same way, and stored as a source, because they do
+//! not refresh it.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -10,7 +13,7 @@ use presence::format::dialog_info::{self, Previous};
 use presence::package::{self, Checked, Package};
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
-use sip::{Message, Name};
+use sip::{Message, Method, Name};
 
 use crate::agent::pending::ClientRequest;
 use crate::config::{Config, Expires};
@@ -23,6 +26,8 @@ use crate::shard::{Capability, Shard};
 pub(crate) struct PublishRequest {
     pub presentity: PresentityKey,
     pub package: &'static Package,
+    /// The request is the NOTIFY of a voicemail server.
+    pub is_notify: bool,
     /// SIP-If-Match; empty for an initial publication.
     pub if_match: String,
     /// In seconds; 0 removes the publication.
@@ -44,18 +49,31 @@ const GRACE: u32 = 10;
 /// How long after a document an earlier one of its sender can arrive: the lifetime of a transaction.
 const REORDERED: Lifetime = Lifetime(32);
 
+/// The source of the NOTIFYs of voicemail servers.
+const VOICEMAIL: &str = "voicemail-server";
+
 impl PublishRequest {
+    /// Returns whether a NOTIFY is one of a voicemail server.
+    pub fn is_of_voicemail_server(request: &Message) -> bool {
+        let is_mailbox =
+            request.event().ok().flatten().is_some_and(|event| event.package == package::MAILBOX);
+        is_mailbox && request.to().is_ok_and(|to| to.tag().is_none())
+    }
+
     pub fn parse(request: &Message, config: &Config) -> Result<PublishRequest, Refusal> {
         extensions(request, &[])?;
         let presentity = served_resource(request.request_uri(), config)?;
         let event = request.event().map_err(Refusal::Fault)?.ok_or(Refusal::UnknownEvent)?;
-        let package = package::find(event.package).filter(|package| package.reports_on.is_none());
+        let package = package::find(event.package)
+            .filter(|package| package.reports_on.is_none() && package.name != package::REGISTRATIONS);
         let package = package.ok_or(Refusal::UnknownEvent)?;
-        let if_match = if_match(request)?;
+        let is_notify = request.method() == Method::Notify;
+        let if_match = if is_notify { String::new() } else { if_match(request)? };
         let summary = DocumentSummary::default();
         let mut publish = PublishRequest {
             presentity,
             package,
+            is_notify,
             if_match,
             expires: 0,
             summary,
@@ -154,6 +172,18 @@ impl PublishRequest {
         }
     }
 
+    /// Returns the command for a NOTIFY.
+    pub fn source(&self, client: &ClientRequest) -> v1::SetSource {
+        v1::SetSource {
+            presentity: self.presentity.as_str().to_owned(),
+            source: VOICEMAIL.to_owned(),
+            document: client.request.body(),
+            repeat_key: client.repeat_key(),
+            event: self.package.name.to_owned(),
+            ..v1::SetSource::default()
+        }
+    }
+
     /// Returns a hash of the sender and of what the document is about. It stands for the client, so that a new publication replaces
     /// the one whose entity-tag the sender has lost. A PBX may have another port after a restart.
     fn subject_key(&self, document: &[u8], source: &str, pbx: Option<&str>) -> Option<u64> {
@@ -178,8 +208,12 @@ fn expires(
     config: &Config,
 ) -> Result<u32, Refusal> {
     let min = if package.is_brief { 0 } else { config.settings.publish.min };
-    let expires =
-        lifetime(request.expires().map_err(Refusal::Fault)?, Expires { min, ..config.settings.publish })?;
+    let expires = match request.method() {
+        Method::Notify => u32::MAX,
+        _ => {
+            lifetime(request.expires().map_err(Refusal::Fault)?, Expires { min, ..config.settings.publish })?
+        }
+    };
     check_type(request, package)?;
     if request.body().is_empty() && if_match.is_empty() {
         return Err(Refusal::BadBody("an initial publication needs a body".into()));

@@ -17,7 +17,8 @@ use crate::features::calls::feature_keys;
 use crate::notifier::notify::Condition;
 use crate::notifier::pacing::Rates;
 use crate::requests::common::{
-    at_most, extensions, lifetime, own_contact, phone_via, resource, route_uri, route_user, served_resource,
+    at_most, extensions, lifetime, own_contact, own_mailbox, phone_via, resource, route_uri, route_user,
+    served_resource,
 };
 use crate::requests::dialog_tags::DialogTags;
 use crate::requests::list_body::{self, BODY_LISTS};
@@ -118,12 +119,19 @@ impl SubscribeRequest {
         }
         // In a dialog the Request-URI is our Contact, so the presentity is taken from To. Whether the dialog still
         // exists is decided when the command is applied.
+        let own_mailbox = |uri| {
+            let code = Some(&config.settings.voicemail_code).filter(|_| package.name == package::MAILBOX)?;
+            own_mailbox(request, uri, code).filter(|sender| config.serves(sender.domain()))
+        };
         let presentity = match (quoted, known) {
             // A refresh asks billing for the present owner of the address.
             (Some(_), Some(known)) if request.expires().ok() != Some(Some(0)) => known.address(),
             (Some(_), Some(known)) => PresentityKey::restored(known.presentity()),
-            (Some(_), None) => resource(to.uri, &config.domains).ok_or(Refusal::UnknownDialog)?,
-            (None, _) => watched(request.request_uri(), config)?,
+            (Some(_), None) => own_mailbox(to.uri)
+                .or_else(|| resource(to.uri, &config.domains))
+                .ok_or(Refusal::UnknownDialog)?,
+            (None, _) => own_mailbox(request.request_uri())
+                .map_or_else(|| watched(request.request_uri(), config), Ok)?,
         };
         let expires = lifetime(request.expires().map_err(Refusal::Fault)?, config.settings.subscribe)?;
         let accept = match known.filter(|_| request.header(Name::Accept).is_none()) {

@@ -3,6 +3,8 @@
 //! A command that older builds do not know, or apply differently, is proposed only once the group has its capability. A
 //! manager's Boot raises the level after all members have announced support for the level. A level never falls.
 
+use presence::package::{self, Package};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(u32);
 
@@ -49,6 +51,8 @@ pub enum Capability {
     PublicationGrace,
     /// A program can remove the publications of a phone or a PBX.
     RemovablePublications,
+    /// The event package `reg`, which has a position of its own.
+    Registrations,
 }
 
 impl Level {
@@ -65,6 +69,15 @@ impl Level {
 
     pub fn has(self, capability: Capability) -> bool {
         self >= capability.level()
+    }
+
+    /// Returns whether all managers of this level know the package.
+    pub fn knows(self, package: &Package) -> bool {
+        match package.name {
+            package::PRESENCE => true,
+            package::REGISTRATIONS => self.has(Capability::Registrations),
+            _ => self.has(Capability::Packages),
+        }
     }
 
     pub fn number(self) -> u32 {
@@ -92,7 +105,8 @@ impl Capability {
             | CallRulesOnKeys
             | PbxSources
             | PublicationGrace
-            | RemovablePublications => Level::THIRD,
+            | RemovablePublications
+            | Registrations => Level::THIRD,
         }
     }
 }

@@ -144,7 +144,7 @@ pub enum Effect {
     DocumentChanged(PresentityKey, Fact),
     /// The further addresses of the user with this main address.
     AddressesChanged(PresentityKey),
-    /// A phone of a user with messages has registered.
+    /// A phone of a user with messages or a mailbox has registered.
     Registered(PresentityKey),
     /// The history of a presentity has a new entry.
     Recorded(PresentityKey, HistoryEntry),
@@ -432,15 +432,35 @@ impl Shard {
         // From level 2 on.
         let changed_flow =
             request.has_branch().then(|| self.changed_flow(&key, &register, &request)).flatten();
+        let (mut has_other_contacts, mut has_mailbox) = (false, false);
         let applied = self.change(key.clone(), slot, EntityTag::default(), moment, |presentity| {
-            Ok((Outcome::Registered, presentity.register(register, moment)?))
+            let (changed, are_other) = presentity.register(register, moment)?;
+            (has_other_contacts, has_mailbox) = (are_other, presentity.has_mailbox());
+            Ok((Outcome::Registered, changed))
         });
-        let has_messages = self.indexes.has_messages(&key);
-        let mut applied = applied.with(has_messages.then_some(Effect::Registered(key.clone())));
+        let has_news = has_mailbox || self.indexes.has_messages(&key);
+        let mut applied = applied.with(has_news.then(|| Effect::Registered(key.clone())));
+        if has_other_contacts {
+            applied.effects.extend(self.report_contacts(&key, moment));
+        }
         if let (Outcome::Registered, Some((old, route))) = (&applied.outcome, changed_flow) {
             applied.effects.extend(self.follow_phone(&key, &old, &route));
         }
         applied
+    }
+
+    /// Marks a presentity whose contacts changed, if they are watched (RFC 3680). Only from level 3 on can they be.
+    fn report_contacts(&mut self, key: &PresentityKey, moment: Moment) -> Option<Effect> {
+        let mut watchers = self.presentity(key)?.watchers.iter().filter_map(|id| self.subscription(*id));
+        if !watchers.any(|watcher| watcher.dialog.event() == package::REGISTRATIONS) {
+            return None;
+        }
+        self.slots
+            .get_mut(Slot::of(key))
+            .presentity_mut(key)
+            .positions
+            .set(package::REGISTRATIONS, moment.at);
+        Some(Effect::PresentityChanged(key.clone()))
     }
 
     /// Changes a presentity. Requests whose records the change removes get a tombstone with `tag`.
@@ -511,8 +531,12 @@ impl Shard {
 
     fn expire_presentity(&mut self, key: PresentityKey, moment: Moment, effects: &mut Vec<Effect>) {
         let slot = Slot::of(&key);
-        let Expired { visibly, forgotten, recorded } =
-            self.slots.get_mut(slot).presentity_mut(&key).expire(moment);
+        let presentity = self.slots.get_mut(slot).presentity_mut(&key);
+        let contacts = presentity.bindings.len();
+        let Expired { visibly, forgotten, recorded } = presentity.expire(moment);
+        if presentity.bindings.len() != contacts {
+            effects.extend(self.report_contacts(&key, moment));
+        }
         self.update_indexes(&key);
         for (request, tag) in forgotten {
             self.add_tombstone(slot, request, tag, moment);

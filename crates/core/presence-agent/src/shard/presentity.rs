@@ -194,19 +194,22 @@ impl Presentity {
         changed
     }
 
+    /// Also returns whether the presentity has other contacts than before.
     pub(super) fn register(
         &mut self,
         register: v1::Register,
         moment: Moment,
-    ) -> Result<Changed, CommandRefusal> {
+    ) -> Result<(Changed, bool), CommandRefusal> {
         let register = register_request(register, moment);
         if self.bindings.knows(&register.id) {
-            return Ok(Changed::default());
+            return Ok((Changed::default(), false));
         }
         let reachable = self.is_reachable();
-        let Registered { forgotten, gave_way } = self.bindings.apply(register, moment.now)?;
+        let Registered { forgotten, gave_way, has_other_contacts } =
+            self.bindings.apply(register, moment.now)?;
         let visibly = self.changed("presence", reachable != self.is_reachable(), moment);
-        Ok(Changed { visibly, forgotten, full: gave_way.then_some(Bound::Contacts), recorded: None })
+        let full = gave_way.then_some(Bound::Contacts);
+        Ok((Changed { visibly, forgotten, full, recorded: None }, has_other_contacts))
     }
 
     /// Removes expired records. The requests that made or changed them get tombstones, so that a late copy does not
@@ -263,6 +266,11 @@ impl Presentity {
 
     pub fn is_reachable(&self) -> bool {
         !self.bindings.is_empty()
+    }
+
+    /// Returns whether the state of the mailbox is known, or was.
+    pub fn has_mailbox(&self) -> bool {
+        self.positions.get(package::MAILBOX) != Position::default()
     }
 
     /// Keeps only the records whose request satisfies `counts`.

@@ -23,8 +23,15 @@ use crate::status::{DialogState, Status};
 /// The id of the dialog that watchers receive.
 const ID: &str = "call";
 
-/// Composes the document of `entity`. `dialogs` are dialog-info documents, `statuses` PIDF documents.
-pub fn compose(view: View, entity: &str, dialogs: &[Contribution], statuses: &[Contribution]) -> Composed {
+/// Composes the document of `entity`. `dialogs` are dialog-info documents, `statuses` PIDF documents. `is_lit`: without a call
+/// the lamp shows an answered one.
+pub fn compose(
+    view: View,
+    entity: &str,
+    dialogs: &[Contribution],
+    statuses: &[Contribution],
+    is_lit: bool,
+) -> Composed {
     let parsed = parse(dialogs);
     let statuses = sources::read(statuses, &DocumentLimits::COMPOSED);
     let statuses = Sources::of(&statuses);
@@ -42,6 +49,7 @@ pub fn compose(view: View, entity: &str, dialogs: &[Contribution], statuses: &[C
             let direction = (state == DialogState::Early).then_some(Direction::Recipient);
             Dialog { direction, state, ..idle }
         }
+        (None, None) if is_lit => Dialog { state: DialogState::Confirmed, ..idle },
         (None, None) => idle,
     };
     shown.id = ID.into();
@@ -174,7 +182,7 @@ mod tests {
     }
 
     fn shown_in(view: View, dialogs: &[Contribution], statuses: &[Contribution]) -> String {
-        let document = compose(view, ALICE, dialogs, statuses).document;
+        let document = compose(view, ALICE, dialogs, statuses, false).document;
         let text = std::str::from_utf8(&document).unwrap();
         let (_, inside) = text.split_once("entity=\"sip:alice@lab.test\">\n").unwrap();
         inside.strip_suffix("\n</dialog-info>\n").unwrap().to_owned()

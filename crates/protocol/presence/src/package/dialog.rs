@@ -37,5 +37,5 @@ fn view(watcher: Relation, _: Timestamp) -> View {
 }
 
 fn compose(view: View, facts: &Facts<'_>) -> Composed {
-    dialogs::compose(view, facts.entity, &facts.of("dialog"), &facts.of("presence"))
+    dialogs::compose(view, facts.entity, &facts.of("dialog"), &facts.of("presence"), facts.is_lit)
 }

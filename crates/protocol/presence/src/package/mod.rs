@@ -7,6 +7,7 @@ mod as_feature_event;
 mod dialog;
 mod message_summary;
 mod presence;
+mod reg;
 mod watcher_info;
 
 use std::borrow::Cow;
@@ -20,6 +21,7 @@ use crate::format::feature_event::Forward;
 use crate::format::pidf::BadDocument;
 use crate::format::{dialog_info, escape_attribute};
 use crate::policy::Permissions;
+use crate::registration::Binding;
 use crate::time::Timestamp;
 
 static PACKAGES: &[Package] = &[
@@ -111,6 +113,11 @@ pub struct Facts<'a> {
     pub contributions: Vec<(&'a str, Contribution<'a>)>,
     /// Whether the presentity has a binding.
     pub is_reachable: bool,
+    /// For `reg`: the bindings, and whether a watcher has seen one come or go.
+    pub bindings: Vec<&'a Binding>,
+    pub was_registered: bool,
+    /// For `dialog`: the lamp is lit also without a call. The rules were applied to it.
+    pub is_lit: bool,
     /// The state of the forward keys, which the call rules determine.
     pub forwards: Vec<Forward>,
     /// The watchers of the package that this one reports on.
@@ -148,6 +155,7 @@ pub fn find(name: &str) -> Option<&'static Package> {
 pub const PRESENCE: &str = presence::PACKAGE.name;
 pub const DIALOG: &str = dialog::PACKAGE.name;
 pub const MAILBOX: &str = message_summary::PACKAGE.name;
+pub const REGISTRATIONS: &str = reg::PACKAGE.name;
 pub const FEATURE_KEYS: &str = as_feature_event::PACKAGE.name;
 
 /// Returns the package that reports on the watchers of this one.
@@ -193,7 +201,7 @@ impl Package {
     pub fn compose_part(&self, view: View, facts: &Facts<'_>, part: &Permissions) -> Composed {
         if self.name != PRESENCE {
             // A lamp shows an activity.
-            let none = Facts { entity: facts.entity, ..Facts::default() };
+            let none = Facts { entity: facts.entity, is_lit: facts.is_lit, ..Facts::default() };
             return self.compose(view, if part.shows_activities() { facts } else { &none });
         }
         let whole = self.compose(view, facts);

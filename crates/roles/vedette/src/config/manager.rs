@@ -119,6 +119,8 @@ impl Settings {
         let members = own.members.iter().cloned().map(|Member { name, grpc }| DeclaredMember { name, grpc });
         let raise_after =
             Some(Duration::from_secs(own.finish_upgrade_seconds)).filter(|after| !after.is_zero());
+        let mut agent = own.agent.clone();
+        problems.take(agent.normalise(&self.domains).map_err(anyhow::Error::msg), ());
         let config = Config {
             node: NodeConfig {
                 name: own.name.clone(),
@@ -147,7 +149,7 @@ impl Settings {
                 subscribe: self.expires.subscribe,
                 publish: self.expires.publish,
                 register: self.expires.register,
-                ..own.agent.clone()
+                ..agent
             },
             agent_limits: AgentLimits {
                 message_seconds: self.messages.seconds(),
@@ -290,6 +292,27 @@ mod tests {
             (Some(false), Some(true))
         );
         assert_eq!(set.agent_limits.wrong_passwords, sip::Rate { per_second: 0.5, burst: 30 });
+    }
+
+    #[test]
+    fn lamps_and_mailboxes_are_read_as_people_write_them() {
+        let required =
+            ["manager.name=m", "manager.sip=127.0.0.1:1", "manager.grpc=127.0.0.1:2", "manager.data=d"];
+        let more = ["manager.members=[{name=m, grpc=m:2}]", "manager.auth=open", "secret=0123456789abcdef"];
+        let config = |own| {
+            with(&[&required[..], &more, &["domains=lab.test", own]].concat()).unwrap().manager_config()
+        };
+        let error = |own| format!("{:#}", config(own).err().expect("an error"));
+
+        let lamps = config("manager.lamps=[{domains=LAB.test, show=[DND, offline]}]").unwrap().agent.lamps;
+        let mailboxes =
+            config("manager.mailboxes=[{address=600, users=[101, Bob@LAB.test]}]").unwrap().agent.mailboxes;
+
+        assert_eq!((&*lamps[0].domains[0], lamps[0].show.len()), ("lab.test", 2));
+        assert_eq!((&*mailboxes[0].address, &*mailboxes[0].users[0]), ("600@lab.test", "101@lab.test"));
+        assert!(error("manager.lamps=[{domains=other.test, show=forward}]").contains("is not served"));
+        assert!(error("manager.lamps=[{show=forward}, {show=offline}]").contains("two entries"));
+        assert!(error("manager.mailboxes=[{address=600, users=[a@other.test]}]").contains("is not served"));
     }
 
     #[test]
