@@ -1,6 +1,7 @@
 //! Lamps beside a PBX: what it publishes, and what keys get of that.
 
 use presence_agent::api::{ApiRequest, ApiTicket, SetSource, Write};
+use presence_agent::config::{LampState, Lamps};
 use presence_agent::driver::Input;
 use sip::digest::Algorithm;
 use sip::{Message, Name};
@@ -9,6 +10,7 @@ use crate::phone::{PHONE, authorization, body, call, header, nonce, note, watch}
 use crate::server::{Server, udp};
 
 const PBX: &str = "198.51.100.9:5060";
+const FORWARD: &str = r#"{"forward": {"default": {"always": "200"}}}"#;
 
 #[test]
 fn a_lamp_names_the_address_that_its_key_subscribed_to() {
@@ -101,6 +103,74 @@ fn the_publication_of_a_restarted_pbx_replaces_its_old_one() {
 
         assert!(lamp(&mut server, 1).contains(shown), "{address}");
     }
+}
+
+#[test]
+fn a_lamp_shows_the_states_that_are_set_for_its_domain() {
+    use LampState::{DoNotDisturb, Forward, Offline};
+    for (domain, show) in
+        [("lab.test", DoNotDisturb), ("", Forward), ("lab.test", Offline), ("other.test", Offline)]
+    {
+        for state in [None, Some(DoNotDisturb), Some(Forward), Some(Offline)] {
+            let mut server = with_lamps(domain, &[show], state);
+
+            let is_lit = lamp(&mut server, 1).contains("confirmed");
+
+            assert_eq!(is_lit, domain != "other.test" && state == Some(show), "{show:?} {state:?}");
+        }
+    }
+}
+
+#[test]
+fn a_lamp_shows_no_state_that_the_rules_hide() {
+    use LampState::{DoNotDisturb, Forward, Offline};
+    let availability = rules("allow", "<pr:provide-services><pr:all-services/></pr:provide-services>");
+    for (rules, show, state, is_lit) in [
+        (&availability, DoNotDisturb, Some(DoNotDisturb), false),
+        (&availability, Forward, Some(Forward), false),
+        (&availability, Offline, None, false),
+        (&availability, Offline, Some(Offline), true),
+        (&rules("polite-block", ""), Forward, Some(Forward), false),
+        (&rules("polite-block", ""), Offline, None, true),
+    ] {
+        let mut server = with_lamps("", &[show], state);
+
+        server.store("alice@lab.test", "pres-rules", rules);
+
+        assert_eq!(lamp(&mut server, 1).contains("confirmed"), is_lit, "{show:?} {state:?}");
+    }
+}
+
+#[test]
+fn a_new_forward_lights_the_lamp_at_once_and_a_call_still_rings() {
+    let mut server = with_lamps("", &[LampState::Forward], None);
+    let sent = signed(&mut server, PHONE, "bob", &watch("bob", "alice", 1, "", "Event: dialog\n"));
+    server.accept(sent);
+
+    let sent = server.store("alice@lab.test", "call-rules", FORWARD);
+    assert!(body(&server.accept(sent)[0]).contains("confirmed"));
+
+    let sent = signed(&mut server, PBX, "pbx", &call("alice", 1, "c", "early"));
+    assert!(body(&server.accept(sent)[0]).contains("early"));
+}
+
+/// Returns a server on which alice is available or in this state. An empty `domain` stands for all.
+fn with_lamps(domain: &str, show: &[LampState], state: Option<LampState>) -> Server {
+    let domains = domain.split_whitespace().map(str::to_owned).collect();
+    let mut server = Server::with_settings(false, |settings| {
+        settings.lamps = vec![Lamps { domains, show: show.to_vec() }]
+    });
+    match state {
+        Some(LampState::Offline) => {}
+        Some(LampState::DoNotDisturb) => {
+            drop(signed(&mut server, PBX, "alice", &note("alice", 1, "Do not disturb")))
+        }
+        _ => drop(signed(&mut server, PBX, "alice", &note("alice", 1, "Ready"))),
+    }
+    if state == Some(LampState::Forward) {
+        server.store("alice@lab.test", "call-rules", FORWARD);
+    }
+    server
 }
 
 /// Sends a request from this address, and again with the credentials of `account`. Returns the messages to phones.

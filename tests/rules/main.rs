@@ -18,6 +18,7 @@ mod registrar;
 mod repeats;
 mod rfc3261;
 mod rfc3581;
+mod rfc3680;
 mod rfc3903;
 mod rfc4235;
 mod rfc5626;
@@ -26,6 +27,7 @@ mod rfc7118;
 mod rfc8760;
 mod server;
 mod subscriptions;
+mod voicemail;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

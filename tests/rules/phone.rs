@@ -9,7 +9,8 @@ pub const PHONE: &str = "198.51.100.7:40000";
 pub const PRESENCE: &str = "Event: presence\nExpires: 600\n";
 
 /// The packages in Allow-Events.
-pub const EVENTS: &str = "presence, dialog, message-summary, as-feature-event, presence.winfo, dialog.winfo";
+pub const EVENTS: &str =
+    "presence, dialog, message-summary, as-feature-event, presence.winfo, dialog.winfo, reg";
 
 pub const OPEN: &str = r#"<presence xmlns="urn:ietf:params:xml:ns:pidf" entity="sip:alice@lab.test"><tuple id="t1"><status><basic>open</basic></status></tuple></presence>"#;
 

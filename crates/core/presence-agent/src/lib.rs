@@ -41,5 +41,5 @@ pub use features::calls::feature_code;
 pub use gate::{OwnStatus, Tenant, Tenants};
 pub use notifier::disposition::Disposition;
 pub use notifier::lists::GroupMessage;
-pub use requests::common::{resource, sender};
+pub use requests::common::{own_mailbox, resource, sender};
 pub use requests::dialog_tags::DialogTags;

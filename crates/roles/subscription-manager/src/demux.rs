@@ -15,18 +15,20 @@ use sip::{Message, Method, OwnRequests};
 pub struct Demux {
     table: SlotTable,
     domains: Arc<[String]>,
+    voicemail_code: Arc<str>,
     serving: Arc<BTreeMap<GroupId, AtomicBool>>,
     /// Pairs of nodes with different states.
     diverged: Arc<Mutex<BTreeSet<[NodeId; 2]>>>,
 }
 
 impl Demux {
-    pub fn new(table: SlotTable, domains: &[String]) -> Demux {
+    pub fn new(table: SlotTable, domains: &[String], voicemail_code: &str) -> Demux {
         let serving = table.groups().into_iter().map(|group| (group, AtomicBool::new(false)));
         Demux {
             serving: Arc::new(serving.collect()),
             table,
             domains: domains.into(),
+            voicemail_code: voicemail_code.into(),
             diverged: Arc::default(),
         }
     }
@@ -75,9 +77,13 @@ impl Demux {
         }
         let resource =
             || presence_agent::resource(message.request_uri(), &self.domains).map(|key| Slot::of(&key));
+        let own_mailbox = || {
+            presence_agent::own_mailbox(message, message.request_uri(), &self.voicemail_code)
+                .map(|key| Slot::of(&key))
+        };
         let slot = match message.method() {
-            Method::Subscribe => slot_of_dialog(message).or_else(resource),
-            Method::Publish => resource(),
+            Method::Subscribe => slot_of_dialog(message).or_else(own_mailbox).or_else(resource),
+            Method::Publish | Method::Notify => resource(),
             // A dispatcher asks about a call.
             Method::Options if OwnRequests::is_signed(message) => slot_of(message.request_uri()),
             Method::Register => slot_of(message.to().ok()?.uri),

@@ -141,7 +141,12 @@ impl Manager {
                 // Set only here, so it is empty.
                 let _ = self.members.set(node.members());
                 let table = node.directory().borrow().slots.clone();
-                let demux = self.demux.get_or_init(|| Demux::new(table, &self.config.domains)).clone();
+                let demux = self
+                    .demux
+                    .get_or_init(|| {
+                        Demux::new(table, &self.config.domains, &self.config.agent.voicemail_code)
+                    })
+                    .clone();
                 let active =
                     ActiveManager { config: self.config, auth: self.auth, api: self.api, demux, node };
                 let sip = self.sip.listen(BACKLOG)?;

@@ -444,7 +444,7 @@ mod tests {
         // The inputs stay in the queue.
         std::mem::forget(inputs);
         let drivers = table.groups().into_iter().map(|group| (group, driver.clone())).collect();
-        Links::new(limits, InternalTls::plain(), flow_key.clone(), Demux::new(table, &[]), drivers)
+        Links::new(limits, InternalTls::plain(), flow_key.clone(), Demux::new(table, &[], ""), drivers)
     }
 
     #[tokio::test]

@@ -410,7 +410,10 @@ impl Agent {
         let is_own = account == presentity;
         let may_act = is_own
             || match intent {
-                Intent::Subscribe(subscribe) => !subscribe.package.is_private,
+                // The gate knows who shares a mailbox.
+                Intent::Subscribe(subscribe) => {
+                    !subscribe.package.is_private || subscribe.package.name == package::MAILBOX
+                }
                 Intent::Message(_) => true,
                 Intent::Publish(_) => {
                     let is_of_domain = domain(account) == domain(presentity);

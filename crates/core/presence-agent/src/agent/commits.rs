@@ -132,6 +132,7 @@ impl Agent {
                 let bytes = responses::published(&client.request, &to_tag, tag.as_str(), lifetime.0);
                 self.respond(client, bytes, now);
             }
+            (Intent::Publish(publish), _) if publish.is_notify => self.respond_plain(client, 200, now),
             (Intent::Publish(publish), Outcome::Done) => {
                 let refusal = self.refused_in_order(*publish);
                 self.refuse(client, &refusal, now);

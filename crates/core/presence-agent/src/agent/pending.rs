@@ -313,7 +313,7 @@ impl Intent {
     /// it may watch.
     pub fn authorised_method(&self, request: &Message) -> &'static str {
         match self {
-            Intent::Dial(_) => Method::Publish.as_str(),
+            Intent::Dial(_) | Intent::Publish(_) => Method::Publish.as_str(),
             Intent::Message(_) => Method::Subscribe.as_str(),
             _ => request.method().as_str(),
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use placement::{PresentityKey, Slot};
-use presence::package::{self, Package};
+use presence::package::Package;
 use presence::registration::RegisterRefused;
 use presence::repeat::RequestId;
 use presence::time::Timestamp;
@@ -209,6 +209,7 @@ impl Agent {
                     .map(|()| None);
             }
             Method::Subscribe | Method::Publish | Method::Register => {}
+            Method::Notify if PublishRequest::is_of_voicemail_server(request) => {}
             Method::Invite | Method::Message if checked.to.tag().is_some() => {
                 return Err(Refusal::UnknownTransaction);
             }
@@ -223,7 +224,7 @@ impl Agent {
             return Err(Refusal::Unavailable);
         }
         Ok(Some(match request.method() {
-            Method::Publish => {
+            Method::Publish | Method::Notify => {
                 let publish = PublishRequest::parse(request, &self.config)?;
                 self.check_package(publish.package)?;
                 Intent::Publish(Box::new(publish))
@@ -275,10 +276,9 @@ impl Agent {
         }))
     }
 
-    /// Refuses a package that managers of level 1 do not know.
+    /// Refuses a package that some managers do not know.
     pub(super) fn check_package(&self, package: &Package) -> Result<(), Refusal> {
-        let is_known = self.shard.level().has(Capability::Packages) || package.name == package::PRESENCE;
-        is_known.then_some(()).ok_or(Refusal::UnknownEvent)
+        self.shard.level().knows(package).then_some(()).ok_or(Refusal::UnknownEvent)
     }
 
     /// Returns whether one more request may wait.
@@ -347,6 +347,7 @@ impl Agent {
                 let (repeat_key, level) = (client.repeat_key(), self.shard.level());
                 Kind::Subscribe(subscribe.command(request, repeat_key, self.config.node, level))
             }
+            Intent::Publish(publish) if publish.is_notify => Kind::SetSource(publish.source(&client)),
             // The entity-tag is checked first (RFC 3903 section 6), and only the log has the current one.
             Intent::Publish(publish) if publish.flaw.is_some() => Kind::Read(v1::Read {}),
             Intent::Publish(publish) => {

@@ -5,6 +5,7 @@
 //! send a request to a phone, whatever its Route contains.
 
 use placement::PresentityKey;
+use presence::package::MAILBOX;
 use sip::{FlowToken, Message, Method, Name, Scheme, Secret, Uri};
 
 use crate::forward::route_uri;
@@ -80,6 +81,13 @@ impl RoutingPolicy {
         }
         match request.method() {
             Method::Subscribe | Method::Publish => self.is_served(request),
+            // A voicemail server reports a mailbox.
+            Method::Notify
+                if request.event().is_ok_and(|event| event.is_some_and(|event| event.package == MAILBOX))
+                    && self.is_served(request) =>
+            {
+                true
+            }
             Method::Options => true,
             // A manager's Contact has this address without a user.
             _ if target.user.is_none() => true,

@@ -31,6 +31,7 @@ static PACKAGES: &[Package] = &[
     as_feature_event::PACKAGE,
     watcher_info::OF_PRESENCE,
     watcher_info::OF_DIALOG,
+    reg::PACKAGE,
 ];
 
 static ACCEPT: LazyLock<String> = LazyLock::new(|| {
@@ -352,7 +353,7 @@ mod tests {
     fn allow_events_names_every_package() {
         assert_eq!(
             allow_events(),
-            "presence, dialog, message-summary, as-feature-event, presence.winfo, dialog.winfo"
+            "presence, dialog, message-summary, as-feature-event, presence.winfo, dialog.winfo, reg"
         );
     }
 

@@ -68,13 +68,14 @@ pub const LOG_OUT: &str = "POST /logout";
 pub const INTRUSION: &str = "intrusion";
 
 /// Each event package, with the things that a subscription shows.
-pub const PACKAGES: [(&str, &[Thing]); 6] = [
+pub const PACKAGES: [(&str, &[Thing]); 7] = [
     ("presence", &[Availability, Status, Note, Location]),
     ("dialog", &[Status, OtherParty]),
     ("message-summary", &[Mailbox]),
     ("as-feature-event", &[ForwardTarget]),
     ("presence.winfo", &[Watchers]),
     ("dialog.winfo", &[Watchers]),
+    ("reg", &[]),
 ];
 
 /// The packages to which other users subscribe.
