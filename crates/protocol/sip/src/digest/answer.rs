@@ -36,7 +36,7 @@ impl<'a> Challenge<'a> {
             407 => (Name::ProxyAuthenticate, Name::ProxyAuthorization),
             _ => return None,
         };
-        refusal.headers(asked).find_map(|value| Challenge::parse(value, header))
+        refusal.headers(asked).filter_map(|value| Challenge::parse(value, header)).find(Challenge::is_plain)
     }
 
     /// Returns the name and the value of the header for a request.
@@ -69,6 +69,12 @@ impl<'a> Challenge<'a> {
             value += &format!(", qop=auth, nc={NONCE_COUNT}");
         }
         (self.header, value)
+    }
+
+    /// The answer repeats these values, so a line feed in one of them would begin another header line.
+    fn is_plain(&self) -> bool {
+        let repeated = [&*self.realm, &self.nonce, self.opaque.as_deref().unwrap_or_default()];
+        !repeated.iter().any(|text| text.contains(char::is_control))
     }
 
     fn parse(value: &'a [u8], header: Name) -> Option<Challenge<'a>> {
