@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use ipnet::IpNet;
+use sip::control::Offer;
 use sip::{
     Checked, Edit, FlowToken, Limits, Message, Method, Name, NameAddr, Scheme, Secret, Transport, Uri, Via,
 };
@@ -48,9 +49,19 @@ impl Forwarder {
         from: &Flow,
         local: &LocalAddresses,
     ) -> Result<Forwarded, Refusal> {
+        self.request_with_offer(request, from, None, local)
+    }
+
+    pub fn request_with_offer(
+        &self,
+        request: &Message,
+        from: &Flow,
+        offer: Option<Offer>,
+        local: &LocalAddresses,
+    ) -> Result<Forwarded, Refusal> {
         let (checked, hops) = check(request)?;
         let branch = InnerBranch::of(request, &checked, from);
-        let via = [local.inner_via(), &branch.text()];
+        let via = [local.inner_via(), &branch.text(), offer.map_or("", Offer::parameter)];
         let edit = Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&via);
         let edit = self.pop_own_routes(request, false, local, edit);
         let edit = self.strip_claims(request, from, edit);

@@ -1,7 +1,7 @@
-//! Calls and messages of the upstream to phones, which first go by the rules of the called user.
+//! Calls and messages to phones, which first go by the rules of the called user.
 //!
 //! A manager returns a [`CallDecision`]. The upstream gets its 302 or 480, because the upstream routes and bills. A call whose phone is
-//! busy or does not answer gets the 302 later.
+//! busy or does not answer gets the 302 later. Without an upstream the calling phone takes its place.
 //!
 //! A call is never lost because of this: without an answer within [`PATIENCE`], and without room here, it rings.
 //!
@@ -10,11 +10,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use sip::control::{Answer, CallDecision};
-use sip::{FlowToken, Instant, Message, Method, Name, NameAddr};
+use diversion::CallHistory;
+use placement::PresentityKey;
+use sip::control::{Answer, CallDecision, DiversionReason};
+use sip::{Instant, Message, Method, Name, NameAddr};
 
 use crate::branch::Key;
+use crate::hop::PhoneFlow;
 use crate::local_addresses::Flow;
+
+pub mod diversion;
 
 /// How long a call waits for the decision of a manager.
 const PATIENCE: Duration = Duration::from_millis(100);
@@ -32,13 +37,28 @@ pub struct Incoming {
     refused: u64,
 }
 
-/// A request of the upstream.
+/// A request for a phone.
 #[derive(Clone, Debug)]
 pub struct Request {
+    /// The same for retransmissions, and for the CANCEL and ACK of an INVITE.
+    pub key: Key,
     pub message: Message,
     pub from: Flow,
-    /// The phone that it is for.
-    pub phone: FlowToken,
+    pub caller: Caller,
+    /// The user whom it is for, if known.
+    pub user: Option<PresentityKey>,
+    /// `None` if the user has no phone.
+    pub phone: Option<PhoneFlow>,
+    pub history: CallHistory,
+}
+
+/// Who sent a request for a phone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Caller {
+    /// The upstream with this position, or a trusted peer in its place.
+    Upstream(usize),
+    /// Another phone, in a call without an upstream.
+    Phone,
 }
 
 struct Entry {
@@ -56,7 +76,7 @@ enum Phase {
     /// The call was not answered in time, so the phone gets a CANCEL, again after this pause. A phone without a response counts as gone.
     Stopped { target: String, pause: Duration },
     /// The phone has refused the call, and the upstream gets this answer, again after this pause until it acknowledges it.
-    Diverted { target: String, pause: Duration },
+    Diverted { answer: Answer, pause: Duration },
     /// The phone never had it.
     Answered(Answer),
 }
@@ -80,10 +100,10 @@ impl Incoming {
         Incoming { max_entries, entries: BTreeMap::new(), timers: BTreeSet::new(), refused: 0 }
     }
 
-    /// Handles a request of the upstream for a phone. A CANCEL and an ACK have the key of their INVITE.
-    pub fn receive(&mut self, key: Key, request: Request, now: Instant) -> Vec<Step> {
-        let method = request.message.method();
-        let is_new = request.message.to().is_ok_and(|to| to.tag().is_none());
+    /// Handles a request for a phone.
+    pub fn receive(&mut self, request: Request, now: Instant) -> Vec<Step> {
+        let (key, method) = (request.key, request.message.method());
+        let is_new = request.message.to().is_ok_and(|to| to.tag().is_none()) && !request.is_exempt();
         let Some(entry) = self.entries.get(&key) else {
             return match method {
                 Method::Invite | Method::Message if is_new && self.entries.len() < self.max_entries => {
@@ -106,17 +126,14 @@ impl Incoming {
                 vec![Step::Deliver(first), Step::Deliver(request)]
             }
             (Phase::Asked, _) | (Phase::Answered(_), Method::Ack) => vec![Step::Wait],
-            (Phase::Diverted { target, .. }, Method::Invite) => {
-                vec![Step::Answer(request, Answer::Elsewhere { target: target.clone() })]
-            }
             // The phone needs the ACK too.
-            (Phase::Diverted { target, .. }, Method::Ack) => {
-                let (target, pause) = (target.clone(), LONGEST_PAUSE);
-                self.set(key, Phase::Diverted { target, pause }, now + REPEATS);
+            (Phase::Diverted { answer, .. }, Method::Ack) => {
+                let (answer, pause) = (answer.clone(), LONGEST_PAUSE);
+                self.set(key, Phase::Diverted { answer, pause }, now + REPEATS);
                 vec![Step::Deliver(request)]
             }
-            (Phase::Answered(answer), Method::Invite | Method::Message) => {
-                vec![Step::Answer(request, answer.clone())]
+            (Phase::Answered(answer) | Phase::Diverted { answer, .. }, Method::Invite | Method::Message) => {
+                vec![Step::Answer(entry.request.clone(), answer.clone())]
             }
             (Phase::Delivered { .. } | Phase::Stopped { .. }, Method::Cancel) => {
                 // The caller has hung up, so the call goes nowhere else.
@@ -135,11 +152,15 @@ impl Incoming {
         let request = entry.request.clone();
         let is_call = request.message.method() == Method::Invite;
         match (decision, is_call) {
-            (CallDecision::Ring { if_busy, if_unanswered }, true) => {
+            (CallDecision::Ring { .. } | CallDecision::Answer(Answer::Elsewhere { .. }), _)
+                if !is_call || request.history.is_exhausted =>
+            {
+                self.deliver(key, None, None, now)
+            }
+            (CallDecision::Ring { if_busy, if_unanswered }, _) => {
                 self.deliver(key, if_busy, if_unanswered, now)
             }
-            (CallDecision::Ring { .. } | CallDecision::Answer(Answer::Elsewhere { .. }), false)
-            | (CallDecision::Answer(Answer::Forbidden), true) => self.deliver(key, None, None, now),
+            (CallDecision::Answer(Answer::Forbidden), true) => self.deliver(key, None, None, now),
             (CallDecision::Answer(answer), _) => {
                 self.set(key, Phase::Answered(answer.clone()), now + REPEATS);
                 return Step::Answer(request, answer);
@@ -153,21 +174,26 @@ impl Incoming {
         let entry = self.entries.get(&key)?;
         let status = response.status().unwrap_or_default();
         let is_of_cancel = response.method() == Method::Cancel;
-        let target = match &entry.phase {
+        let answer = match &entry.phase {
             // The upstream has sent no CANCEL.
             Phase::Stopped { .. } | Phase::Diverted { .. } if is_of_cancel => return Some(Step::Wait),
             _ if status < 200 || is_of_cancel => return None,
-            Phase::Stopped { target, .. } | Phase::Diverted { target, .. } if status >= 300 => {
-                Some(target.clone())
+            Phase::Stopped { target, .. } if status >= 300 => {
+                Some(elsewhere(target, DiversionReason::NoAnswer))
             }
-            Phase::Delivered { if_busy, .. } if matches!(status, 486 | 600) => if_busy.clone(),
+            Phase::Diverted { answer, .. } if status >= 300 => Some(answer.clone()),
+            Phase::Delivered { if_busy: Some(target), .. } if matches!(status, 486 | 600) => {
+                Some(elsewhere(target, DiversionReason::Busy))
+            }
             // The phone is gone.
-            Phase::Delivered { if_unanswered, .. } if status == 430 => if_unanswered.clone(),
+            Phase::Delivered { if_unanswered: Some(target), .. } if status == 430 => {
+                Some(elsewhere(target, DiversionReason::Unavailable))
+            }
             _ => None,
         };
         let request = entry.request.clone();
-        match target {
-            Some(target) => Some(self.divert(key, request, target, FIRST_PAUSE, now)),
+        match answer {
+            Some(answer) => Some(self.divert(request, answer, FIRST_PAUSE, now)),
             None => {
                 self.set(key, Phase::Delivered { if_busy: None, if_unanswered: None }, now + REPEATS);
                 None
@@ -184,7 +210,7 @@ impl Incoming {
             self.set(key, Phase::Delivered { if_busy: None, if_unanswered: None }, now + REPEATS);
             return None;
         };
-        Some(self.divert(key, request, target, FIRST_PAUSE, now))
+        Some(self.divert(request, elsewhere(&target, DiversionReason::Unavailable), FIRST_PAUSE, now))
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -214,10 +240,15 @@ impl Incoming {
                     steps.push(Step::Cancel(request));
                 }
                 Phase::Stopped { target, .. } => {
-                    steps.push(self.divert(key, request, target, FIRST_PAUSE, now));
+                    steps.push(self.divert(
+                        request,
+                        elsewhere(&target, DiversionReason::NoAnswer),
+                        FIRST_PAUSE,
+                        now,
+                    ));
                 }
-                Phase::Diverted { target, pause } if pause < LONGEST_PAUSE => {
-                    steps.push(self.divert(key, request, target, pause * 2, now));
+                Phase::Diverted { answer, pause } if pause < LONGEST_PAUSE => {
+                    steps.push(self.divert(request, answer, pause * 2, now));
                 }
                 _ => {
                     self.timers.remove(&(at, key));
@@ -233,11 +264,11 @@ impl Incoming {
         std::mem::take(&mut self.refused)
     }
 
-    fn divert(&mut self, key: Key, request: Request, target: String, pause: Duration, now: Instant) -> Step {
+    fn divert(&mut self, request: Request, answer: Answer, pause: Duration, now: Instant) -> Step {
         // The last one waits for repeats of the phone.
         let due = if pause < LONGEST_PAUSE { now + pause } else { now + REPEATS };
-        self.set(key, Phase::Diverted { target: target.clone(), pause }, due);
-        Step::Answer(request, Answer::Elsewhere { target })
+        self.set(request.key, Phase::Diverted { answer: answer.clone(), pause }, due);
+        Step::Answer(request, answer)
     }
 
     fn deliver(
@@ -266,11 +297,27 @@ impl Incoming {
 
 impl Request {
     /// Returns the URI of the caller as the upstream asserts it, else From.
-    pub fn caller(&self) -> &str {
+    pub fn caller_uri(&self) -> &str {
         let asserted = self.message.values(Name::PAssertedIdentity).find_map(NameAddr::parse);
-        let caller = asserted.or_else(|| self.message.from().ok());
+        let caller = asserted.filter(|_| self.caller != Caller::Phone).or_else(|| self.message.from().ok());
         caller.map_or("", |caller| caller.uri)
     }
+
+    /// Returns whether no rule applies to a call: it replaces a call of the phone (RFC 3891 section 3), or the upstream says that an
+    /// emergency service calls back (RFC 7090 section 4).
+    fn is_exempt(&self) -> bool {
+        let is_callback = self
+            .message
+            .extension("Priority")
+            .is_some_and(|priority| priority.eq_ignore_ascii_case(b"psap-callback"));
+        let replaces =
+            self.message.method() == Method::Invite && self.message.extension("Replaces").is_some();
+        replaces || is_callback && self.caller != Caller::Phone
+    }
+}
+
+fn elsewhere(target: &str, reason: DiversionReason) -> Answer {
+    Answer::Elsewhere { target: target.to_owned(), reason }
 }
 
 #[cfg(test)]

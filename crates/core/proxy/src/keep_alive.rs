@@ -1,8 +1,8 @@
-//! Keeps the flows of phones on UDP open with empty datagrams, so that NATs and firewalls let NOTIFYs through.
+//! Keeps the flows of phones on UDP open with empty datagrams, so that NATs and firewalls let calls and NOTIFYs through.
 //!
-//! Phones should do this themselves (RFC 5626 section 4.4), and many do not. A flow is kept open while a subscription uses it: each
-//! NOTIFY contains the remaining time of its subscription. So a dispatcher that has just started learns the flows from the first
-//! NOTIFY after each refresh.
+//! Phones should do this themselves (RFC 5626 section 4.4), and many do not. A flow is kept open while a registration or a
+//! subscription uses it: the 200 to a REGISTER and each NOTIFY contain the remaining time. So a dispatcher that has just started learns
+//! each flow at its next refresh.
 //!
 //! Pure: time is an argument.
 
@@ -38,7 +38,7 @@ pub struct KeptFlows {
 struct Kept {
     /// Time of the last datagram in either direction.
     last: Instant,
-    /// The end of the longest subscription.
+    /// The end of the longest registration or subscription.
     until: Instant,
 }
 
@@ -47,8 +47,8 @@ impl KeptFlows {
         KeptFlows { silence, max_flows, flows: BTreeMap::new(), due: BTreeSet::new(), refused: 0 }
     }
 
-    /// Records a NOTIFY over this flow, for a subscription that ends after `expires`.
-    pub fn notified(&mut self, flow: UdpFlow, expires: Duration, now: Instant) {
+    /// Records a message over this flow, for a registration or subscription that ends after `expires`.
+    pub fn used(&mut self, flow: UdpFlow, expires: Duration, now: Instant) {
         let until = now + expires;
         if let Some(kept) = self.flows.get_mut(&flow) {
             *kept = Kept { last: now, until: kept.until.max(until) };
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn a_flow_gets_a_datagram_after_each_silence_until_its_subscription_ends() {
         let mut flows = flows(10);
-        flows.notified(flow(1), Duration::from_secs(100), at(0));
+        flows.used(flow(1), Duration::from_secs(100), at(0));
 
         let sent: Vec<_> = (0..200).filter(|second| flows.poll_silent(at(*second)).is_some()).collect();
 
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn a_flow_with_other_datagrams_needs_none() {
         let mut flows = flows(10);
-        flows.notified(flow(1), HOUR, at(0));
-        flows.notified(flow(2), HOUR, at(0));
+        flows.used(flow(1), HOUR, at(0));
+        flows.used(flow(2), HOUR, at(0));
         flows.received(flow(1), at(20));
-        flows.notified(flow(2), Duration::ZERO, at(10));
+        flows.used(flow(2), Duration::ZERO, at(10));
 
         let sent: Vec<_> =
             (0..50).filter_map(|second| Some((second, flows.poll_silent(at(second))?))).collect();
@@ -141,9 +141,9 @@ mod tests {
         flows.received(flow(1), at(0));
         assert!(flows.is_empty());
 
-        flows.notified(flow(1), HOUR, at(0));
-        flows.notified(flow(2), HOUR, at(0));
-        flows.notified(flow(1), HOUR, at(0));
+        flows.used(flow(1), HOUR, at(0));
+        flows.used(flow(2), HOUR, at(0));
+        flows.used(flow(1), HOUR, at(0));
 
         assert_eq!((flows.len(), flows.take_refused(), flows.take_refused()), (1, 1, 0));
     }
@@ -152,7 +152,7 @@ mod tests {
     fn a_silence_of_0_turns_keep_alives_off() {
         let mut flows = KeptFlows::new(Duration::ZERO, 10);
 
-        flows.notified(flow(1), HOUR, at(0));
+        flows.used(flow(1), HOUR, at(0));
 
         assert!(flows.is_empty() && flows.poll_silent(at(9_999)).is_none());
     }

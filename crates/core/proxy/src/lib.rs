@@ -2,14 +2,19 @@
 //! through a [`Network`].
 //!
 //! [`forward`] and [`deliver`] edit messages to and from managers, [`upstream`] those to and from the upstream;
-//! [`observer`] reports calls; [`incoming`] applies the rules of called users; [`pending_requests`] retries requests, [`managers`] ranks managers, [`throttle`] limits the requests of each source.
+//! [`observer`] reports calls; [`incoming`] applies the rules of called users; [`pending_requests`] retries requests, [`managers`]
+//! ranks managers, [`throttle`] limits the requests of each source. `registrations` and `locator` find the phone of a Contact, and
+//! [`hop`] reaches it at another dispatcher. `direct` has the routes of calls without an upstream.
 
 pub mod branch;
 pub mod deliver;
+mod direct;
 pub mod forward;
+pub mod hop;
 mod incoming;
 pub mod keep_alive;
 pub mod local_addresses;
+mod locator;
 pub mod managers;
 pub mod network;
 pub mod observer;
@@ -17,10 +22,11 @@ pub mod oversize;
 pub mod pending_requests;
 mod proxy;
 pub mod refusal;
+mod registrations;
 mod settings;
 pub mod throttle;
 pub mod upstream;
 
 pub use network::{DropReason, Network, Note, Queue, Unsent};
 pub use proxy::Proxy;
-pub use settings::{Limits, Settings, Timings};
+pub use settings::{DomainUpstream, Limits, Settings, Timings};

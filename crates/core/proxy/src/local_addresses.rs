@@ -57,7 +57,7 @@ struct PublicListener {
 }
 
 /// The header values of a listener for one of its transports.
-struct TransportNames {
+pub(crate) struct TransportNames {
     transport: Transport,
     via: String,
     /// Offset of the parameters in `via`.
@@ -114,11 +114,22 @@ impl LocalAddresses {
     pub fn is_local(&self, uri: &Uri) -> bool {
         match uri.socket_addr() {
             Some(address) => address == self.inner || self.listener(address).is_some(),
-            None => {
-                let is_host = |name: &str| name.eq_ignore_ascii_case(uri.host);
-                is_host(MASKED_HOST) || self.domains.iter().any(|domain| is_host(domain))
-            }
+            None => uri.host.eq_ignore_ascii_case(MASKED_HOST) || self.serves(uri.host),
         }
+    }
+
+    pub fn serves(&self, domain: &str) -> bool {
+        self.domains.iter().any(|served| served.eq_ignore_ascii_case(domain))
+    }
+
+    pub fn domains(&self) -> &[String] {
+        &self.domains
+    }
+
+    /// Returns the flow of a token, to observe its messages. A listener of another dispatcher counts as the first one.
+    pub fn observed_flow(&self, token: &FlowToken) -> Flow {
+        let FlowToken { transport, listener, remote, connection } = *token;
+        Flow { transport, listener: self.listener(listener).unwrap_or(0), remote, connection }
     }
 
     pub fn inner(&self) -> SocketAddr {
@@ -179,8 +190,8 @@ impl LocalAddresses {
     pub fn inner_branch<'a>(&self, value: &'a [u8]) -> Option<&'a str> {
         // Most managers return the Via unchanged.
         match value.strip_prefix(self.inner_via.as_bytes()) {
-            Some(branch) if !branch.contains(&b';') => std::str::from_utf8(branch).ok(),
-            _ => {
+            Some(rest) => std::str::from_utf8(rest.split(|byte| *byte == b';').next()?.trim_ascii()).ok(),
+            None => {
                 let via = Via::parse(value)?;
                 via.branch.filter(|_| address(via.host, via.port) == Some(self.inner))
             }
@@ -209,8 +220,7 @@ impl LocalAddresses {
 
     /// `scheme` is that of the request.
     pub fn public_record_route(&self, listener: usize, transport: Transport, scheme: Scheme) -> &str {
-        let names = self.listeners[listener].names(transport);
-        if scheme == Scheme::Sips { &names.secure_record_route } else { &names.record_route }
+        self.listeners[listener].names(transport).record_route(scheme)
     }
 
     /// Whether a Route is an unchanged Record-Route of a public listener.
@@ -265,7 +275,7 @@ impl LocalAddresses {
 const INNER_ROUTE: &str = "<sip:";
 /// Replaces the inner address in messages to phones. It need not resolve (RFC 2606): the public Record-Route comes before it in the
 /// phone's route set.
-const MASKED_HOST: &str = "flow.invalid";
+pub(crate) const MASKED_HOST: &str = "flow.invalid";
 
 impl PublicListener {
     fn new(address: SocketAddr, protocol: ListenerProtocol) -> PublicListener {
@@ -285,7 +295,18 @@ impl PublicListener {
 }
 
 impl TransportNames {
-    fn new(address: SocketAddr, transport: Transport) -> TransportNames {
+    /// Returns the Via up to the branch.
+    pub fn via(&self) -> &str {
+        &self.via
+    }
+
+    /// `scheme` is that of the request.
+    pub fn record_route(&self, scheme: Scheme) -> &str {
+        if scheme == Scheme::Sips { &self.secure_record_route } else { &self.record_route }
+    }
+
+    /// The listener may be that of another dispatcher.
+    pub fn new(address: SocketAddr, transport: Transport) -> TransportNames {
         let rport = if transport.reliable() { "" } else { ";rport" };
         // A secure WebSocket has transport=ws too; sip and sips mean the same over it (RFC 7118 section 5.2).
         let (parameter, over_tls) = match transport {

@@ -37,6 +37,12 @@ pub trait Network {
     /// Sends a request of a manager to a PBX or a peer, from the public listener with this position.
     fn request_remote(&mut self, listener: usize, to: &RemoteServer, request: Bytes) -> Result<(), Unsent>;
 
+    /// Sends an envelope of [`crate::hop`] to the inner address of another dispatcher. If no connection can be opened later, the
+    /// envelope comes back by [`crate::Proxy::handle_unsent_hop`]. By default there are no other dispatchers.
+    fn send_to_dispatcher(&mut self, _to: SocketAddr, _envelope: Bytes) -> Result<(), Unsent> {
+        Err(Unsent::Gone)
+    }
+
     /// Checks whether the UDP port of a server is closed by sending it these OPTIONS. Returns the result of the previous check;
     /// `None` if there was none for this server.
     fn check_port(&mut self, server: SocketAddr, options: &[u8]) -> Option<bool>;
@@ -95,11 +101,19 @@ pub enum Note<'a> {
     TimedOut,
     /// A request to a phone on UDP exceeds [`crate::Limits::datagram`], and was handled in this way.
     Oversize(OversizePolicy),
+    /// A new request goes to the upstream with this position; see [`crate::Settings::domain_upstreams`].
+    UpstreamAsked(usize),
     /// No server of the upstream answers any longer.
-    UpstreamSilent,
+    UpstreamSilent(usize),
     /// The upstream answers again.
     UpstreamAnswers {
+        upstream: usize,
         after: Duration,
+    },
+    /// The upstream has accepted registrations, and nothing shows that its calls to these phones pass a dispatcher.
+    CallsBypass {
+        upstream: usize,
+        registrations: u64,
     },
 }
 
@@ -142,6 +156,8 @@ pub enum Queue {
     RefusedSources,
     /// Flows that are kept open.
     KeptFlows,
+    /// To another dispatcher.
+    Hop,
     /// Calls and phones that are observed.
     Observed,
 }

@@ -23,6 +23,7 @@ use sip::Instant;
 use crate::branch::Key;
 use crate::managers::{ManagerHealths, ManagerId, Order};
 use crate::settings::{Limits, Timings};
+use crate::upstream::relay::Relayed;
 
 mod answered;
 mod pending_request;
@@ -114,6 +115,17 @@ impl PendingRequests {
 
     pub fn holds(&self, key: Key) -> bool {
         self.entries.contains_key(&key)
+    }
+
+    /// Keeps a pending request as its phone sent it, because a manager may send it onward.
+    pub fn keep_original(&mut self, key: Key, original: Relayed) {
+        if let Some(entry) = self.entries.get_mut(&key) {
+            entry.original = Some(Box::new(original));
+        }
+    }
+
+    pub fn take_original(&mut self, key: Key) -> Option<Box<Relayed>> {
+        self.entries.get_mut(&key)?.original.take()
     }
 
     /// Removes a request that got its final response. Returns whether it was pending.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use passed::PassedSubscriptions;
+use sip::remote::SubscriberTag;
 use sip::{Edit, Instant, Message, Method, Name, OwnRequests, Secret, Transport};
 use smallvec::SmallVec;
 use undelivered::{Sender, Undelivered};
@@ -13,22 +15,31 @@ use crate::branch;
 use crate::deliver::{Deliverer, Delivery};
 use crate::forward::{self, Forwarder};
 use crate::incoming::Incoming;
+use crate::incoming::diversion::RecentForwards;
 use crate::keep_alive::{KeptFlows, UdpFlow};
 use crate::local_addresses::{Flow, LocalAddresses};
+use crate::locator::Locator;
 use crate::managers::Managers;
 use crate::network::{DropReason, Network, Note, Queue, Unsent};
 use crate::observer::Observer;
 use crate::oversize::{self, OversizePolicy, OversizeRequests};
 use crate::pending_requests::PendingRequests;
 use crate::refusal::{self, Refusal};
+use crate::registrations::Registrations;
 use crate::settings::Settings;
 use crate::throttle::{Admission, Credentials, Excess, Source, Throttle};
-use crate::upstream::Upstream;
-use sip::remote::SubscriberTag;
+use crate::upstream::relay::{Relay, Relayed};
+use crate::upstream::routing_policy::RoutingPolicy;
+use crate::upstream::set::Upstreams;
 
 mod called_users;
+mod contacts;
 mod manager_side;
+mod offers;
+mod passed;
 mod peers;
+mod phone_side;
+mod registers;
 mod remote_side;
 mod reports;
 mod undelivered;
@@ -38,7 +49,7 @@ mod upstream_side;
 ///
 /// The caller
 ///
-/// 1. sets the managers with [`Proxy::set_managers`] and the servers of the upstream with [`Proxy::set_servers`], and reports the
+/// 1. sets the managers with [`Proxy::set_managers`] and the servers of the upstream with [`Proxy::set_servers_of`], and reports the
 ///    connections and pings of managers with [`Proxy::manager_connected`], [`Proxy::manager_disconnected`] and
 ///    [`Proxy::manager_answered`];
 /// 2. passes in each message: [`Proxy::handle_phone_message`], [`Proxy::handle_manager_request`],
@@ -58,7 +69,13 @@ pub struct Proxy {
     throttle: Throttle,
     oversize: OversizeRequests,
     kept_flows: KeptFlows,
-    upstream: Option<Upstream>,
+    upstreams: Upstreams,
+    policy: RoutingPolicy,
+    relay: Relay,
+    registrations: Registrations,
+    locator: Locator,
+    passed: PassedSubscriptions,
+    recent_forwards: RecentForwards,
     observer: Option<Observer>,
     /// `None` if calls do not go by the rules of the called user.
     incoming: Option<Incoming>,
@@ -75,7 +92,10 @@ pub struct Proxy {
 impl Proxy {
     /// `secret` signs flow tokens and branches; `probe_key` is random, and makes the requests of this proxy different from others.
     pub fn new(settings: Settings, local: Arc<LocalAddresses>, secret: &Secret, probe_key: u64) -> Proxy {
-        let (Settings { limits, timings, .. }, has_upstream) = (&settings, settings.has_upstream);
+        let Settings { limits, timings, .. } = &settings;
+        let upstreams = Upstreams::new(&settings, probe_key);
+        let has_upstream = !upstreams.is_empty();
+        let has_calls = has_upstream || settings.direct_calls != Some(false);
         let seed = probe_key ^ placement::hash(local.inner_via().as_bytes());
         Proxy {
             forwarder: Forwarder::new(secret, &settings.trusted_peers),
@@ -85,8 +105,14 @@ impl Proxy {
             throttle: Throttle::new(limits.requests_per_source, limits.refusals_per_source),
             oversize: OversizeRequests::new(settings.oversize_udp, limits.datagram),
             kept_flows: KeptFlows::new(settings.keep_alive, limits.kept_flows),
-            upstream: has_upstream.then(|| Upstream::new(&settings, secret, probe_key)),
-            observer: (has_upstream && settings.observe_calls).then(|| Observer::new(&settings, seed)),
+            upstreams,
+            policy: RoutingPolicy::new(&settings),
+            relay: Relay::new(secret, &settings, local.inner()),
+            registrations: Registrations::new(limits.observed_phones),
+            locator: Locator::new(limits.relayed, limits.relayed_ways),
+            passed: PassedSubscriptions::new(),
+            recent_forwards: RecentForwards::new(),
+            observer: (has_calls && settings.observe_calls).then(|| Observer::new(&settings, seed)),
             incoming: (settings.call_rules && limits.observed_calls > 0)
                 .then(|| Incoming::new(limits.observed_calls)),
             undelivered: (has_upstream && settings.keeps_messages).then(Undelivered::new),
@@ -110,7 +136,8 @@ impl Proxy {
 
     /// Returns the number of requests that wait for a response of a manager or the upstream.
     pub fn pending(&self) -> usize {
-        self.pending.len() + self.upstream.as_ref().map_or(0, |upstream| upstream.failover.unanswered())
+        self.pending.len()
+            + self.upstreams.iter().map(|upstream| upstream.failover.unanswered()).sum::<usize>()
     }
 
     /// Returns the number of requests that wait for a response of a manager.
@@ -170,10 +197,13 @@ impl Proxy {
 
     /// Returns when to call [`Proxy::handle_timeout`] next, if any request waits.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let relayed = self.upstream.as_ref().and_then(|upstream| upstream.failover.poll_timeout());
+        let relayed = self.upstreams.iter().filter_map(|upstream| upstream.failover.poll_timeout()).min();
         let observed = self.observer.as_ref().and_then(Observer::poll_timeout);
         let incoming = self.incoming.as_ref().and_then(Incoming::poll_timeout);
-        [self.pending.poll_timeout(), relayed, observed, incoming].into_iter().flatten().min()
+        [self.pending.poll_timeout(), relayed, observed, incoming, self.locator.poll_timeout()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Retries requests, and gives up those that timed out.
@@ -185,6 +215,8 @@ impl Proxy {
         self.upstream_timeout(now, network);
         self.observer_timeout(now, network);
         self.incoming_timeout(now, network);
+        self.locator_timeout(now, network);
+        full(network, Queue::Observed, self.registrations.take_evictions());
     }
 
     fn phone_request(&mut self, request: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
@@ -196,12 +228,19 @@ impl Proxy {
         if SubscriberTag::of(request).is_some() {
             return self.request_managers(request, from, Sender::Unverified, now, network);
         }
-        if self.subscribes_as_peer(request, from, now, network) || self.relays(request, from, now, network) {
+        if self.subscribes_as_peer(request, from, now, network)
+            || self.continues_call(request, from, now, network)
+            || self.relays(request, from, now, network)
+        {
             return;
         }
+        self.for_managers(request, from, now, network);
+    }
+
+    fn for_managers(&mut self, request: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
         match request.method() {
             Method::Ack => return self.acknowledge(request, from, now, network),
-            Method::Cancel => return self.cancel(request, from, network),
+            Method::Cancel => return self.cancel(request, from, now, network),
             _ if !self.check_source(request, from, now, network) => return,
             _ => {}
         }
@@ -216,7 +255,8 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        let mut forwarded = match self.forwarder.request(request, from, &self.local) {
+        let offer = self.offer(request, from).filter(|_| sender != Sender::RefusedByUpstream);
+        let mut forwarded = match self.forwarder.request_with_offer(request, from, offer, &self.local) {
             Ok(forwarded) => forwarded,
             Err(refusal) => return self.refuse(request, from, refusal, network),
         };
@@ -233,7 +273,7 @@ impl Proxy {
         }
         let (key, order) = (forwarded.key, self.managers.order(request));
         if request.method() == Method::Register {
-            self.observe(now, network, |observer| observer.register(key, request));
+            self.register(key, request, from, now, network);
         }
         network.note(Note::Forwarded { key, request });
         if !self.pending.holds(key) {
@@ -246,6 +286,9 @@ impl Proxy {
         let admitted = self.with_pending(now, network, |pending, managers, now| {
             pending.admit(key, forwarded.bytes, order, forwarded.priority, managers, now)
         });
+        if offer.is_some() {
+            self.pending.keep_original(key, Relayed { request: request.clone(), from: *from });
+        }
         if admitted.is_err() {
             full(network, Queue::PendingRequests, 1);
             self.refuse(request, from, self.unavailable(), network);
@@ -341,15 +384,16 @@ impl Proxy {
         }
     }
 
-    fn cancel(&mut self, cancel: &Message, from: &Flow, network: &mut dyn Network) {
+    fn cancel(&mut self, cancel: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
         let checked = match cancel.checked() {
             Ok(checked) => checked,
             Err(fault) => return self.refuse(cancel, from, fault.into(), network),
         };
-        match branch::cancelled(cancel, &checked, from).any(|key| self.pending.holds(key)) {
-            true => self.reply(cancel, from, 200, network, |noted| Some(refusal::cancelled(noted))),
-            false => self.refuse(cancel, from, Refusal::NothingToCancel, network),
-        }
+        let Some(key) = branch::cancelled(cancel, &checked, from).find(|key| self.pending.holds(*key)) else {
+            return self.refuse(cancel, from, Refusal::NothingToCancel, network);
+        };
+        self.reply(cancel, from, 200, network, |noted| Some(refusal::cancelled(noted)));
+        self.withdraw_call(key, now, network);
     }
 
     /// Parses a message that this proxy has written or edited.
@@ -450,7 +494,7 @@ impl Proxy {
         }
         let expires = request.subscription_state().ok().flatten().and_then(|state| state.expires);
         if let (Some(flow), Some(expires)) = (udp_flow(to), expires) {
-            self.kept_flows.notified(flow, Duration::from_secs(expires.into()), now);
+            self.kept_flows.used(flow, Duration::from_secs(expires.into()), now);
         }
     }
 

@@ -43,6 +43,15 @@ pub enum Refusal {
     /// The connection of the flow token is closed (RFC 5626 5.3.1).
     #[error("the connection of the flow token is closed")]
     FlowFailed,
+    /// No phone is registered for the request.
+    #[error("no such phone is registered")]
+    NoPhone,
+    /// An upstream sent a request for a user of a domain that has another upstream.
+    #[error("the user belongs to another upstream")]
+    OtherUpstream,
+    /// The caller cancelled the call before it was sent to a phone.
+    #[error("the call was cancelled")]
+    Cancelled,
     /// The request has no flow token, or an invalid one.
     #[error("no valid flow token")]
     NoFlow,
@@ -66,9 +75,10 @@ impl Refusal {
             Refusal::NothingToCancel => 481,
             Refusal::Unavailable(_) => 503,
             Refusal::UpstreamSilent => 504,
-            Refusal::Throttled(..) | Refusal::NoTls | Refusal::SentBack => 480,
+            Refusal::Throttled(..) | Refusal::NoTls | Refusal::SentBack | Refusal::NoPhone => 480,
+            Refusal::Cancelled => 487,
             Refusal::FlowFailed => 430,
-            Refusal::NoFlow | Refusal::NotOfPeer => 403,
+            Refusal::NoFlow | Refusal::NotOfPeer | Refusal::OtherUpstream => 403,
             Refusal::TooLarge => 513,
         }
     }
@@ -88,6 +98,7 @@ impl Refusal {
                     response.header("Unsupported", String::from_utf8_lossy(tag))
                 })
             }
+            Refusal::OtherUpstream => response.reason("User Of Another Upstream"),
             Refusal::NoTls => response.reason("No Way Over TLS"),
             Refusal::NotOfPeer => response.reason("Watcher Is Not Of Your Domains"),
             Refusal::UpstreamSilent => response.reason("SIP Service Does Not Answer"),

@@ -8,6 +8,7 @@ use sip::Rate;
 
 use crate::oversize::OversizePolicy;
 use crate::throttle::RefusalLimits;
+use crate::upstream::contact::ContactForm;
 use crate::upstream::relay::Path;
 
 /// The settings of a proxy. A field without `skip` is a key of `[dispatcher]`; `vedette.toml` explains each key.
@@ -18,9 +19,14 @@ pub struct Settings {
     pub upstream_registers: bool,
     /// The phones whose REGISTER requests get a Path (RFC 3327).
     pub upstream_path: Path,
+    /// What the upstream gets as the Contact of a REGISTER.
+    pub upstream_contact: ContactForm,
+    /// Whether a call goes to a registered phone if the caller's domain has no upstream. `None`: only in a cluster that was founded at
+    /// level 3 or later.
+    pub direct_calls: Option<bool>,
     /// Event packages besides `presence` and `dialog` that managers serve although there is an upstream.
     pub local_events: Vec<String>,
-    /// Whether calls to and from the upstream light the lamps of their users.
+    /// Whether the calls that pass light the lamps of their users.
     pub observe_calls: bool,
     /// Whether calls and messages of the upstream go by the rules of the called user before they reach a phone.
     pub call_rules: bool,
@@ -32,7 +38,7 @@ pub struct Settings {
     /// Whether a TCP connection that a phone has closed is opened again. Use `false` if phones come through a NAT inside the
     /// provider's network: a Contact could then name one of its machines.
     pub reconnects: bool,
-    /// A phone on UDP with subscriptions gets an empty datagram after this time without any; 0: never.
+    /// A phone on UDP with a registration or subscriptions gets an empty datagram after this time without any; 0: never.
     #[serde(rename = "keepalive_seconds", deserialize_with = "seconds")]
     pub keep_alive: Duration,
     /// Networks whose P-Asserted-Identity is trusted (RFC 3325) and whose requests are not throttled. The source of a datagram can
@@ -48,6 +54,10 @@ pub struct Settings {
     /// Whether any server of the upstream can be reached over TLS.
     #[serde(skip)]
     pub has_upstream_tls: bool,
+    /// The upstreams that have domains of their own. The positions of all upstreams count from 0: the default one, if `has_upstream`,
+    /// then these.
+    #[serde(skip)]
+    pub domain_upstreams: Vec<DomainUpstream>,
     /// Calls and messages to users that begin with this code go to the managers; empty: none do.
     #[serde(skip)]
     pub feature_code: String,
@@ -58,6 +68,15 @@ pub struct Settings {
     pub limits: Limits,
     #[serde(skip)]
     pub timings: Timings,
+}
+
+/// An upstream for the phones of some domains.
+#[derive(Clone, Debug)]
+pub struct DomainUpstream {
+    /// In lower case.
+    pub domains: Vec<String>,
+    /// Whether any of its servers can be reached over TLS.
+    pub has_tls: bool,
 }
 
 /// The limits of all that a proxy stores. Each comment says what happens at the limit.
@@ -80,7 +99,7 @@ pub struct Limits {
     /// Refused requests of one source, except trusted peers. Beyond the limit its requests outside dialogs and without credentials
     /// are handled as by `requests_per_source`; see [`crate::throttle`].
     pub refusals_per_source: RefusalLimits,
-    /// Requests that the upstream has not answered. At the limit a new one is answered 503.
+    /// Requests that one upstream has not answered. At the limit a new one is answered 503.
     pub relayed: usize,
     /// Bytes of these requests; handled like `relayed`.
     pub relayed_bytes: usize,
@@ -139,6 +158,9 @@ impl Default for Settings {
         Settings {
             upstream_registers: true,
             upstream_path: Path::default(),
+            upstream_contact: ContactForm::default(),
+            direct_calls: None,
+            domain_upstreams: Vec::new(),
             local_events: Vec::new(),
             observe_calls: true,
             call_rules: true,

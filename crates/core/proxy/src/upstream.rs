@@ -1,66 +1,108 @@
 //! The upstream: the SIP service that receives what is not for the managers, such as calls, requests for other domains and, if so
 //! configured, REGISTER.
 //!
-//! [`routing_policy`] decides which requests these are, [`relay`] edits them, [`failover`] retries them at other servers.
-//! [`locate`] finds the servers in the DNS, [`servers`] ranks them, and [`health`] detects that none of them answers.
+//! [`routing_policy`] decides which requests these are, [`relay`] and [`contact`] edit them, [`failover`] retries them at other servers.
+//! [`locate`] finds the servers in the DNS, [`servers`] ranks them, and [`health`] detects that none of them answers. Domains may have
+//! upstreams of their own; [`set`] chooses among them.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use failover::Failover;
 use health::UpstreamHealth;
-use relay::{Relay, Relayed};
-use routing_policy::RoutingPolicy;
+use relay::Relayed;
 use servers::{ServerList, Target, Targets};
-use sip::{Instant, Message, RequestWriter, Scheme, Secret, Transport};
+use sip::{Instant, Message, RequestWriter, Scheme, Transport};
 
 use crate::branch::Key;
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
+use crate::registrations::Way;
 use crate::settings::Settings;
 
 pub mod acknowledge;
 pub mod branch;
+pub mod contact;
 pub mod failover;
 pub mod health;
 pub mod locate;
 pub mod relay;
 pub mod routing_policy;
 pub mod servers;
+pub mod set;
 pub mod shares;
 
 pub struct Upstream {
-    pub(crate) policy: RoutingPolicy,
-    pub(crate) relay: Relay,
     pub(crate) failover: Failover<Arc<Relayed>>,
     pub(crate) health: UpstreamHealth,
+    /// Whether any server can be reached over TLS.
+    pub(crate) has_tls: bool,
+    /// Empty for the default upstream.
+    domains: Vec<String>,
     servers: ServerList,
     /// A random number in the branches of the OPTIONS of this proxy, so that third parties cannot forge a response.
     probe_key: u64,
     probes: u32,
+    /// Whether the upstream has sent a request for a Contact to this dispatcher.
+    uses_contacts: bool,
+    /// The way of the last registration.
+    way: Option<Way>,
+    /// When to report the registrations with an unconfirmed way, and their number.
+    unconfirmed: Option<(Instant, u64)>,
 }
+
+/// Begins the branches of the OPTIONS of dispatchers.
+pub(crate) const PROBE: &str = "z9hG4bKoptions";
+/// An upstream that checks its phones sends the first OPTIONS within this time after a registration.
+const FIRST_REQUEST: Duration = Duration::from_secs(2);
 
 impl Upstream {
     /// `probe_key` is random.
-    pub fn new(settings: &Settings, secret: &Secret, probe_key: u64) -> Upstream {
+    fn new(settings: &Settings, domains: Vec<String>, has_tls: bool, probe_key: u64) -> Upstream {
         Upstream {
-            policy: RoutingPolicy::new(settings),
-            relay: Relay::new(secret, settings.upstream_path, settings.has_upstream_tls),
             failover: Failover::new(&settings.limits, settings.timings),
             health: UpstreamHealth::new(settings.timings, Instant(0)),
+            has_tls,
+            domains,
             servers: ServerList::default(),
             probe_key,
             probes: 0,
+            uses_contacts: false,
+            way: None,
+            unconfirmed: None,
         }
     }
 
-    pub fn set_servers(&mut self, servers: ServerList) {
-        self.servers = servers;
+    /// Records the way that the response to a registration shows.
+    pub(crate) fn registered(&mut self, way: Way, now: Instant) {
+        self.way = Some(way);
+        if way == Way::Unconfirmed && !self.uses_contacts {
+            self.unconfirmed.get_or_insert((now + FIRST_REQUEST, 0)).1 += 1;
+        }
     }
 
-    /// Returns OPTIONS for the servers in turn, and the listener to send them from; `None` if no server is known.
-    pub(crate) fn probe(&mut self, local: &LocalAddresses) -> Option<(usize, Bytes, Target)> {
+    /// Records that the upstream has sent a request for a Contact to this dispatcher.
+    pub(crate) fn used_contact(&mut self) {
+        (self.uses_contacts, self.unconfirmed) = (true, None);
+    }
+
+    /// Returns the number of registrations whose calls seem to bypass the dispatchers, each once.
+    pub(crate) fn take_bypassing(&mut self, now: Instant) -> Option<u64> {
+        self.unconfirmed.take_if(|(due, _)| *due <= now).map(|(_, registrations)| registrations)
+    }
+
+    /// Returns how calls come after a registration with the way `shown`, or else after the last one.
+    pub(crate) fn way(&self, shown: Option<Way>) -> Option<Way> {
+        shown
+            .or(self.way)
+            .map(|way| if way == Way::Unconfirmed && self.uses_contacts { Way::Contact } else { way })
+    }
+
+    /// Returns OPTIONS for the servers in turn, and the listener to send them from; `None` if no server is known. `named` is the
+    /// parameter that names this dispatcher.
+    pub(crate) fn probe(&mut self, local: &LocalAddresses, named: &str) -> Option<(usize, Bytes, Target)> {
         let targets = self.servers.targets(0);
         let (key, number) = (self.probe_key, self.probes);
         self.probes = (number + 1) & 0x7fff_ffff;
@@ -74,7 +116,7 @@ impl Upstream {
         };
         let (via, begins) = (local.connection_via(listener, target.transport), self.probe_branch());
         let options = RequestWriter::new("OPTIONS", &format!("sip:{them}{parameter}"))
-            .header("Via", format_args!("{via}{begins}{number:x}"))
+            .header("Via", format_args!("{via}{begins}{number:x}{named}"))
             .header("Max-Forwards", 70)
             .header("From", format_args!("<sip:{us}>;tag={key:x}"))
             .header("To", format_args!("<sip:{them}>"))
@@ -90,7 +132,7 @@ impl Upstream {
         if self.servers.targets(0).len() != 1 {
             return None;
         }
-        let (_, options, target) = self.probe(local)?;
+        let (_, options, target) = self.probe(local, "")?;
         (target.transport == Transport::Udp).then_some((target.address, options))
     }
 
@@ -101,12 +143,7 @@ impl Upstream {
 
     /// Returns the common beginning of these branches.
     fn probe_branch(&self) -> String {
-        format!("z9hG4bKoptions{:x}-", self.probe_key)
-    }
-
-    /// Whether a server has this address, with any port.
-    pub fn is_at(&self, source: IpAddr) -> bool {
-        self.servers.addresses().any(|address| address.ip() == source.to_canonical())
+        format!("{PROBE}{:x}-", self.probe_key)
     }
 
     pub fn is(&self, source: SocketAddr) -> bool {

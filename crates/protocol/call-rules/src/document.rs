@@ -50,6 +50,9 @@ pub struct Document {
     pub ring_through: Vec<Callers>,
     #[serde(deserialize_with = "json::object", skip_serializing_if = "json::is_default")]
     pub forward: Forwards,
+    /// The forward for a busy phone applies at once while the user is in a call, so that a second call does not ring.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub busy_in_call: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

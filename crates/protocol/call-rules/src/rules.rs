@@ -31,6 +31,8 @@ pub struct Call<'a> {
     pub caller: &'a str,
     /// The other addresses of the caller.
     pub aliases: &'a [String],
+    /// The addresses that have forwarded the call. It is not forwarded back to them, nor to the caller.
+    pub visited: &'a [String],
     /// The `status_for_calls` of the composed presence.
     pub status: Status,
     pub now: Timestamp,
@@ -123,14 +125,19 @@ impl CallRules {
             return ring;
         }
         let forwarding = forward.of(call.status);
-        if let Some(target) = first(&forwarding.always, at).map(|forward| forward.to.clone()) {
+        let mut avoided = addresses;
+        avoided.extend(call.visited.iter().map(|address| Party::parse(address)));
+        let first = |forwards| first(forwards, at, &avoided);
+        if let Some(target) = first(&forwarding.always).map(|forward| forward.to.clone()) {
             return Decision::Forward(target);
         }
-        let if_unanswered = first(&forwarding.no_answer, at).map(|one| (one.to.clone(), one.delay()));
-        Decision::Ring {
-            if_busy: first(&forwarding.busy, at).map(|forward| forward.to.clone()),
-            if_unanswered,
-        }
+        let if_unanswered = first(&forwarding.no_answer).map(|one| (one.to.clone(), one.delay()));
+        Decision::Ring { if_busy: first(&forwarding.busy).map(|forward| forward.to.clone()), if_unanswered }
+    }
+
+    /// Returns whether a user who is in a call counts as busy, so that the forward for a busy phone applies at once.
+    pub fn is_busy_in_call(&self) -> bool {
+        self.document.busy_in_call
     }
 
     /// Returns `None` if do not disturb depends on the status.
@@ -186,9 +193,9 @@ impl CallRules {
     }
 }
 
-/// Returns the first forward whose hours hold.
-fn first(forwards: &[Forward], at: DateTime) -> Option<&Forward> {
-    forwards.iter().find(|forward| forward.condition().holds(at))
+/// Returns the first forward whose hours hold and whose target is not to be avoided.
+fn first<'a>(forwards: &'a [Forward], at: DateTime, avoided: &[Party]) -> Option<&'a Forward> {
+    forwards.iter().find(|forward| forward.condition().holds(at) && !forward.to.is_one_of(avoided))
 }
 
 fn read(document: &[u8]) -> Result<Document, BadRules> {

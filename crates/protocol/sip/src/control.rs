@@ -5,12 +5,14 @@
 //! |---|---|---|
 //! | OPTIONS `sip:ping@...`, [`Origin::ping`] | does the manager serve? | [`Pong`] |
 //! | OPTIONS to a user, [`Origin::call_question`] | what happens to a call or a message for this user? | [`CallDecision`] |
+//! | OPTIONS to a user, [`Origin::phones_question`] | where are the phones of this user? | [`Onward`] |
 //! | PUBLISH, [`Origin::call_report`] | the state of a call at one phone | 200; 481 if the call is known to have ended |
 //! | REGISTER, [`Origin::binding_report`] | a binding that the upstream keeps | 200; 481 if the phone has registered anew |
 //! | MESSAGE of a phone | the upstream has authenticated the sender, and has not delivered the message | as to any MESSAGE |
+//! | SUBSCRIBE or INVITE of a phone, with an [`Offer`] | the dispatcher can send it elsewhere | [`Onward`], or as to any request |
 //!
-//! All but the ping are signed with the cluster's secret ([`OwnRequests`]), so managers accept them without credentials. Phones
-//! never receive such a request, so they cannot repeat it. All but the MESSAGE have a single Via.
+//! The ping and a request with an offer are not signed. All others are signed with the cluster's secret ([`OwnRequests`]), so managers accept them without credentials. Phones
+//! never receive such a request, so they cannot repeat it. Only the requests of phones have several Vias.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -51,12 +53,52 @@ pub enum CallDecision {
 pub enum Answer {
     Elsewhere {
         target: String,
+        reason: DiversionReason,
     },
     Refused {
         reason: String,
     },
     /// The user blocks the sender of a message.
     Forbidden,
+}
+
+/// Why a call is forwarded (RFC 5806 section 4.2).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiversionReason {
+    Unconditional,
+    Busy,
+    NoAnswer,
+    /// The request cannot be sent to the phone.
+    Unavailable,
+}
+
+/// Where a dispatcher can send the request of a phone if the manager does not serve it. It is a parameter of the dispatcher's Via,
+/// which phones cannot write and managers of older releases ignore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Offer {
+    /// A SUBSCRIBE, to the upstream.
+    Upstream,
+    /// An INVITE, to a registered phone.
+    Phone,
+    /// The same, but only in a cluster that was founded at level 3 or later.
+    PhoneIfStrict,
+}
+
+/// The response with which a manager takes an [`Offer`], or names the phones of a user. No phone receives it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Onward {
+    /// The main address of the user, as `user@domain`.
+    pub user: String,
+    /// The phone that registered last comes first.
+    pub phones: Vec<Location>,
+}
+
+/// A registered phone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Location {
+    pub contact: String,
+    /// The Path of the registration. It begins with the flow token and the inner address of a dispatcher.
+    pub route: String,
 }
 
 /// Signs and verifies requests.
@@ -68,7 +110,12 @@ const SIGNATURE: &str = "Vedette-Signature";
 pub const LEADS: &str = "Vedette-Leads";
 /// In the question about a call or a message: its method.
 pub const ASKED_METHOD: &str = "Vedette-Method";
-/// The reasons of RFC 5806 section 4.2.
+/// The value of [`ASKED_METHOD`] in the question about phones.
+pub const PHONES: &str = "REGISTER";
+/// In the question about a call: an address that the call has visited, and to which it must not be forwarded.
+pub const VISITED: &str = "Vedette-Visited";
+const ONWARD: &str = "Vedette-Onward";
+const LOCATION: &str = "Vedette-Location";
 const BUSY: &str = "user-busy";
 const UNANSWERED: &str = "no-answer";
 
@@ -86,10 +133,22 @@ impl Origin {
         if contacts.is_empty() { ping } else { ping.header("Contact", contacts) }.finish()
     }
 
-    pub fn call_question(&self, caller: &str, user: &str, call_id: &str, method: Method) -> Bytes {
-        self.request("OPTIONS", user, (caller, user), call_id, 1)
-            .header(ASKED_METHOD, method.as_str())
-            .finish()
+    /// `visited`: see [`VISITED`].
+    pub fn call_question(
+        &self,
+        caller: &str,
+        user: &str,
+        call_id: &str,
+        method: Method,
+        visited: &[String],
+    ) -> Bytes {
+        let question =
+            self.request("OPTIONS", user, (caller, user), call_id, 1).header(ASKED_METHOD, method.as_str());
+        visited.iter().fold(question, |question, address| question.header(VISITED, address)).finish()
+    }
+
+    pub fn phones_question(&self, user: &str, call_id: &str) -> Bytes {
+        self.request("OPTIONS", user, (user, user), call_id, 1).header(ASKED_METHOD, PHONES).finish()
     }
 
     /// `source` names the call among the user's sources. Without a document the call has ended.
@@ -171,8 +230,9 @@ impl CallDecision {
                 }
             }
         }
-        match (response.status(), always) {
-            (Some(302), Some(target)) => CallDecision::Answer(Answer::Elsewhere { target }),
+        let always = always.map(|target| (target, DiversionReason::Unconditional));
+        match (response.status(), always.or_else(|| Some((if_busy.clone()?, DiversionReason::Busy)))) {
+            (Some(302), Some((target, reason))) => CallDecision::Answer(Answer::Elsewhere { target, reason }),
             (Some(403), _) => CallDecision::Answer(Answer::Forbidden),
             (Some(480), _) => CallDecision::Answer(Answer::Refused { reason: response.reason().to_owned() }),
             _ => CallDecision::Ring { if_busy, if_unanswered },
@@ -206,11 +266,80 @@ impl Answer {
     pub fn response(&self, request: &Message, to_tag: &str) -> Bytes {
         let response = ResponseWriter::new(request, self.status()).to_tag(to_tag);
         match self {
-            Answer::Elsewhere { target } => response.header("Contact", format_args!("<{target}>")).finish(),
+            // A dispatcher of level 2 lets the call ring, and forwards it if the phone is busy.
+            Answer::Elsewhere { target, reason: DiversionReason::Busy } => {
+                response.header("Contact", format_args!("<{target}>;reason={BUSY}")).finish()
+            }
+            Answer::Elsewhere { target, .. } => {
+                response.header("Contact", format_args!("<{target}>")).finish()
+            }
             Answer::Forbidden => response.finish(),
             Answer::Refused { reason } if reason.is_empty() => response.finish(),
             Answer::Refused { reason } => response.reason(reason).finish(),
         }
+    }
+}
+
+impl DiversionReason {
+    /// Returns the reason for Diversion.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            DiversionReason::Unconditional => "unconditional",
+            DiversionReason::Busy => BUSY,
+            DiversionReason::NoAnswer => UNANSWERED,
+            DiversionReason::Unavailable => "unavailable",
+        }
+    }
+
+    /// Returns the cause for History-Info (RFC 4458 section 2.2).
+    pub fn cause(self) -> u16 {
+        match self {
+            DiversionReason::Unconditional => 302,
+            DiversionReason::Busy => 486,
+            DiversionReason::NoAnswer => 408,
+            DiversionReason::Unavailable => 503,
+        }
+    }
+}
+
+impl Offer {
+    /// Returns the end of the dispatcher's Via.
+    pub fn parameter(self) -> &'static str {
+        match self {
+            Offer::Upstream => ";offer=upstream",
+            Offer::Phone => ";offer=phone",
+            Offer::PhoneIfStrict => ";offer=phone-if-strict",
+        }
+    }
+
+    pub fn of(request: &Message) -> Option<Offer> {
+        let via = request.values(Name::Via).next()?;
+        [Offer::Upstream, Offer::Phone, Offer::PhoneIfStrict]
+            .into_iter()
+            .find(|offer| via.ends_with(offer.parameter().as_bytes()))
+    }
+}
+
+impl Onward {
+    const STATUS: u16 = 305;
+
+    /// Returns `None` for any other response.
+    pub fn of(response: &Message) -> Option<Onward> {
+        if response.status() != Some(Onward::STATUS) {
+            return None;
+        }
+        let user = std::str::from_utf8(response.extension(ONWARD)?).ok()?.to_owned();
+        let lines =
+            response.extensions(LOCATION).filter_map(|line| std::str::from_utf8(line).ok()?.split_once(' '));
+        let phones = lines.map(|(contact, route)| Location { contact: contact.into(), route: route.into() });
+        Some(Onward { user, phones: phones.collect() })
+    }
+
+    pub fn response(&self, request: &Message, to_tag: &str) -> Bytes {
+        let response = ResponseWriter::new(request, Onward::STATUS).to_tag(to_tag).header(ONWARD, &self.user);
+        // A URI has no space.
+        let lines = self.phones.iter().map(|Location { contact, route }| format!("{contact} {route}"));
+        lines.fold(response, |response, line| response.header(LOCATION, line)).finish()
     }
 }
 
@@ -258,14 +387,18 @@ mod tests {
     fn a_dispatcher_reads_each_decision_as_the_manager_wrote_it() {
         let origin = Origin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK1".into(), number: 1 };
         let question =
-            parse(origin.call_question("sip:100@lab.test", "sip:alice@lab.test", "c", Method::Invite));
+            parse(origin.call_question("sip:100@lab.test", "sip:alice@lab.test", "c", Method::Invite, &[]));
         let target = |number| format!("sip:{number}@lab.test");
 
         for decision in [
             CallDecision::RING,
             CallDecision::Answer(Answer::Forbidden),
             CallDecision::Ring { if_busy: Some(target(201)), if_unanswered: Some((target(202), 20)) },
-            CallDecision::Answer(Answer::Elsewhere { target: target(200) }),
+            CallDecision::Answer(Answer::Elsewhere {
+                target: target(200),
+                reason: DiversionReason::Unconditional,
+            }),
+            CallDecision::Answer(Answer::Elsewhere { target: target(201), reason: DiversionReason::Busy }),
             CallDecision::Answer(Answer::Refused { reason: "Do not disturb".into() }),
         ] {
             assert_eq!(CallDecision::of(&parse(decision.response(&question, "t"))), decision);

@@ -103,11 +103,16 @@ impl Message {
 
     /// Returns the first header with a name that is not in [`Name`].
     pub fn extension(&self, name: &str) -> Option<&[u8]> {
-        let is_named = |line: &&Line| {
+        self.extensions(name).next()
+    }
+
+    /// Iterates over the values of all lines with a name that is not in [`Name`].
+    pub fn extensions(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+        let is_named = move |line: &&Line| {
             let text = &self.0.bytes[line.whole.start as usize..line.name_end as usize];
             text.eq_ignore_ascii_case(name.as_bytes())
         };
-        self.0.head.lines.iter().find(is_named).map(|line| line.value.of(&self.0.bytes))
+        self.0.head.lines.iter().filter(is_named).map(|line| line.value.of(&self.0.bytes))
     }
 
     /// Returns the topmost Via.
@@ -117,9 +122,13 @@ impl Message {
 
     /// Returns the branch of the topmost Via, which may otherwise be invalid. Enough to find a client transaction.
     pub fn branch(&self) -> Option<&str> {
+        self.via_params()?.get("branch").flatten().filter(|branch| !branch.is_empty())
+    }
+
+    /// Returns the parameters of the topmost Via, which may otherwise be invalid.
+    pub fn via_params(&self) -> Option<Params<'_>> {
         let via = utf8(self.values(Name::Via).next()?)?;
-        let behind_sent_by = lex::find_any(via.as_bytes(), [b';'])?;
-        Params::new(&via[behind_sent_by..]).get("branch").flatten().filter(|branch| !branch.is_empty())
+        Some(Params::new(&via[lex::find_any(via.as_bytes(), [b';'])?..]))
     }
 
     /// Iterates over all Vias, the topmost first.

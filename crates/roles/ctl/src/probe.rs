@@ -3,6 +3,7 @@
 //! OPTIONS checks that managers serve. With an account a SUBSCRIBE with `Expires: 0` follows, which leaves no subscription
 //! (RFC 6665 section 4.4.3). The Contact in its answer must be the address that the probe used, because phones send their next
 //! requests to it. The NOTIFY must come from there too, because a NAT drops others.
+//! With `--calls` a REGISTER without a Contact, which changes no binding, asks the dispatcher how calls reach the account.
 
 use std::net::{SocketAddr, UdpSocket as StdUdpSocket};
 use std::time::Duration;
@@ -24,6 +25,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 const T1: Duration = Duration::from_millis(500);
 /// The size of the receive buffer in bytes, that of the largest datagram.
 const LARGEST: usize = 65_535;
+/// With this header a REGISTER asks how calls reach its user. The 200 has the answer in the same header.
+const CALLS: &str = "Vedette-Calls";
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -35,6 +38,9 @@ pub struct Args {
     /// The account's password
     #[arg(long, env = "VEDETTE_PASSWORD", hide_env_values = true)]
     password: Option<String>,
+    /// Also check that calls to the phones of the account pass the dispatcher
+    #[arg(long, requires = "account")]
+    calls: bool,
 }
 
 /// The measured times.
@@ -46,13 +52,17 @@ pub struct Outcome {
     options_ms: u128,
     /// From sending SUBSCRIBE to its NOTIFY.
     notify_ms: Option<u128>,
+    /// How calls reach the account's phones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    calls: Option<&'static str>,
 }
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Outcome { uri, address, options_ms, notify_ms } = self;
+        let Outcome { uri, address, options_ms, notify_ms, calls } = self;
         write!(f, "{uri} serves at {address}: OPTIONS answered in {options_ms} ms")?;
-        notify_ms.map_or(Ok(()), |notify_ms| write!(f, ", NOTIFY received in {notify_ms} ms"))
+        notify_ms.map_or(Ok(()), |notify_ms| write!(f, ", NOTIFY received in {notify_ms} ms"))?;
+        calls.map_or(Ok(()), |calls| write!(f, "; calls pass {calls}"))
     }
 }
 
@@ -63,7 +73,7 @@ pub async fn run(args: &Args) -> Result<Outcome, Failure> {
         _ => None,
     };
     let until = Instant::now() + TIME_LIMIT;
-    match timeout_at(until, round_trip(&target, account.as_ref())).await {
+    match timeout_at(until, round_trip(&target, account.as_ref(), args.calls)).await {
         Ok(outcome) => outcome.map_err(|reason| Failure::Probe(format!("{}: {reason}", args.uri))),
         Err(_) => Err(Failure::Probe(format!(
             "{}: no answer from {} over {} within {} s; check that a dispatcher runs there and that the firewall allows the port",
@@ -75,7 +85,11 @@ pub async fn run(args: &Args) -> Result<Outcome, Failure> {
     }
 }
 
-async fn round_trip(target: &Target, account: Option<&Account<'_>>) -> Result<Outcome, String> {
+async fn round_trip(
+    target: &Target,
+    account: Option<&Account<'_>>,
+    with_calls: bool,
+) -> Result<Outcome, String> {
     let dialled = target.addresses[0];
     let mut phone =
         Phone::at(target).await.map_err(|error| format!("cannot connect to {dialled}: {error}"))?;
@@ -90,12 +104,7 @@ async fn round_trip(target: &Target, account: Option<&Account<'_>>) -> Result<Ou
     let mut notify_ms = None;
     if let Some(account) = account {
         let began = Instant::now();
-        let uri = format!("sip:{}@{domain}", account.user);
-        let mut answer = phone.ask("SUBSCRIBE", &uri, &uri, None).await?;
-        if answer.status() == Some(401) {
-            let authorization = account.authorization(&answer, &uri)?;
-            answer = phone.ask("SUBSCRIBE", &uri, &uri, Some(&authorization)).await?;
-        }
+        let answer = phone.ask_as(account, "SUBSCRIBE", &account.uri()).await?;
         accepted("SUBSCRIBE", &answer)?;
         target.check_contact(&answer).await?;
         let source = phone.notified().await?;
@@ -107,7 +116,53 @@ async fn round_trip(target: &Target, account: Option<&Account<'_>>) -> Result<Ou
         }
         notify_ms = Some(began.elapsed().as_millis());
     }
-    Ok(Outcome { uri: target.uri.clone(), address: dialled, options_ms, notify_ms })
+    let calls = match account.filter(|_| with_calls) {
+        Some(account) => Some(check_calls(&mut phone, account).await?),
+        None => None,
+    };
+    Ok(Outcome { uri: target.uri.clone(), address: dialled, options_ms, notify_ms, calls })
+}
+
+/// Returns how calls reach the phones of the account, or what to set.
+async fn check_calls(phone: &mut Phone, account: &Account<'_>) -> Result<&'static str, String> {
+    let answer = phone.ask_as(account, "REGISTER", &format!("sip:{}", account.domain)).await?;
+    accepted("REGISTER", &answer)?;
+    let way = header(&answer, CALLS);
+    if way == Some("direct") {
+        // Without credentials it rings no phone.
+        let uri = account.uri();
+        let refusal = phone.ask("INVITE", &uri, &uri, None).await?;
+        if !matches!(refusal.status(), Some(401 | 407)) {
+            let warning = header(&refusal, "Warning").and_then(|it| it.split('"').nth(1));
+            let status = refusal.status().unwrap_or_default();
+            return Err(warning.map_or_else(|| format!("a call was answered {status}"), str::to_owned));
+        }
+    }
+    way_of_calls(way, answer.header(Name::Contact).is_some()).map_err(str::to_owned)
+}
+
+fn header<'a>(message: &'a Message, name: &str) -> Option<&'a str> {
+    std::str::from_utf8(message.extensions(name).next()?).ok()
+}
+
+/// Explains the dispatcher's answer in [`CALLS`].
+fn way_of_calls(way: Option<&str>, has_phones: bool) -> Result<&'static str, &'static str> {
+    match way {
+        None => Err("the dispatcher does not say how calls pass; upgrade it"),
+        _ if !has_phones => Err("no phone of the account is registered; register one and probe again"),
+        Some("path") => Ok("from the upstream, by Path"),
+        Some("contact") => Ok("from the upstream, by the Contact"),
+        Some("direct") => Ok("between phones, without a PBX"),
+        Some("unconfirmed") => Err(
+            "calls seem to bypass the dispatcher: the upstream has confirmed no Path and has sent no request for a phone; \
+             turn Path on there (Asterisk: support_path, Kamailio: use_path), or set `dispatcher.upstream_contact` to \"address\"",
+        ),
+        Some("not-registered") => Err(
+            "the upstream does not know where the phones are, because they register here; set `dispatcher.upstream_registers`",
+        ),
+        Some(_) => Err("no phone of the account has registered through this dispatcher since it started; \
+             check the phone's outbound proxy, let it register again, or probe the dispatcher that it uses"),
+    }
 }
 
 fn accepted(method: &str, answer: &Message) -> Result<(), String> {
@@ -192,8 +247,12 @@ impl<'a> Account<'a> {
         Ok(Account { user, domain, password })
     }
 
+    fn uri(&self) -> String {
+        format!("sip:{}@{}", self.user, self.domain)
+    }
+
     /// Answers the first challenge with a supported algorithm.
-    fn authorization(&self, challenged: &Message, uri: &str) -> Result<String, String> {
+    fn authorization(&self, challenged: &Message, method: &str, uri: &str) -> Result<String, String> {
         let challenges =
             challenged.headers(Name::WwwAuthenticate).filter_map(|line| std::str::from_utf8(line).ok());
         let mut known = challenges.filter_map(|challenge| {
@@ -206,6 +265,8 @@ impl<'a> Account<'a> {
         let part = |name| parameter(challenge, name).unwrap_or_default();
         let (realm, nonce) = (part("realm"), part("nonce"));
         let (nc, cnonce) = ("00000001", format!("{:016x}", rand::random::<u64>()));
+        // Kamailio's default challenge has no `qop`.
+        let qop = parameter(challenge, "qop").map(|_| "auth");
         let credentials = Credentials {
             username: self.user.into(),
             realm: realm.into(),
@@ -213,15 +274,18 @@ impl<'a> Account<'a> {
             uri: uri.into(),
             response: "".into(),
             algorithm,
-            qop: Some("auth"),
-            nc: Some(nc),
-            cnonce: Some(&cnonce),
+            qop,
+            nc: qop.and(Some(nc)),
+            cnonce: qop.and(Some(&cnonce)),
         };
         let ha1 = digest::ha1(algorithm, self.user, realm, self.password);
-        let response = digest::response(&credentials, "SUBSCRIBE", &ha1, b"").unwrap_or_default();
+        let response = digest::response(&credentials, method, &ha1, b"").unwrap_or_default();
+        let qop = qop.map(|qop| format!(", qop={qop}, nc={nc}, cnonce=\"{cnonce}\"")).unwrap_or_default();
+        let opaque =
+            parameter(challenge, "opaque").map(|it| format!(", opaque=\"{it}\"")).unwrap_or_default();
         Ok(format!(
             "Digest username=\"{}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", response=\"{response}\", \
-             algorithm={}, qop=auth, nc={nc}, cnonce=\"{cnonce}\"",
+             algorithm={}{qop}{opaque}",
             self.user,
             algorithm.as_str()
         ))
@@ -273,6 +337,17 @@ impl Phone {
         })
     }
 
+    /// Sends a request, and again with credentials if it is challenged.
+    async fn ask_as(&mut self, account: &Account<'_>, method: &str, uri: &str) -> Result<Message, String> {
+        let from = account.uri();
+        let answer = self.ask(method, uri, &from, None).await?;
+        if answer.status() != Some(401) {
+            return Ok(answer);
+        }
+        let authorization = account.authorization(&answer, method, uri)?;
+        self.ask(method, uri, &from, Some(&authorization)).await
+    }
+
     /// Sends a request and returns its final answer.
     async fn ask(
         &mut self,
@@ -284,14 +359,21 @@ impl Phone {
         self.cseq += 1;
         let (cseq, me, transport) = (self.cseq, self.me, if self.is_udp() { "UDP" } else { "TCP" });
         let branch = rand::random::<u64>();
+        let to = if method == "REGISTER" { from } else { uri };
         let mut request = RequestWriter::new(method, uri)
             .header("Via", format_args!("SIP/2.0/{transport} {me};branch=z9hG4bK{branch:016x};rport"))
             .header("Max-Forwards", 70)
             .header("From", format_args!("<{from}>;tag={}", &self.call_id[..8]))
-            .header("To", format_args!("<{uri}>"))
+            .header("To", format_args!("<{to}>"))
             .header("Call-ID", &self.call_id)
-            .header("CSeq", format_args!("{cseq} {method}"))
-            .header("Contact", format_args!("<sip:probe@{me};transport={}>", transport.to_ascii_lowercase()));
+            .header("CSeq", format_args!("{cseq} {method}"));
+        request = match method {
+            "REGISTER" => request.header(CALLS, "?"),
+            _ => request.header(
+                "Contact",
+                format_args!("<sip:probe@{me};transport={}>", transport.to_ascii_lowercase()),
+            ),
+        };
         if method == "SUBSCRIBE" {
             request = request.header("Event", "presence").header("Expires", 0);
         }
@@ -450,7 +532,7 @@ mod tests {
 
     async fn probe(server: SocketAddr) -> Result<Outcome, String> {
         let (account, password) = (Some("alice@a.test".into()), Some("pw".into()));
-        run(&Args { uri: format!("sip:{server}"), account, password })
+        run(&Args { uri: format!("sip:{server}"), account, password, calls: false })
             .await
             .map_err(|failure| failure.to_string())
     }
@@ -480,6 +562,16 @@ mod tests {
         assert!(refusal("503 Service Unavailable").unwrap_err().contains("vedette ctl status"));
     }
 
+    #[test]
+    fn calls_that_do_not_pass_are_reported_with_the_remedy() {
+        let remedy = |way, has_phones| way_of_calls(way, has_phones).unwrap_err();
+
+        assert!(way_of_calls(Some("path"), true).is_ok());
+        assert!(remedy(Some("path"), false).contains("register one"));
+        assert!(remedy(Some("unconfirmed"), true).contains("dispatcher.upstream_contact"));
+        assert!(remedy(None, true).contains("upgrade"));
+    }
+
     #[tokio::test]
     async fn another_address_as_contact_is_reported_with_the_setting() {
         let refusal = probe(server(Some("192.0.2.7:5060"), false).await).await.unwrap_err();
@@ -497,7 +589,9 @@ mod tests {
     #[tokio::test]
     async fn an_invalid_or_unsupported_uri_is_wrong_usage() {
         for uri in ["sip:", "sip:a b", "sip:127.0.0.1;transport=tls"] {
-            let failure = run(&Args { uri: uri.into(), account: None, password: None }).await.unwrap_err();
+            let failure = run(&Args { uri: uri.into(), account: None, password: None, calls: false })
+                .await
+                .unwrap_err();
             assert!(matches!(failure, Failure::Usage(_)), "{uri}: {failure}");
         }
     }

@@ -21,7 +21,7 @@ pub struct Config {
     pub listeners: Vec<Listener>,
     /// The certificate for listeners with TLS.
     pub phone_tls: Option<tls::PhoneTls>,
-    /// The listener for managers. Its address is in the inner Via and Record-Route, and identifies this dispatcher.
+    /// The listener for managers and other dispatchers. Its address is in the inner Via and Record-Route, and identifies this dispatcher.
     pub inner: Endpoint,
     /// The members of the cluster; [`crate::directory`] updates them.
     pub managers: watch::Receiver<Vec<Manager>>,
@@ -34,6 +34,8 @@ pub struct Config {
     pub domains: Vec<String>,
     /// Receives the requests that are not for the managers.
     pub upstream: Option<Upstream>,
+    /// The upstreams that take its place for the phones of some domains, which are in lower case.
+    pub domain_upstreams: Vec<(Vec<String>, Upstream)>,
     /// Opens TLS to the PBXs at which managers subscribe; `None` if no CA is trusted.
     pub pbx_tls: Option<Arc<tls::ExternalTls>>,
     /// The TLS with each other presence service, in the order of `proxy.peer_domains`.
@@ -95,7 +97,7 @@ pub struct Limits {
     pub message: sip::Limits,
     /// Bytes waiting for a manager's connection. At the limit the request goes to the next manager.
     pub link_queue: usize,
-    /// Bytes waiting for a manager on a connection that the manager opened. At the limit messages are dropped.
+    /// Bytes waiting for a manager on a connection that the manager opened, or for another dispatcher. At the limit messages are dropped.
     pub inner_queue: usize,
     /// Bytes waiting for a phone's connection. At the limit the phone reads too slowly, and its connection is closed.
     pub connection_queue: usize,
@@ -113,7 +115,7 @@ pub struct Limits {
     pub connections_per_source: usize,
     /// File descriptors of the process that connections of phones must leave free. At the limit a new connection is closed at once.
     pub reserved_descriptors: usize,
-    /// Connections that managers opened.
+    /// Connections that managers and other dispatchers opened, and as many to other dispatchers.
     pub inner_connections: usize,
     /// DNS queries at the same time; further ones wait.
     pub lookups: usize,
@@ -167,6 +169,7 @@ impl Config {
             internal_tls: tls::InternalTls::plain(),
             domains: Vec::new(),
             upstream: None,
+            domain_upstreams: Vec::new(),
             pbx_tls: None,
             peers: Vec::new(),
             hep: None,

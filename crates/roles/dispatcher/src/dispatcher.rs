@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
-use proxy::{Proxy, Queue};
+use proxy::{DomainUpstream, Proxy, Queue};
 use sip::{Message, Transport};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -20,6 +20,7 @@ use tracing::info;
 
 use crate::config::{Config, Endpoint};
 use crate::health::Health;
+use crate::hop_links::{HopLink, HopLinks};
 use crate::inbound_links::InboundLinks;
 use crate::members::Members;
 use crate::metrics::Metrics;
@@ -42,6 +43,7 @@ pub struct Dispatcher {
     listeners: Vec<SocketAddr>,
     inner_address: SocketAddr,
     connect_requests: mpsc::Receiver<ConnectRequest>,
+    wanted_hops: mpsc::UnboundedReceiver<HopLink>,
 }
 
 impl Dispatcher {
@@ -77,15 +79,23 @@ impl Dispatcher {
         let inner_address = bound(&inner, &config.inner)?;
         let inner_name = known_as(&config.inner, inner_address);
         let local = Arc::new(LocalAddresses::new(inner_name, &advertised, &config.domains));
-        let upstream = upstream(&config, &local)?;
-        config.proxy.has_upstream = upstream.is_some();
+        let upstreams = upstreams(&config, &local)?;
+        let others = config.domain_upstreams.iter();
+        config.proxy.domain_upstreams = others
+            .map(|(domains, upstream)| DomainUpstream {
+                domains: domains.clone(),
+                has_tls: upstream.tls.is_some(),
+            })
+            .collect();
+        config.proxy.has_upstream = config.upstream.is_some();
         config.proxy.has_upstream_tls =
             config.upstream.as_ref().is_some_and(|upstream| upstream.tls.is_some());
         let probe_key = RandomState::new().hash_one(0);
         let mut proxy = Proxy::new(config.proxy.clone(), local.clone(), &config.secret, probe_key);
-        if let Some(upstream) = &upstream {
-            proxy.set_servers(upstream.known());
+        for (position, upstream) in upstreams.iter().enumerate() {
+            proxy.set_servers_of(position, upstream.known());
         }
+        let (hop_links, wanted_hops) = HopLinks::new(config.limits);
         let (outbound_connections, connect_requests) = OutboundConnections::new();
         let receiver = Arc::new(Receiver {
             members: ArcSwap::from_pointee(Members::none()),
@@ -98,15 +108,24 @@ impl Dispatcher {
             tracer: Tracer::new(config.traces.clone()),
             leaving: AtomicBool::new(false),
             started: Instant::now(),
-            port_check: Mutex::default(),
+            port_checks: Mutex::default(),
             hep: config.hep.clone().map(crate::hep::Hep::new),
             local,
             ports,
-            upstream,
+            upstreams,
+            hop_links,
             outbound_connections,
             config,
         });
-        Ok(Dispatcher { receiver, phone_listeners, inner, listeners, inner_address, connect_requests })
+        Ok(Dispatcher {
+            receiver,
+            phone_listeners,
+            inner,
+            listeners,
+            inner_address,
+            connect_requests,
+            wanted_hops,
+        })
     }
 
     /// Checks a configuration without binding its addresses.
@@ -150,7 +169,12 @@ impl Dispatcher {
         let outbound_connections =
             open_connections(self.connect_requests, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(outbound_connections));
-        tasks.spawn(closing.clone().run_until_cancelled_owned(keep_upstream(receiver.clone())));
+        let hops = open_hops(self.wanted_hops, receiver.clone(), tasks.clone(), closing.clone());
+        tasks.spawn(closing.clone().run_until_cancelled_owned(hops));
+        for (position, upstream) in receiver.upstreams.iter().enumerate() {
+            upstream.metrics.set_live(true);
+            tasks.spawn(closing.clone().run_until_cancelled_owned(keep_upstream(position, receiver.clone())));
+        }
         let members = keep_members(receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(members));
         let inner = serve_managers(self.inner, receiver.clone(), tasks.clone(), closing.clone());
@@ -174,9 +198,6 @@ impl Dispatcher {
         tasks.spawn(closing.clone().run_until_cancelled_owned(keep_time(receiver.clone())));
         if !receiver.config.proxy.keep_alive.is_zero() {
             tasks.spawn(closing.clone().run_until_cancelled_owned(keep_flows(receiver.clone())));
-        }
-        if receiver.upstream.is_some() {
-            receiver.metrics.upstream_live(true);
         }
         info!(listeners = ?self.listeners, inner = %self.inner_address, "The dispatcher is started");
         let (possible, wanted) = (receiver.descriptors.for_phones(), receiver.config.limits.connections);
@@ -219,16 +240,22 @@ fn known_as(endpoint: &Endpoint, bound: SocketAddr) -> SocketAddr {
     }
 }
 
-fn upstream(config: &Config, local: &LocalAddresses) -> Result<Option<Upstream>, BindError> {
-    let Some(wanted) = &config.upstream else { return Ok(None) };
-    if wanted.destination.over_tls() && wanted.tls.is_none() {
-        return Err(BindError::UpstreamTrust);
-    }
-    let upstream = Upstream::new(wanted, &config.limits)?;
-    match upstream.unfaced(local) {
-        Some(address) => Err(BindError::UpstreamFamily(address)),
-        None => Ok(Some(upstream)),
-    }
+/// Returns the default upstream, if there is one, and then the others.
+fn upstreams(config: &Config, local: &LocalAddresses) -> Result<Vec<Upstream>, BindError> {
+    let others =
+        config.domain_upstreams.iter().zip(1..).map(|((_, upstream), number)| (upstream, Some(number)));
+    let wanted = config.upstream.iter().map(|upstream| (upstream, None)).chain(others);
+    let upstreams = wanted.map(|(wanted, number)| {
+        if wanted.destination.over_tls() && wanted.tls.is_none() {
+            return Err(BindError::UpstreamTrust);
+        }
+        let upstream = Upstream::new(wanted, number, &config.limits)?;
+        match upstream.unfaced(local) {
+            Some(address) => Err(BindError::UpstreamFamily(address)),
+            None => Ok(upstream),
+        }
+    });
+    upstreams.collect()
 }
 
 /// Receives at the UDP port of a public listener, if it has one.
@@ -255,7 +282,7 @@ async fn keep_members(receiver: Arc<Receiver>, tasks: TaskTracker, closing: Canc
     }
 }
 
-/// Accepts connections from managers to which this dispatcher is not connected, for instance after they started.
+/// Accepts connections from other dispatchers, and from managers to which this dispatcher is not connected, for instance after they started.
 async fn serve_managers(
     listener: TcpListener,
     receiver: Arc<Receiver>,
@@ -303,17 +330,28 @@ async fn open_connections(
     }
 }
 
-/// Updates the addresses and the CA of the upstream.
 async fn send_copies(receiver: Arc<Receiver>) {
     if let Some(hep) = &receiver.hep {
         hep.run().await;
     }
 }
 
-async fn keep_upstream(receiver: Arc<Receiver>) {
-    if let Some(upstream) = &receiver.upstream {
-        tokio::join!(upstream.keep_located(&receiver), upstream.keep_fresh());
+/// Opens the requested connections to other dispatchers.
+async fn open_hops(
+    mut wanted: mpsc::UnboundedReceiver<HopLink>,
+    receiver: Arc<Receiver>,
+    tasks: TaskTracker,
+    closing: CancellationToken,
+) {
+    while let Some(link) = wanted.recv().await {
+        tasks.spawn(closing.clone().run_until_cancelled_owned(link.run(receiver.clone())));
     }
+}
+
+/// Updates the addresses and the CA of an upstream.
+async fn keep_upstream(position: usize, receiver: Arc<Receiver>) {
+    let upstream = &receiver.upstreams[position];
+    tokio::join!(upstream.keep_located(position, &receiver), upstream.keep_fresh());
 }
 
 /// Runs the timers of the proxy. A new deadline is at least `Timings::pause` ahead, so it is rarely before the time that `tick`

@@ -9,6 +9,7 @@ pub mod directory;
 pub mod dispatcher;
 mod health;
 pub mod hep;
+mod hop_links;
 mod inbound_links;
 mod link;
 mod members;

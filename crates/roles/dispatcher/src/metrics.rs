@@ -11,7 +11,7 @@ metric_list! {
     counter RECEIVED = "vedette_dispatcher_messages_received_total"
         "SIP messages received, by `side`: phone or manager.";
     counter FORWARDED = "vedette_dispatcher_messages_forwarded_total"
-        "SIP messages forwarded, by the `side` they went to: phone, manager or upstream.";
+        "SIP messages forwarded, by the `side` they went to: phone, manager, upstream or dispatcher.";
     counter DROPPED = "vedette_dispatcher_messages_dropped_total"
         "SIP messages that were not forwarded, by `reason`.";
     counter ANSWERED = "vedette_dispatcher_answers_total"
@@ -27,7 +27,7 @@ metric_list! {
     counter OVERSIZE = "vedette_dispatcher_oversize_total"
         "Requests to UDP phones that exceed the size of a datagram, by what was `done`: datagram (sent all the same), tcp or refused.";
     gauge KEPT_FLOWS = "vedette_dispatcher_kept_flows"
-        "Flows of UDP phones with subscriptions that are kept open.";
+        "Flows of UDP phones with a registration or subscriptions that are kept open.";
     counter KEEP_ALIVES = "vedette_dispatcher_keep_alives_total"
         "Empty datagrams sent to UDP phones so that NATs keep their flows open.";
     counter FULL = "vedette_dispatcher_queue_full_total"
@@ -50,6 +50,12 @@ metric_list! {
         "Copies of SIP messages for the HEP collector, by `result`: sent, failed, or dropped because the queue was full.";
     gauge UPSTREAM_LIVE = "vedette_dispatcher_upstream_live"
         "1 while the upstream answers, 0 while it does not and its requests are answered with 504.";
+    gauge UPSTREAMS_LIVE = "vedette_dispatcher_upstreams_live"
+        "The same for each `upstream`: default, or its number in dispatcher.upstreams, from 1.";
+    counter UPSTREAM_REQUESTS = "vedette_dispatcher_upstream_requests_total"
+        "New requests of phones, by the `upstream` they went to.";
+    counter BYPASSING = "vedette_dispatcher_registrations_bypassing_total"
+        "Registrations at an `upstream` that has confirmed no Path and sent no request for a phone here, so that its calls seem to bypass the dispatchers.";
 }
 
 /// Why the dispatcher closed a phone's connection.
@@ -81,12 +87,37 @@ pub struct Metrics {
     pub to_phones: Counter,
     pub to_managers: Counter,
     pub to_upstream: Counter,
+    pub to_dispatchers: Counter,
     pub retried: Counter,
     pub gave_up: Counter,
     pub in_flight: Gauge,
     pub queued: Gauge,
     pub kept_flows: Gauge,
     pub keep_alives: Counter,
+}
+
+/// The metrics of one upstream. They name no host, because they need no log-in.
+pub struct UpstreamMetrics {
+    pub requests: Counter,
+    pub bypassing: Counter,
+    live: Vec<Gauge>,
+}
+
+impl UpstreamMetrics {
+    /// `number` is that in `dispatcher.upstreams`; `None` for the default upstream.
+    pub fn registered(number: Option<usize>) -> UpstreamMetrics {
+        let label = [("upstream", number.map_or_else(|| "default".to_owned(), |number| number.to_string()))];
+        let of_default = number.is_none().then(|| gauge!(UPSTREAM_LIVE));
+        UpstreamMetrics {
+            requests: counter!(UPSTREAM_REQUESTS, &label),
+            bypassing: counter!(BYPASSING, &label),
+            live: of_default.into_iter().chain([gauge!(UPSTREAMS_LIVE, &label)]).collect(),
+        }
+    }
+
+    pub fn set_live(&self, live: bool) {
+        self.live.iter().for_each(|gauge| gauge.set(f64::from(u8::from(live))));
+    }
 }
 
 impl Metrics {
@@ -97,6 +128,7 @@ impl Metrics {
             to_phones: counter!(FORWARDED, "side" => "phone"),
             to_managers: counter!(FORWARDED, "side" => "manager"),
             to_upstream: counter!(FORWARDED, "side" => "upstream"),
+            to_dispatchers: counter!(FORWARDED, "side" => "dispatcher"),
             retried: counter!(RETRIED),
             gave_up: counter!(GAVE_UP),
             in_flight: gauge!(IN_FLIGHT),
@@ -139,6 +171,7 @@ impl Metrics {
             Queue::Answered => "answered",
             Queue::RefusedSources => "refused_sources",
             Queue::KeptFlows => "kept_flows",
+            Queue::Hop => "hop",
             Queue::Observed => "observed",
         };
         counter!(FULL, "queue" => queue).increment(times);
@@ -192,10 +225,6 @@ impl Metrics {
 
     pub fn answered(&self, status: u16) {
         counter!(ANSWERED, "status" => status.to_string()).increment(1);
-    }
-
-    pub fn upstream_live(&self, live: bool) {
-        gauge!(UPSTREAM_LIVE).set(f64::from(u8::from(live)));
     }
 
     pub fn manager_live(&self, manager: &str, live: bool) {

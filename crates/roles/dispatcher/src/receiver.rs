@@ -2,7 +2,8 @@
 //!
 //! No method waits. The socket determines whether a message is from a phone or a manager, never its content.
 
-use std::net::IpAddr;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,6 +20,7 @@ use tracing::{debug, info, trace};
 
 use crate::config::{Config, Manager};
 use crate::health::Health;
+use crate::hop_links::HopLinks;
 use crate::inbound_links::InboundLinks;
 use crate::link::Link;
 use crate::members::Members;
@@ -49,8 +51,10 @@ pub struct Receiver {
     pub ports: Vec<Option<UdpPort>>,
     pub members: ArcSwap<Members>,
     pub inbound_links: InboundLinks,
-    pub upstream: Option<Upstream>,
-    pub port_check: Mutex<PortCheck>,
+    pub hop_links: HopLinks,
+    /// In the order of their positions in the proxy.
+    pub upstreams: Vec<Upstream>,
+    pub port_checks: Mutex<BTreeMap<SocketAddr, PortCheck>>,
     pub(crate) hep: Option<crate::hep::Hep>,
     /// Set when the dispatcher drains; it still serves.
     pub leaving: AtomicBool,
@@ -228,9 +232,11 @@ impl Receiver {
         self.health.update(&self.members, || self.proxy.lock().live_managers(now), now, &self.metrics);
     }
 
-    /// Returns the domain of the upstream, for logs and probes.
-    pub fn upstream_name(&self) -> String {
-        self.upstream.as_ref().map(Upstream::name).unwrap_or_default()
+    /// These envelopes could not be sent to another dispatcher.
+    pub fn hops_unsent(&self, envelopes: Vec<Bytes>) {
+        for envelope in envelopes {
+            self.with_proxy(|proxy, now, sender| proxy.handle_unsent_hop(envelope, now, sender));
+        }
     }
 
     /// A connection that this dispatcher opened has ended. `unsent`: its messages, if it could not be opened.

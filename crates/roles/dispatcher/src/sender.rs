@@ -8,10 +8,11 @@ use proxy::managers::ManagerId;
 use proxy::upstream::servers::Target;
 use proxy::{DropReason, Network, Note, Queue, Unsent, keep_alive};
 use sip::Transport;
+use sip::remote::RemoteServer;
+use tls::LogLimit;
 use tracing::{debug, info, warn};
 
 use crate::receiver::Receiver;
-use sip::remote::RemoteServer;
 
 pub(crate) struct Sender<'a>(pub &'a Receiver);
 
@@ -73,8 +74,23 @@ impl Network for Sender<'_> {
         self.to_server(listener, Target { transport: to.transport, address: to.address }, host, request)
     }
 
+    fn send_to_dispatcher(&mut self, to: SocketAddr, envelope: Bytes) -> Result<(), Unsent> {
+        let sent = self.0.hop_links.send(to, envelope);
+        match sent {
+            Ok(()) => self.0.metrics.to_dispatchers.increment(1),
+            Err(Unsent::Full) => self.0.metrics.full(Queue::Hop),
+            Err(Unsent::Gone) => {}
+        }
+        sent
+    }
+
     fn check_port(&mut self, server: SocketAddr, options: &[u8]) -> Option<bool> {
-        let mut check = self.0.port_check.lock();
+        let mut checks = self.0.port_checks.lock();
+        // An upstream has moved.
+        if !checks.contains_key(&server) && checks.len() >= self.0.upstreams.len() {
+            checks.clear();
+        }
+        let check = checks.entry(server).or_default();
         let is_closed = check.is_closed(server);
         check.send(options, server);
         is_closed
@@ -104,16 +120,32 @@ impl Network for Sender<'_> {
             Note::Retried => metrics.retried.increment(1),
             Note::TimedOut => metrics.gave_up.increment(1),
             Note::Oversize(how) => metrics.oversize(how),
-            Note::UpstreamSilent => {
-                metrics.upstream_live(false);
+            Note::UpstreamAsked(upstream) => receiver.upstreams[upstream].metrics.requests.increment(1),
+            Note::UpstreamSilent(upstream) => {
+                let upstream = &receiver.upstreams[upstream];
+                upstream.metrics.set_live(false);
                 warn!(
-                    upstream = receiver.upstream_name(),
+                    upstream = upstream.name(),
                     "The upstream does not answer: calls and other requests for it are answered 504 until it does"
                 );
             }
-            Note::UpstreamAnswers { after } => {
-                metrics.upstream_live(true);
-                info!(upstream = receiver.upstream_name(), silence = ?after, "The upstream answers again");
+            Note::UpstreamAnswers { upstream, after } => {
+                let upstream = &receiver.upstreams[upstream];
+                upstream.metrics.set_live(true);
+                info!(upstream = upstream.name(), silence = ?after, "The upstream answers again");
+            }
+            Note::CallsBypass { upstream, registrations } => {
+                static LOGGED: LogLimit<usize> = LogLimit::new();
+                receiver.upstreams[upstream].metrics.bypassing.increment(registrations);
+                if LOGGED.admits(upstream) {
+                    warn!(
+                        upstream = receiver.upstreams[upstream].name(),
+                        registrations,
+                        "Calls to phones seem to bypass the dispatcher, so call rules and lamps miss them: the upstream has confirmed \
+                         no Path, and has sent no request for a phone here. Turn Path on there (Asterisk: support_path, Kamailio: \
+                         use_path), or set dispatcher.upstream_contact = \"address\""
+                    );
+                }
             }
         }
     }

@@ -29,17 +29,16 @@ impl Status {
     /// Returns what does not work although the dispatcher is ready.
     pub fn warning(&self) -> Option<String> {
         let managers = self.serves().err().map(|reason| format!("{reason}: requests are answered 503"));
-        let warnings: Vec<_> = managers.into_iter().chain(self.upstream()).collect();
+        let warnings: Vec<_> = managers.into_iter().chain(self.upstreams()).collect();
         (!warnings.is_empty()).then(|| warnings.join("\n"))
     }
 
     /// Presence works without the upstream, so the dispatcher stays ready.
-    fn upstream(&self) -> Option<String> {
-        let silent_since = self.0.proxy.lock().upstream_silent_since()?;
-        let silence = (self.0.now() - silent_since).as_secs();
-        let name = self.0.upstream_name();
-        Some(format!(
-            "the upstream {name} has not answered for {silence} s: calls and other requests for it are answered 504"
-        ))
+    fn upstreams(&self) -> impl Iterator<Item = String> {
+        let silent = self.0.proxy.lock().silent_upstreams();
+        silent.into_iter().map(|(upstream, since)| {
+            let (name, silence) = (self.0.upstreams[upstream].public_name(), (self.0.now() - since).as_secs());
+            format!("the upstream {name} has not answered for {silence} s: calls and other requests for it are answered 504")
+        })
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dns::{Dns, NoDns};
+use dns::{Dns, DnsAnswers, NoDns};
 use proxy::local_addresses::LocalAddresses;
 use proxy::upstream::locate::{Destination, Search};
 use proxy::upstream::servers::ServerList;
@@ -14,12 +14,16 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::config;
+use crate::metrics::UpstreamMetrics;
 use crate::receiver::Receiver;
 
 pub mod dns;
 pub mod port_check;
 
 pub struct Upstream {
+    pub metrics: UpstreamMetrics,
+    /// In `dispatcher.upstreams`, from 1; `None` for the default upstream.
+    number: Option<usize>,
     destination: Destination,
     dns: Option<Dns>,
     tls: Option<Arc<tls::ExternalTls>>,
@@ -34,12 +38,22 @@ const LIFE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(
 const AGAIN: Duration = Duration::from_secs(2);
 
 impl Upstream {
-    pub fn new(config: &config::Upstream, limits: &config::Limits) -> Result<Upstream, NoDns> {
+    pub fn new(
+        config: &config::Upstream,
+        number: Option<usize>,
+        limits: &config::Limits,
+    ) -> Result<Upstream, NoDns> {
         let dns = match config.destination.is_literal() {
             true => None,
             false => Some(Dns::new(&config.name_servers, limits)?),
         };
-        Ok(Upstream { destination: config.destination.clone(), dns, tls: config.tls.clone() })
+        Ok(Upstream {
+            metrics: UpstreamMetrics::registered(number),
+            number,
+            destination: config.destination.clone(),
+            dns,
+            tls: config.tls.clone(),
+        })
     }
 
     /// Returns the servers that the configuration names by address.
@@ -66,17 +80,23 @@ impl Upstream {
         }
     }
 
-    /// Returns the domain, for logs and probes.
+    /// Returns the domain, for logs.
     pub fn name(&self) -> String {
         self.destination.domain()
     }
 
+    /// Returns a name for probes, which need no log-in and so name no customer's server.
+    pub fn public_name(&self) -> String {
+        self.number.map_or_else(|| self.name(), |number| format!("{number} of dispatcher.upstreams"))
+    }
+
     /// Looks up the servers again and again, and passes them to the proxy.
-    pub async fn keep_located(&self, receiver: &Receiver) {
+    pub async fn keep_located(&self, position: usize, receiver: &Receiver) {
         let Some(dns) = &self.dns else { return };
         let (mut was_known, mut before) = (true, self.known());
+        let mut answers = DnsAnswers::new();
         loop {
-            let located = dns.locate(&self.destination, self.transports()).await;
+            let located = dns.locate_again(&self.destination, self.transports(), &mut answers).await;
             let is_known = !located.found.is_empty();
             if was_known && !is_known {
                 warn!(
@@ -86,10 +106,9 @@ impl Upstream {
                 );
             }
             was_known = is_known;
-            // A partial answer replaces none or another partial one, but never a complete one.
-            if is_known && (located.complete || before.is_empty()) && before != located.found {
+            if is_known && before != located.found {
                 info!(upstream = self.name(), servers = ?located.found.targets(0), "Found the servers of the upstream");
-                receiver.proxy.lock().set_servers(located.found.clone());
+                receiver.proxy.lock().set_servers_of(position, located.found.clone());
                 before = located.found;
             }
             let pause = match located.good_for {

@@ -1,7 +1,7 @@
 //! Reads serial number, expiry, subject and issuer of the configured certificates, for logs, metrics and the order of the
 //! chain.
 //!
-//! A minimal parser of DER (RFC 5280 section 4.1). Certificates of peers are parsed by rustls only.
+//! A minimal parser of DER (RFC 5280 section 4.1). Certificates of peers are parsed by rustls, except those of PBXs.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -16,9 +16,9 @@ pub struct Certificate {
     pub subject: Vec<u8>,
 }
 
-const SEQUENCE: u8 = 0x30;
-const INTEGER: u8 = 0x02;
-const VERSION: u8 = 0xa0;
+pub const SEQUENCE: u8 = 0x30;
+pub const INTEGER: u8 = 0x02;
+pub const VERSION: u8 = 0xa0;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
@@ -48,7 +48,7 @@ impl Certificate {
 }
 
 /// Parses `YYMMDDHHMMSSZ` (until 2049) or `YYYYMMDDHHMMSSZ` (from 2050 on).
-fn time(form: u8, text: &str) -> Option<Timestamp> {
+pub fn time(form: u8, text: &str) -> Option<Timestamp> {
     let text = text.strip_suffix('Z')?;
     let text = match form {
         UTC_TIME if text.get(..2)? < "50" => format!("20{text}"),
@@ -61,14 +61,14 @@ fn time(form: u8, text: &str) -> Option<Timestamp> {
 }
 
 /// Reads the values of a DER sequence in order.
-struct Reader<'a>(&'a [u8]);
+pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
         self.next().filter(|(found, _)| *found == tag).map(|(_, value)| value)
     }
 
-    fn next(&mut self) -> Option<(u8, &'a [u8])> {
+    pub fn next(&mut self) -> Option<(u8, &'a [u8])> {
         let (&[tag, first], rest) = self.0.split_first_chunk()?;
         let (length, rest) = match first {
             0..=0x7f => (usize::from(first), rest),

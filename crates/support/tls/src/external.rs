@@ -17,9 +17,10 @@ use webpki::EndEntityCert;
 
 use crate::connect::{self, Connector};
 use crate::identity::{Identity, provider, trust};
+use crate::pbx_verifier::PbxVerifier;
 use crate::reason::{Reason, report_failure};
 use crate::watched::{BadFiles, Built, File, Watched};
-use crate::{Protocol, Stream};
+use crate::{Protocol, Stream, pem};
 
 /// PEM files.
 #[derive(Clone, Debug, Default)]
@@ -33,17 +34,32 @@ pub struct ExternalTlsFiles {
 /// Opens TLS connections to servers of other operators.
 pub struct ExternalTls {
     what: &'static str,
+    is_for_pbx: bool,
     watched: Arc<Watched<ClientConfig>>,
 }
 
 impl ExternalTls {
     /// `what` labels log lines and metrics: `billing`.
     pub fn new(what: &'static str, files: ExternalTlsFiles) -> Result<Arc<ExternalTls>, BadFiles> {
+        ExternalTls::with(what, files, false)
+    }
+
+    /// As [`Self::new`], for a PBX that the operator runs. It also accepts a certificate that is itself in the CA file, one of version 1,
+    /// and one with its name only in the subject or in a SIP URI.
+    pub fn for_pbx(what: &'static str, files: ExternalTlsFiles) -> Result<Arc<ExternalTls>, BadFiles> {
+        ExternalTls::with(what, files, true)
+    }
+
+    fn with(
+        what: &'static str,
+        files: ExternalTlsFiles,
+        is_for_pbx: bool,
+    ) -> Result<Arc<ExternalTls>, BadFiles> {
         let system = files.ca.is_none().then(system_roots).transpose()?;
         let own = files.own.into_iter().flat_map(|(cert, key)| [cert, key]);
         let paths = files.ca.into_iter().chain(own).collect();
-        let watched = Watched::new(what, paths, move |files| build(files, system.as_ref()))?;
-        Ok(Arc::new(ExternalTls { what, watched }))
+        let watched = Watched::new(what, paths, move |files| build(files, system.as_ref(), is_for_pbx))?;
+        Ok(Arc::new(ExternalTls { what, is_for_pbx, watched }))
     }
 
     /// Reloads the files when they change. Never returns.
@@ -64,7 +80,7 @@ impl ExternalTls {
         config.alpn_protocols = protocol.alpn();
         let connector = TlsConnector::from(Arc::new(config));
         let stream = connect::handshake(&connector, socket, connect::name_of(host)?).await?;
-        if protocol == Protocol::Sip && !is_named_in_full(&stream, host) {
+        if protocol == Protocol::Sip && !self.is_for_pbx && !is_named_in_full(&stream, host) {
             let text =
                 format!("the certificate is for {host} by a wildcard only, which proves no SIP server");
             let reason = Reason::new("name", text);
@@ -84,15 +100,19 @@ fn is_named_in_full(stream: &Stream, host: &str) -> bool {
 }
 
 /// `files`: the CA unless there are the CAs of the `system`, then the client certificate and its key if configured.
-fn build(files: &[File], system: Option<&Arc<RootCertStore>>) -> Built<ClientConfig> {
-    let (roots, own) = match (system, files) {
-        (Some(roots), own) => (roots.clone(), own),
-        (None, [ca, own @ ..]) => (trust(ca)?, own),
+fn build(files: &[File], system: Option<&Arc<RootCertStore>>, is_for_pbx: bool) -> Built<ClientConfig> {
+    let (roots, named, own) = match (system, files) {
+        (Some(roots), own) => (roots.clone(), Vec::new(), own),
+        (None, [ca, own @ ..]) => (trust(ca)?, pem::certificates(ca)?, own),
         (None, []) => return Err(BadFiles::Together("no CA is configured".into())),
     };
-    let builder = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots);
+    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+    let builder = match is_for_pbx {
+        true => {
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(PbxVerifier::new(roots, named)))
+        }
+        false => builder.with_root_certificates(roots),
+    };
     let [cert, key] = own else { return Ok((builder.with_no_client_auth(), None)) };
     let Identity { chain, key, certificate } = Identity::read(cert, key)?;
     Ok((builder.with_client_auth_cert(chain, key)?, Some(certificate)))

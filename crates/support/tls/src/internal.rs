@@ -109,6 +109,12 @@ impl InternalTls {
         self.connect_as(&address.ip().to_string(), address).await
     }
 
+    /// As [`Self::connect`]; the connection is closed if the peer has not answered TCP for `silence` (at least 3 s).
+    pub async fn connect_watched(&self, address: SocketAddr, silence: Duration) -> io::Result<Stream> {
+        let socket = connect::dial(address, Some(silence)).await?;
+        self.open(socket, &address.ip().to_string(), Protocol::Sip, Some(silence)).await
+    }
+
     /// As [`Self::connect`], for an address of `host`: the certificate must be valid for `host`.
     pub async fn connect_as(&self, host: &str, address: SocketAddr) -> io::Result<Stream> {
         let socket = TcpStream::connect(address).await?;

@@ -22,6 +22,7 @@ mod internal;
 mod log_limit;
 pub mod metrics;
 mod mutual;
+mod pbx_verifier;
 mod peer;
 mod pem;
 mod phone;

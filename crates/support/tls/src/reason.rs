@@ -49,6 +49,11 @@ impl Reason {
 
     fn of_certificate(problem: &CertificateError) -> Reason {
         use CertificateError as Problem;
+        if let Problem::Other(other) = problem
+            && let Some(reason) = other.0.downcast_ref::<Reason>()
+        {
+            return reason.clone();
+        }
         match problem {
             Problem::Expired | Problem::ExpiredContext { .. } => {
                 Reason::new("expired", format!("the certificate has expired ({problem})"))
@@ -67,8 +72,16 @@ impl Reason {
                 "purpose",
                 "the certificate needs both purposes, serverAuth and clientAuth, or none at all",
             ),
+            Problem::UnsupportedSignatureAlgorithmContext { .. } => Reason::weak_signature(),
             other => Reason::new("certificate", format!("the certificate is invalid: {other}")),
         }
+    }
+
+    pub fn weak_signature() -> Reason {
+        Reason::new(
+            "certificate",
+            "the certificate is signed with an unsupported algorithm, such as SHA-1: sign it with SHA-256",
+        )
     }
 
     fn of_alert(alert: AlertDescription) -> Reason {
@@ -95,6 +108,8 @@ impl fmt::Display for Reason {
         f.write_str(&self.text)
     }
 }
+
+impl std::error::Error for Reason {}
 
 impl From<Reason> for io::Error {
     fn from(reason: Reason) -> io::Error {

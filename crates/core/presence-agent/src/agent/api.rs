@@ -21,7 +21,7 @@ use crate::api::{
 };
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
 use crate::features::addresses;
-use crate::features::calls::decision::{self, Asker, Question};
+use crate::features::calls::decision::{self, Asker, Question, Topic};
 use crate::gate::{Reader, Reason};
 use crate::shard::Presentity;
 
@@ -134,7 +134,7 @@ impl Agent {
     /// asserted.
     pub(super) fn decide_call(&mut self, ticket: ApiTicket, called: PresentityKey, caller: String, now: Now) {
         let question =
-            Question { called, is_resolved: true, caller, is_message: false, asker: Asker::Api(ticket) };
+            Question { called, is_resolved: true, caller, topic: Topic::Call, asker: Asker::Api(ticket) };
         self.decisions.ask(&mut context!(self, now), question);
         self.finish_input(now);
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use placement::PresentityKey;
 use presence::package;
 use proto::v1::SubscriptionState;
+use sip::control::Onward;
 use sip::{Instant, Message, Name, OwnRequests, RateLimiter, SourceNetwork};
 
 use super::context;
@@ -24,8 +25,8 @@ use crate::auth::{
 use crate::bound::Bound;
 use crate::config::Config;
 use crate::features::addresses;
-use crate::features::calls::decision;
 use crate::features::calls::dial::DialRequest;
+use crate::features::calls::{decision, onward};
 use crate::notifier::RecheckQueue;
 use crate::requests::common::{at_most, route_flow};
 use crate::requests::responses::Refusal;
@@ -107,9 +108,7 @@ impl Agent {
         };
         // Whether the presentity exists or not. A dialog created before the tenants were configured ends.
         let (account, domain) = (&question.subject.account, intent.presentity().domain());
-        if matches!(intent, Intent::Subscribe(_) | Intent::Message(_))
-            && !context!(self, now).gate.may_reach(account, domain)
-        {
+        if intent.is_of_watcher() && !context!(self, now).gate.may_reach(account, domain) {
             self.reject_dialog(&intent, account, now);
             return self.refuse_stateless(client, &Refusal::Forbidden("Presentity Of Another Tenant"), now);
         }
@@ -145,7 +144,7 @@ impl Agent {
             Some(claim) => claim,
             None => self.authoriser.authenticator.claim(client, realm, now)?,
         };
-        let is_watcher = matches!(intent, Intent::Subscribe(_) | Intent::Message(_));
+        let is_watcher = intent.is_of_watcher();
         let watcher = sender.filter(|_| is_watcher);
         // A list is no presentity. Its entries are authorised one by one.
         let is_list = matches!(intent, Intent::Subscribe(subscribe) if subscribe.is_list());
@@ -382,6 +381,10 @@ impl Agent {
             identified.and_then(|()| self.grant(&client.request, &mut intent, question, authorisation, now));
         let counted = granted.and_then(|()| self.check_nonce_count(&client, question, now));
         match counted.and_then(|()| self.charge(&client, &intent, account, now)) {
+            Ok(()) if self.is_for_upstream(&client, &intent, authorisation) => {
+                let onward = Onward { user: intent.presentity().to_string(), phones: Vec::new() };
+                self.respond_onward(client, &onward);
+            }
             Ok(()) => self.propose_request(client, intent, account, now),
             Err(refusal) => {
                 if authorisation.decision == Decision::Deny && !question.proof.is_digest() {
@@ -390,6 +393,12 @@ impl Agent {
                 self.refuse_stateless(client, &refusal, now);
             }
         }
+    }
+
+    /// Returns whether the upstream gets a SUBSCRIBE. At a PBX beside this service the managers subscribe themselves.
+    fn is_for_upstream(&self, client: &ClientRequest, intent: &Intent, billing: &Authorisation) -> bool {
+        matches!(intent, Intent::Subscribe(subscribe) if onward::is_for_upstream(&client.request, subscribe, billing, &self.shard))
+            && !self.jobs.has_pbx(intent.presentity().domain())
     }
 
     /// Checks that the sender may act for this presentity, and is the one in From.
@@ -414,7 +423,7 @@ impl Agent {
                 Intent::Subscribe(subscribe) => {
                     !subscribe.package.is_private || subscribe.package.name == package::MAILBOX
                 }
-                Intent::Message(_) => true,
+                Intent::Call(_) | Intent::Message(_) => true,
                 Intent::Publish(_) => {
                     let is_of_domain = domain(account) == domain(presentity);
                     authorisation.is_delegate || authorisation.publishes_for_domain && is_of_domain
@@ -428,7 +437,7 @@ impl Agent {
         let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
         let is_known = authorisation.owns_watcher
             // The other group has passed on a message without asking who sent it.
-            || client.main_address.is_some() && !matches!(intent, Intent::Message(_))
+            || client.main_address.is_some() && !intent.is_passed_unchecked()
             || [account, sent_as].contains(&sender)
             || is_own && sender == requested
             || is_publish_of_another;
@@ -499,7 +508,7 @@ impl Agent {
     ) -> Result<(), Refusal> {
         let (cx, account) = (&mut context!(self, now), authorisation.account(question));
         let denied = |status, reason| Err(Refusal::Denied { status, reason });
-        if matches!(intent, Intent::Subscribe(_) | Intent::Message(_)) {
+        if intent.is_of_watcher() {
             self.addresses.note_watcher(cx, question, authorisation);
         }
         match intent {
@@ -529,6 +538,7 @@ impl Agent {
                 None => register.shorten(authorisation.max_expires),
             },
             Intent::Dial(dial) => dial.max_expires = authorisation.max_expires,
+            Intent::Call(call) => call.admit(cx, account, authorisation)?,
             Intent::Message(message) => {
                 match cx.gate.admit(account, message.presentity.as_str(), package::presence(), authorisation)
                 {

@@ -150,6 +150,7 @@ impl Agent {
                 }
             },
             Intent::Dial(dial) => !self.has_source(&dial.presentity, SOURCE),
+            Intent::Call(_) => false,
             Intent::Message(_) => true,
             Intent::Observe(call) => !self.has_source(&call.presentity, &call.source),
         };

@@ -18,6 +18,7 @@ use crate::api::{ApiTicket, LogIn, ProgramCredentials, SetSource};
 use crate::auth::AuthorisationRequest;
 use crate::features::calls::decision::QuestionId;
 use crate::features::calls::dial::DialRequest;
+use crate::features::calls::onward::CallRequest;
 use crate::jobs::JobCommand;
 use crate::notifier::lists::EntryId;
 use crate::requests::dialog_tags::DialogTags;
@@ -153,6 +154,7 @@ pub(crate) enum Intent {
     Publish(Box<PublishRequest>),
     Register(Box<RegisterRequest>),
     Dial(Box<DialRequest>),
+    Call(Box<CallRequest>),
     Message(Box<MessageRequest>),
     /// A dispatcher has observed a call.
     Observe(Box<ObservedCall>),
@@ -269,6 +271,7 @@ impl Intent {
             Intent::Publish(publish) => &publish.presentity,
             Intent::Register(register) => &register.aor,
             Intent::Dial(dial) => &dial.presentity,
+            Intent::Call(call) => &call.presentity,
             Intent::Message(message) => &message.presentity,
             Intent::Observe(call) => &call.presentity,
         }
@@ -288,9 +291,20 @@ impl Intent {
             Intent::Publish(publish) => publish.presentity = main,
             Intent::Register(register) => register.aor = main,
             Intent::Dial(dial) => dial.presentity = main,
+            Intent::Call(call) => call.presentity = main,
             Intent::Message(message) => message.presentity = main,
             Intent::Observe(call) => call.presentity = main,
         }
+    }
+
+    /// Returns whether the sender is authorised as a watcher of the presentity.
+    pub fn is_of_watcher(&self) -> bool {
+        matches!(self, Intent::Subscribe(_)) || self.is_passed_unchecked()
+    }
+
+    /// Returns whether the group of the sender passes the request to that of the presentity without checking who sent it.
+    pub fn is_passed_unchecked(&self) -> bool {
+        matches!(self, Intent::Call(_) | Intent::Message(_))
     }
 
     /// Returns whether the request only ends a subscription.
@@ -304,17 +318,17 @@ impl Intent {
             Intent::Subscribe(subscribe) => subscribe.package.name,
             Intent::Publish(publish) => publish.package.name,
             Intent::Register(_) => "",
-            Intent::Dial(_) | Intent::Message(_) => package::PRESENCE,
+            Intent::Dial(_) | Intent::Call(_) | Intent::Message(_) => package::PRESENCE,
             Intent::Observe(_) => package::DIALOG,
         }
     }
 
-    /// Returns the method to authorise. Dialling a feature code counts as PUBLISH, and a user may leave a message for those whom
-    /// it may watch.
+    /// Returns the method to authorise. Dialling a feature code counts as PUBLISH, and a user may call and leave a message for
+    /// those whom it may watch.
     pub fn authorised_method(&self, request: &Message) -> &'static str {
         match self {
             Intent::Dial(_) | Intent::Publish(_) => Method::Publish.as_str(),
-            Intent::Message(_) => Method::Subscribe.as_str(),
+            Intent::Call(_) | Intent::Message(_) => Method::Subscribe.as_str(),
             _ => request.method().as_str(),
         }
     }

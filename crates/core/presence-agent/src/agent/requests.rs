@@ -9,6 +9,7 @@ use presence::repeat::RequestId;
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
+use sip::control::{self, Onward};
 use sip::transaction::Received;
 use sip::{Checked, Message, Method, OwnRequests};
 
@@ -17,8 +18,9 @@ use crate::agent::pending::{ClientRequest, Intent, Waiting};
 use crate::agent::{Agent, LinkId, MetricEvent, Now, Output, TraceStep};
 use crate::bound::Bound;
 use crate::config::Config;
-use crate::features::calls::decision::{self, Asker, Question};
+use crate::features::calls::decision::{self, Asker, Question, Topic};
 use crate::features::calls::dial::DialRequest;
+use crate::features::calls::onward::CallRequest;
 use crate::features::calls::{dial, feature_keys};
 use crate::features::name_migration;
 use crate::requests::common::{is_reliable, phone_via, presentity, sender};
@@ -91,9 +93,13 @@ impl Agent {
                     Ok(called) => {
                         let (is_resolved, called) = (main_address.is_some(), main_address.unwrap_or(called));
                         let caller = checked.from.uri.to_owned();
-                        let is_message = request.extension(sip::ASKED_METHOD) == Some(b"MESSAGE");
+                        let topic = match request.extension(sip::ASKED_METHOD) {
+                            Some(b"MESSAGE") => Topic::Message,
+                            Some(method) if method == control::PHONES.as_bytes() => Topic::Phones,
+                            _ => Topic::Call,
+                        };
                         let asker = Asker::Dispatcher { link, request, to_tag };
-                        let question = Question { called, is_resolved, caller, is_message, asker };
+                        let question = Question { called, is_resolved, caller, topic, asker };
                         return self.decisions.ask(&mut context!(self, now), question);
                     }
                     Err(refusal) => responses::refused(&request, &to_tag, &refusal),
@@ -165,10 +171,12 @@ impl Agent {
         }
         match self.parse(&client, checked, now) {
             // The group of the sender gets it first.
-            Ok(Some(Intent::Message(message)))
-                if client.main_address.is_none() && !self.config.holds(&message.presentity) =>
+            Ok(Some(intent))
+                if intent.is_passed_unchecked()
+                    && client.main_address.is_none()
+                    && !self.config.holds(intent.presentity()) =>
             {
-                self.forward(client, message.presentity);
+                self.forward(client, intent.presentity().clone());
             }
             Ok(Some(mut intent)) => {
                 if let Some(main) = client.main_address.clone() {
@@ -231,6 +239,9 @@ impl Agent {
             }
             Method::Register => {
                 Intent::Register(Box::new(RegisterRequest::parse(request, checked, &self.config)?))
+            }
+            Method::Invite if !dial::is_to_code(request, &self.config.settings.feature_code) => {
+                Intent::Call(Box::new(CallRequest::parse(request, &self.shard, &self.config)?))
             }
             Method::Invite | Method::Message => match DialRequest::parse(client, &self.config) {
                 // No feature code.
@@ -360,6 +371,11 @@ impl Agent {
                     dial::dialled(&self.shard, &dial.presentity, dial.code.status, dial.code.note.as_deref());
                 Kind::SetSource(dial.command(document, client.repeat_key()))
             }
+            // A call changes no state.
+            Intent::Call(call) => {
+                let onward = call.onward(&context!(self, now), request);
+                return self.respond_onward(client, &onward);
+            }
             Intent::Message(message) => Kind::SetDocument(message.command(&client)),
             Intent::Observe(call) => Kind::SetSource(call.command(client.repeat_key())),
         };
@@ -406,6 +422,12 @@ impl Agent {
         self.servers.abandon(&client.transaction);
         self.outbox.trace_response(client.id.key, &bytes);
         self.outbox.push(Output::Respond { link: client.link, bytes });
+    }
+
+    /// Lets the dispatcher send a request onward.
+    pub(super) fn respond_onward(&mut self, client: ClientRequest, onward: &Onward) {
+        let bytes = onward.response(&client.request, &self.keys.tags.response_tag(client.id.key));
+        self.respond_stateless(client, bytes);
     }
 
     pub(super) fn refuse(&mut self, mut client: ClientRequest, refusal: &Refusal, now: Now) {

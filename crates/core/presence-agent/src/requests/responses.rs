@@ -38,6 +38,8 @@ pub(crate) enum Refusal {
         reason: String,
     },
     UnknownPresentity,
+    /// A call that is no feature code, while calls between phones are off; the text is the remedy.
+    NoCalls(&'static str),
     /// The URI is not a valid presentity address.
     BadAddress(BadAddress),
     UnknownMethod,
@@ -100,6 +102,7 @@ impl Refusal {
                 (*status, Some(reason.as_str()).filter(|reason| !reason.is_empty()))
             }
             Refusal::UnknownPresentity | Refusal::BadAddress(_) => (404, None),
+            Refusal::NoCalls(_) => (404, Some("Calls Are Not Served Here")),
             Refusal::UnknownMethod => (405, None),
             Refusal::UnknownExtension(_) => (420, None),
             Refusal::NeedsExtension(_) => (421, None),
@@ -177,6 +180,7 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
             let why = format!("the list has {count} entries; this server accepts {max}");
             response.header("Warning", warning(&why))
         }
+        Refusal::NoCalls(why) => response.header("Warning", warning(why)),
         Refusal::BadAddress(bad) => response.header("Warning", warning(&bad.to_string())),
         Refusal::Unavailable | Refusal::UnknownSecret | Refusal::NotServing(_) => {
             response.header("Retry-After", RETRY_AFTER)

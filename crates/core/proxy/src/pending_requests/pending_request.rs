@@ -8,10 +8,13 @@ use sip::Instant;
 use crate::branch::{self, Key};
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Order};
 use crate::settings::Timings;
+use crate::upstream::relay::Relayed;
 
 pub(super) struct PendingRequest {
     key: Key,
     pub request: Bytes,
+    /// The request as the phone sent it, if it has an offer.
+    pub original: Option<Box<Relayed>>,
     /// Increases from request to request.
     pub number: u64,
     pub due: Instant,
@@ -50,6 +53,7 @@ impl PendingRequest {
         PendingRequest {
             key,
             request,
+            original: None,
             number,
             due: now,
             arrived_at: now,

@@ -1,23 +1,40 @@
-//! Asks managers about the calls of the upstream to phones; see [`crate::incoming`].
+//! Asks managers about the calls to phones; see [`crate::incoming`].
 
 use placement::PresentityKey;
-use sip::control::CallDecision;
+use sip::control::{Answer, CallDecision};
 use sip::{Instant, Message, Method};
 
 use super::{Proxy, full};
 use crate::branch::{self as inner, Key};
-use crate::deliver;
-use crate::incoming::{Request, Step};
+use crate::incoming::diversion::{self, CallHistory};
+use crate::incoming::{Caller, Request, Step};
 use crate::network::{Network, Queue};
 use crate::upstream::acknowledge::cancellation;
-use crate::upstream::{branch, relay};
+
+/// Takes the place of a caller whom the upstream may not name (RFC 3323 section 4.1.1.3).
+const ANONYMOUS: &str = "sip:anonymous@anonymous.invalid";
 
 impl Proxy {
-    /// Sends a request of the upstream to a phone if its user's rules allow it.
-    pub(super) fn receive_for_phone(&mut self, request: Request, now: Instant, network: &mut dyn Network) {
+    /// Sends a request to a phone if its user's rules allow it.
+    pub(super) fn receive_for_phone(
+        &mut self,
+        mut request: Request,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        if let (Method::Invite, Some(user)) = (request.message.method(), &request.user) {
+            // A phone could keep its call from being forwarded.
+            let mut history = if request.caller == Caller::Phone {
+                CallHistory::default()
+            } else {
+                CallHistory::of(&request.message, user)
+            };
+            self.recent_forwards.complete(request.caller_uri(), &mut history, now);
+            request.history = history;
+        }
         match &mut self.incoming {
             Some(incoming) => {
-                let steps = incoming.receive(request.key(), request, now);
+                let steps = incoming.receive(request, now);
                 self.perform(steps, now, network);
             }
             None => self.send_to_phone(&request, now, network),
@@ -66,20 +83,20 @@ impl Proxy {
             match step {
                 Step::Ask(request) => {
                     if !self.ask_about(&request, now, network) {
-                        self.call_decided(request.key(), CallDecision::RING, now, network);
+                        self.call_decided(request.key, CallDecision::RING, now, network);
                     }
                 }
                 Step::Deliver(request) => {
                     // No manager has answered in time.
-                    if self.pending.holds(request.key()) {
-                        self.pending.answered(request.key(), now);
+                    if self.pending.holds(request.key) {
+                        self.pending.answered(request.key, now);
                     }
                     let Err(refusal) = self.try_phone(&request, now, network) else { continue };
                     let incoming =
                         self.incoming.as_mut().filter(|_| request.message.method() == Method::Invite);
-                    match incoming.and_then(|incoming| incoming.undeliverable(request.key(), now)) {
+                    match incoming.and_then(|incoming| incoming.undeliverable(request.key, now)) {
                         Some(elsewhere) => self.perform(vec![elsewhere], now, network),
-                        None => self.refuse(&request.message, &request.from, refusal, network),
+                        None => self.refuse_for_phone(&request.message, &request.from, refusal, network),
                     }
                 }
                 // The upstream did not send this request, so no response goes to the upstream.
@@ -90,37 +107,51 @@ impl Proxy {
                         let _ = self.try_phone(&Request { message, ..request }, now, network);
                     }
                 }
-                Step::Answer(request, answer) => {
-                    self.reply(&request.message, &request.from, answer.status(), network, |noted| {
-                        Some(answer.response(noted, &inner::to_tag(noted)))
-                    });
-                }
+                Step::Answer(request, answer) => self.answer_call(&request, &answer, now, network),
                 Step::Wait => {}
             }
         }
     }
 
-    /// Returns whether a manager was asked.
-    fn ask_about(&mut self, request: &Request, now: Instant, network: &mut dyn Network) -> bool {
-        let Some(user) = self.called_user(request) else { return false };
-        let (origin, message) = (self.origin(request.key()), &request.message);
-        let question =
-            origin.call_question(request.caller(), &user.uri(), message.call_id(), message.method());
-        self.send_own_request(request.key(), question, now, network)
-    }
-
-    fn called_user(&self, request: &Request) -> Option<PresentityKey> {
-        let phone = deliver::flow_of(&request.phone, &self.local).ok()?;
-        match &self.observer {
-            Some(observer) => observer.called_user(&request.message, &phone),
-            None => relay::user_of(&request.message),
+    fn answer_call(&mut self, request: &Request, answer: &Answer, now: Instant, network: &mut dyn Network) {
+        let write = |message: &Message| match (answer, &request.user) {
+            (Answer::Elsewhere { target, reason }, Some(user)) => {
+                diversion::redirection(message, &inner::to_tag(message), user, target, *reason)
+            }
+            _ => answer.response(message, &inner::to_tag(message)),
+        };
+        self.reply(&request.message, &request.from, answer.status(), network, |noted| Some(write(noted)));
+        if let (Answer::Elsewhere { .. }, Some(user)) = (answer, &request.user) {
+            self.recent_forwards.record(request.caller_uri(), &request.history, user, now);
+        }
+        if request.caller == Caller::Phone
+            && let Some(response) = self.parse(write(&request.message))
+        {
+            self.observe_sender(request.key, &response, &request.from, now, network);
         }
     }
-}
 
-impl Request {
-    /// The same for retransmissions, and for the CANCEL and ACK of an INVITE.
-    fn key(&self) -> Key {
-        branch::key(&self.message, &self.from)
+    /// Returns whether a manager was asked.
+    fn ask_about(&mut self, request: &Request, now: Instant, network: &mut dyn Network) -> bool {
+        let Some(user) = &request.user else { return false };
+        let is_of_another = |caller: PresentityKey| {
+            request.caller != Caller::Phone
+                && self.local.serves(caller.domain())
+                && !self.speaks_for(&request.from, caller.domain())
+        };
+        let caller = if PresentityKey::of(request.caller_uri()).is_some_and(is_of_another) {
+            ANONYMOUS
+        } else {
+            request.caller_uri()
+        };
+        let (origin, message) = (self.origin(request.key), &request.message);
+        let question = origin.call_question(
+            caller,
+            &user.uri(),
+            message.call_id(),
+            message.method(),
+            &request.history.visited,
+        );
+        self.send_own_request(request.key, question, now, network)
     }
 }

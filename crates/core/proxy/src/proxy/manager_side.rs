@@ -3,10 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
+use sip::control::Onward;
 use sip::{Instant, Message, Method, Name};
 
 use super::{Proxy, Refused};
 use crate::branch::Key;
+use crate::hop::Hops;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Pong};
 use crate::network::{DropReason, Network, Note};
 use crate::pending_requests::{Output, PendingRequests};
@@ -59,7 +61,8 @@ impl Proxy {
         healths.managers().filter(|manager| healths.of(*manager) == ManagerHealth::Live).collect()
     }
 
-    /// Sends a manager's request to the phone or the server that its Route names. `source` is the manager's address.
+    /// Sends a manager's request to the phone or the server that its Route names. `source` is the manager's address. Other
+    /// dispatchers send the envelopes of [`crate::hop`] the same way.
     ///
     /// # Errors
     ///
@@ -71,6 +74,10 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) -> Result<(), Refusal> {
+        if Hops::is_envelope(request) {
+            self.handle_hop(request, now, network);
+            return Ok(());
+        }
         if matches!(request.method(), Method::Subscribe | Method::Options) {
             return self.request_remote(request, source, network);
         }
@@ -101,6 +108,9 @@ impl Proxy {
             Ok(back) => back,
             Err(reason) => return network.note(Note::Dropped(reason)),
         };
+        if let Some(onward) = Onward::of(response) {
+            return self.send_onward(back.key, onward, now, network);
+        }
         match (status, from) {
             (503, Some(manager)) => return self.refused(response, back.key, manager, now, network),
             // The manager that refused is known only on connections that this dispatcher opened.
@@ -113,11 +123,9 @@ impl Proxy {
         }
         self.throttle.record_response(Source::of(&back.to), status, response.method(), now);
         network.note(Note::Responded { key: back.key, status });
-        network.respond(&back.to, forward::response_for_phone(response, &self.local));
-        if response.method() == Method::Register {
-            self.observe(now, network, |observer| {
-                observer.registered(back.key, response, &back.to, false, now)
-            });
+        match response.method() {
+            Method::Register => self.registered(back.key, response, &back.to, None, now, network),
+            _ => network.respond(&back.to, forward::response_for_phone(response, &self.local)),
         }
         if status >= 200 {
             network.note(Note::Completed(&back.to));

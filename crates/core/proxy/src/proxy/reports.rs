@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use presence::registration::LOG_OUT;
-use sip::control::{CallDecision, Origin};
+use sip::control::{CallDecision, Onward, Origin};
 use sip::{Instant, Message, Method, Name};
 
 use super::{Proxy, full};
@@ -61,7 +61,10 @@ impl Proxy {
             self.refused(response, key, manager, now, network);
         } else if matches!(status, 200..=502 | 504..) && self.pending.answered(key, now) {
             if response.method() == Method::Options {
-                self.call_decided(key, CallDecision::of(response), now, network);
+                match self.locator.take(key) {
+                    Some(lookup) => self.located(lookup, Onward::of(response), now, network),
+                    None => self.call_decided(key, CallDecision::of(response), now, network),
+                }
                 return true;
             }
             let wait = response.retry_after().map_or(FAILED, |seconds| Duration::from_secs(seconds.into()));
@@ -84,7 +87,10 @@ impl Proxy {
     ) -> bool {
         let Some(key) = self.report_of(request) else { return false };
         if request.method() == Method::Options {
-            self.call_decided(key, CallDecision::RING, now, network);
+            match self.locator.take(key) {
+                Some(lookup) => self.located(lookup, None, now, network),
+                None => self.call_decided(key, CallDecision::RING, now, network),
+            }
             return true;
         }
         self.observe(now, network, |observer| observer.failed(key, FAILED, now));

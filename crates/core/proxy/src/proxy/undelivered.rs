@@ -34,6 +34,8 @@ pub(super) enum Sender {
     VerifiedByUpstream,
     /// This user of another presence service, which has shown its certificate.
     OfPeer(placement::PresentityKey),
+    /// As `Unverified`, for a SUBSCRIBE that the managers have passed to the upstream, which does not serve it.
+    RefusedByUpstream,
 }
 
 impl Undelivered {

@@ -1,39 +1,56 @@
 //! Requests to and from the upstream.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sip::{Instant, Message, Method, Scheme, Transport};
+use placement::PresentityKey;
+use sip::{FlowToken, Instant, Message, Method, Name, Scheme, Transport};
 use smallvec::SmallVec;
 
 use super::{Proxy, full};
 use crate::branch::Key;
-use crate::forward;
+use crate::forward::{self, route_uri};
+use crate::hop::PhoneFlow;
 use crate::incoming::Request;
 use crate::local_addresses::Flow;
 use crate::network::{DropReason, Network, Note, Queue, Unsent};
 use crate::observer::is_of_call;
 use crate::refusal::Refusal;
 use crate::throttle::Source;
+use crate::upstream::PROBE;
 use crate::upstream::acknowledge::acknowledgement;
 use crate::upstream::branch::{self, RelayBranch, Towards};
 use crate::upstream::failover::{Cost, FailoverOutput, NextHop, Response, ResponseAction};
 use crate::upstream::health::Received;
-use crate::upstream::relay::Relayed;
+use crate::upstream::relay::{self, Relayed};
 use crate::upstream::routing_policy::{Route, Side};
 use crate::upstream::servers::{ServerList, Target};
 use crate::upstream::shares::NoRoom;
 
 impl Proxy {
+    /// Sets the servers of the first upstream.
     pub fn set_servers(&mut self, servers: ServerList) {
-        if let Some(upstream) = &mut self.upstream {
-            upstream.set_servers(servers);
-        }
+        self.set_servers_of(0, servers);
     }
 
-    /// Returns since when the upstream has been silent, if it is.
-    pub fn upstream_silent_since(&self) -> Option<Instant> {
-        self.upstream.as_ref()?.health.silent_since()
+    /// Sets the servers of the upstream with this position; see [`crate::Settings::domain_upstreams`].
+    pub fn set_servers_of(&mut self, upstream: usize, servers: ServerList) {
+        self.upstreams.set_servers(upstream, servers);
+    }
+
+    /// Returns the position of an upstream with a server at this address.
+    pub fn upstream_at(&self, server: SocketAddr) -> Option<usize> {
+        self.upstreams.at(server).first().copied()
+    }
+
+    /// Returns the positions of the silent upstreams, and since when each has been silent.
+    pub fn silent_upstreams(&self) -> Vec<(usize, Instant)> {
+        self.upstreams
+            .iter()
+            .enumerate()
+            .filter_map(|(at, upstream)| Some((at, upstream.health.silent_since()?)))
+            .collect()
     }
 
     /// A connection that the network opened has ended. `unsent`: its messages, if it could not be opened.
@@ -44,12 +61,13 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        if let Some(upstream) = &mut self.upstream {
+        for at in 0..self.upstreams.len() {
+            let upstream = &mut self.upstreams[at];
             match unsent {
                 Some(_) if upstream.is(target.address) => upstream.failover.failed(target, now),
                 _ => upstream.failover.lost(target, now),
             }
-            self.perform_failover(now, network);
+            self.perform_failover(at, now, network);
         }
         let Some(unsent) = unsent else { return };
         self.oversize.record_unreachable(target.address, now);
@@ -59,11 +77,8 @@ impl Proxy {
         let requests = unsent.into_iter().filter(|request| !self.oversize.avoids_datagram(request.len()));
         let is_for_phone =
             |request: &Message| request.branch().and_then(RelayBranch::direction) != Some(Towards::Upstream);
-        let refused = requests.filter_map(parse).filter(is_for_phone);
-        let refused = refused.filter_map(|request| Refusal::FlowFailed.response(&request)).filter_map(parse);
-        // As if the phone had sent them, so that they find their way.
-        for response in refused.collect::<Vec<_>>() {
-            self.phone_response(&response, &phone, now, network);
+        for request in requests.filter_map(parse).filter(is_for_phone).collect::<Vec<_>>() {
+            self.fail_delivery(&request, &phone, now, network);
         }
     }
 
@@ -75,70 +90,86 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) -> bool {
-        let Some(upstream) = &self.upstream else { return false };
-        let (is_server, is_at_upstream) = (upstream.is(from.remote), upstream.is_at(from.remote.ip()));
-        let side = match is_at_upstream || self.forwarder.is_trusted(from.remote.ip()) {
+        if self.upstreams.is_empty() {
+            return false;
+        }
+        let (senders, is_server) = (self.upstreams.at(from.remote), self.upstreams.is_server(from.remote));
+        let side = match !senders.is_empty() || self.forwarder.is_trusted(from.remote.ip()) {
             true => Side::Upstream,
             false => Side::Phones,
         };
-        let route = upstream.policy.route(request, side, &self.local, upstream.relay.flow_key());
-        if side == Side::Upstream && is_server {
-            self.upstream_received(Received::Message, now, network);
+        for upstream in senders.into_iter().filter(|_| is_server) {
+            self.upstream_received(upstream, Received::Message, now, network);
         }
-        match route {
-            Route::Managers => return false,
-            Route::Upstream if is_server => self.refuse(request, from, Refusal::SentBack, network),
-            Route::Upstream => {
-                self.request_upstream(request, from, now, network);
-                let key = branch::key(request, from);
-                self.observe(now, network, |observer| match request.method() {
-                    Method::Register => observer.register(key, request),
-                    _ => observer.request(key, request, from, true, now),
-                });
-            }
-            Route::Phone(phone) => {
-                let request = Request { message: request.clone(), from: *from, phone };
-                match side {
-                    Side::Upstream => self.receive_for_phone(request, now, network),
-                    Side::Phones => self.send_to_phone(&request, now, network),
-                }
+        let route = self.policy.route(request, side, &self.local, self.relay.flow_key());
+        if let Route::Phone(token) = route {
+            self.follow_route(request, from, token, now, network);
+        } else if side == Side::Upstream
+            && let Some(wanted) = self.wanted(request, from, route)
+        {
+            self.look_up(request, from, wanted, now, network);
+        } else if route == Route::Managers {
+            return self.is_passed(request, from, now, network);
+        } else if is_server {
+            self.refuse(request, from, Refusal::SentBack, network);
+        } else {
+            let Some(upstream) = self.upstreams.of_request(request, &self.local) else { return false };
+            self.request_upstream(upstream, request, from, now, network);
+            let key = branch::key(request, from);
+            match request.method() {
+                Method::Register => self.register(key, request, from, now, network),
+                _ => self.observe(now, network, |observer| observer.request(key, request, from, true, now)),
             }
         }
         true
     }
 
-    /// Sends a request of the upstream to a phone, or refuses it.
-    pub(super) fn send_to_phone(&mut self, request: &Request, now: Instant, network: &mut dyn Network) {
-        if let Err(refusal) = self.try_phone(request, now, network) {
-            self.refuse(&request.message, &request.from, refusal, network);
-        }
-    }
-
-    pub(super) fn try_phone(
+    /// Sends a request of the upstream to the phone whose flow token is in its first Route.
+    fn follow_route(
         &mut self,
-        request: &Request,
+        message: &Message,
+        from: &Flow,
+        token: FlowToken,
         now: Instant,
         network: &mut dyn Network,
-    ) -> Result<(), Refusal> {
-        let Request { message, from, phone } = request;
-        let delivery = self.upstream.as_ref().map_or(Err(Refusal::NoFlow), |upstream| {
-            upstream.relay.to_phone(message, from, phone, &self.local, &self.forwarder)
-        });
-        let to = delivery.as_ref().ok().map(|delivery| delivery.to);
-        let sent = delivery.and_then(|delivery| self.deliver(message, delivery, now, network));
-        // If the phone is gone, so is its call.
-        if let Some(phone) =
-            to.filter(|_| sent.is_ok() || matches!(message.method(), Method::Bye | Method::Cancel))
-        {
-            let key = branch::key(message, from);
-            self.observe(now, network, |observer| observer.request(key, message, &phone, false, now));
+    ) {
+        let user = match &self.observer {
+            Some(observer) => observer.called_user(message, &self.local.observed_flow(&token)),
+            None => relay::user_of(message),
+        };
+        // A phone may have accounts at several upstreams, so only the user that the upstream names is a reason to refuse.
+        if relay::user_of(message).is_some_and(|user| !self.speaks_for(from, user.domain())) {
+            return self.refuse(message, from, Refusal::OtherUpstream, network);
         }
-        sent
+        let user = user.filter(|user| self.speaks_for(from, user.domain()));
+        let route = message.values(Name::Route).next().and_then(route_uri);
+        let phone = Some(PhoneFlow {
+            token,
+            dispatcher: route.and_then(|route| self.relay.hops.other(route.params)),
+        });
+        let (key, caller) = (branch::key(message, from), self.upstream_caller(from, user.as_ref()));
+        let request = Request {
+            key,
+            message: message.clone(),
+            from: *from,
+            caller,
+            user,
+            phone,
+            history: Default::default(),
+        };
+        self.receive_for_phone(request, now, network);
     }
 
-    fn request_upstream(&mut self, request: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
-        let Some(upstream) = &self.upstream else { return };
-        if let Err(refusal) = upstream.relay.check(request, &self.local) {
+    pub(super) fn request_upstream(
+        &mut self,
+        at: usize,
+        request: &Message,
+        from: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let upstream = &self.upstreams[at];
+        if let Err(refusal) = self.relay.check(request, upstream.has_tls, &self.local) {
             return self.refuse(request, from, refusal, network);
         }
         let key = branch::key(request, from);
@@ -150,7 +181,7 @@ impl Proxy {
         let is_trusted = self.forwarder.is_trusted(from.remote.ip());
         let relayed = Arc::new(Relayed { request: request.clone(), from: *from });
         self.note_message(key, &relayed);
-        let Some(upstream) = &mut self.upstream else { return };
+        let upstream = &mut self.upstreams[at];
         let targets = upstream.targets(request, key, &self.local, &self.forwarder, now);
         if request.method() == Method::Cancel {
             upstream.failover.cancelled(key);
@@ -159,7 +190,7 @@ impl Proxy {
             let first = targets.first().map(|target| NextHop { target: *target, attempt: 0 });
             match next_hop.or(first) {
                 // If it is lost, the server repeats its response, and the phone sends it again.
-                Some(next_hop) => drop(self.send_upstream(key, next_hop, &relayed, network)),
+                Some(next_hop) => drop(self.send_upstream(at, key, next_hop, &relayed, network)),
                 None => network.note(Note::Dropped(DropReason::NoUpstream)),
             }
             return;
@@ -177,9 +208,10 @@ impl Proxy {
         let admitted = upstream.failover.admit(key, relayed, cost, targets, now);
         if admitted.is_ok() && next_hop.is_none() {
             upstream.health.asked(now);
+            network.note(Note::UpstreamAsked(at));
         }
         let (queue, refusal) = match admitted {
-            Ok(()) => return self.perform_failover(now, network),
+            Ok(()) => return self.perform_failover(at, now, network),
             Err(NoRoom::Total) => (Queue::Relayed, self.unavailable()),
             Err(NoRoom::PerSource) => {
                 let wait = self.settings.timings.retry_after;
@@ -198,30 +230,70 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) -> bool {
-        let Some(upstream) = &self.upstream else { return false };
-        let Some(branch) = response.branch() else { return false };
-        if upstream.is_of_probe(branch) {
-            self.upstream_received(Received::Probe, now, network);
-            return true;
-        }
-        if RelayBranch::direction(branch).is_none() {
+        let is_relayed = |branch: &str| RelayBranch::direction(branch).is_some() || branch.starts_with(PROBE);
+        if !response.branch().is_some_and(is_relayed) {
             return false;
         }
-        match upstream.relay.branch_of(response, &self.local) {
-            None => network.note(Note::Dropped(DropReason::NotOurs)),
-            Some(branch) if branch.towards == Towards::Phone => {
-                if !self.answers_instead(branch.key, response, now, network) {
-                    network.respond(&branch.back, forward::without_via(response));
-                }
-                if is_of_call(response) {
-                    self.observe(now, network, |observer| {
-                        observer.response(branch.key, response, from, true, now);
-                    });
-                }
-            }
-            Some(branch) => self.upstream_response(response, &branch, from, now, network),
+        // The dispatcher that sent the request has its state, and the connection of its sender.
+        let other = response.via_params().and_then(|params| self.relay.hops.other(params));
+        let envelope = || self.relay.hops.wrap(&from.token(&self.local), response.bytes());
+        if other.is_none_or(|other| network.send_to_dispatcher(other, envelope()).is_err()) {
+            self.relayed_response(response, from, now, network);
         }
         true
+    }
+
+    pub(super) fn relayed_response(
+        &mut self,
+        response: &Message,
+        from: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let probe = response.branch().filter(|branch| branch.starts_with(PROBE));
+        if let Some(upstream) =
+            probe.and_then(|probe| self.upstreams.iter().position(|upstream| upstream.is_of_probe(probe)))
+        {
+            return self.upstream_received(upstream, Received::Probe, now, network);
+        }
+        match self.relay.branch_of(response, &self.local) {
+            None => network.note(Note::Dropped(DropReason::NotOurs)),
+            Some(branch) if branch.towards == Towards::Upstream => {
+                self.upstream_response(response, &branch, from, now, network)
+            }
+            Some(branch) => self.response_of_phone(response, &branch, from, now, network),
+        }
+    }
+
+    /// Returns the upstream that has sent a response, if one has.
+    fn responder(&self, response: &Message, key: Key, from: &Flow) -> Option<usize> {
+        // Any sender can forge the server's address in a datagram, but hardly its port too.
+        let is_exact = from.transport == Transport::Udp;
+        let is_asked = |at: &usize| {
+            let asked = self.upstreams[*at].failover.next_hop(key).map(|next_hop| next_hop.target.address);
+            asked.is_some_and(|asked| asked == from.remote || !is_exact && asked.ip() == from.remote.ip())
+        };
+        let mut senders = self.upstreams.at(from.remote);
+        senders.retain(|at| !is_exact || self.upstreams[*at].is(from.remote));
+        // The DNS may have named other servers since the request was sent.
+        let upstream = senders
+            .iter()
+            .copied()
+            .chain(0..self.upstreams.len())
+            .find(is_asked)
+            .or(senders.first().copied())?;
+        // Managers record the registration for the user in To.
+        let registered = (response.method() == Method::Register)
+            .then(|| response.to().ok().and_then(|to| PresentityKey::of(to.uri)))
+            .flatten();
+        let is_of_another = |user: PresentityKey| {
+            self.local.serves(user.domain())
+                && self
+                    .upstreams
+                    .of_domain(user.domain())
+                    .is_none_or(|own| own != upstream && !senders.contains(&own))
+        };
+        (!registered.is_some_and(is_of_another)).then_some(upstream)
     }
 
     fn upstream_response(
@@ -232,30 +304,21 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        let Some(upstream) = &self.upstream else { return };
-        // The DNS may have named other servers since the request was sent.
-        let asked = upstream.failover.next_hop(branch.key).map(|next_hop| next_hop.target.address);
-        let is_upstream = match from.transport {
-            // Any sender can forge the server's address in a datagram, but hardly its port too.
-            Transport::Udp => upstream.is(from.remote) || asked == Some(from.remote),
-            _ => upstream.is_at(from.remote.ip()) || asked.is_some_and(|it| it.ip() == from.remote.ip()),
-        };
-        let Some(status) = response.status().filter(|_| is_upstream) else {
+        let (Some(at), Some(status)) = (self.responder(response, branch.key, from), response.status()) else {
             return network.note(Note::Dropped(DropReason::NotOurs));
         };
-        self.upstream_received(Received::Message, now, network);
+        self.upstream_received(at, Received::Message, now, network);
         let method = response.method();
         if method != Method::Cancel {
-            let Some(upstream) = &mut self.upstream else { return };
             let is_call = method == Method::Invite;
             let answer = Response { attempt: branch.attempt, status, is_call };
-            let action = upstream.failover.handle_response(branch.key, answer, now);
-            self.perform_failover(now, network);
+            let action = self.upstreams[at].failover.handle_response(branch.key, answer, now);
+            self.perform_failover(at, now, network);
             match action {
                 ResponseAction::Pass => {}
                 ResponseAction::Absorb => return,
                 ResponseAction::Acknowledge { request, next_hop } => {
-                    return self.acknowledge_refusal(branch.key, next_hop, &request, response, network);
+                    return self.acknowledge_refusal(at, branch.key, next_hop, &request, response, network);
                 }
             }
             // Busy or unanswered calls (408, 480, 486, 487) do not count as refusals.
@@ -263,21 +326,22 @@ impl Proxy {
                 self.throttle.record_response(Source::of(&branch.back), status, method, now);
             }
         }
-        if method == Method::Message && self.is_for_managers(branch.key, status, now, network) {
+        if method == Method::Message && self.is_for_managers(branch.key, status, now, network)
+            || self.answers_passed(response, &branch.back, now, network)
+        {
             return;
         }
         // A 100 is valid for one hop only (RFC 3261 16.7), but it also stops the retransmissions of an INVITE.
         if status == 100 && method != Method::Invite {
             return;
         }
+        if method == Method::Register && status != 503 {
+            return self.registered(branch.key, response, &branch.back, Some(at), now, network);
+        }
         // A 503 concerns one server; the phone would avoid this whole service after it (RFC 3261 16.7 step 6).
         let status = Some(500).filter(|_| status == 503);
         network.respond(&branch.back, forward::without_via_as(response, status));
-        if method == Method::Register {
-            self.observe(now, network, |observer| {
-                observer.registered(branch.key, response, &branch.back, true, now);
-            });
-        } else if is_of_call(response) {
+        if is_of_call(response) {
             self.observe(now, network, |observer| {
                 observer.response(branch.key, response, &branch.back, false, now);
             });
@@ -287,39 +351,41 @@ impl Proxy {
     /// Acknowledges the refusal of a call while another server is tried.
     fn acknowledge_refusal(
         &self,
+        at: usize,
         key: Key,
         next_hop: NextHop,
         relayed: &Relayed,
         refusal: &Message,
         network: &mut dyn Network,
     ) {
-        let Some(upstream) = &self.upstream else { return };
-        let NextHop { target, attempt } = next_hop;
-        let sent = upstream.relay.to_upstream(relayed, key, attempt, &target, &self.local, &self.forwarder);
-        let ack = sent.and_then(|(listener, invite)| {
+        let ack = self.edited(at, key, next_hop, relayed).and_then(|(listener, invite)| {
             let invite = self.parse(invite)?;
             Some((listener, acknowledgement(&invite, refusal)?))
         });
         if let Some((listener, bytes)) = ack {
             // If it is lost, the server repeats the refusal.
-            let _ = network.request_server(listener, target, bytes);
+            let _ = network.request_server(listener, next_hop.target, bytes);
         }
     }
 
     pub(super) fn upstream_timeout(&mut self, now: Instant, network: &mut dyn Network) {
-        if let Some(upstream) = &mut self.upstream {
-            upstream.failover.handle_timeout(now);
-            self.perform_failover(now, network);
-            self.watch_upstream(now, network);
+        for upstream in 0..self.upstreams.len() {
+            self.upstreams[upstream].failover.handle_timeout(now);
+            self.perform_failover(upstream, now, network);
+            self.watch_upstream(upstream, now, network);
+            if let Some(registrations) = self.upstreams[upstream].take_bypassing(now) {
+                network.note(Note::CallsBypass { upstream, registrations });
+            }
         }
     }
 
     /// Sends OPTIONS to an upstream that sends nothing, and refuses the requests that wait for a silent one.
-    fn watch_upstream(&mut self, now: Instant, network: &mut dyn Network) {
-        let Some(upstream) = &mut self.upstream else { return };
+    fn watch_upstream(&mut self, at: usize, now: Instant, network: &mut dyn Network) {
+        let upstream = &mut self.upstreams[at];
         let waits = upstream.failover.unanswered() > 0;
         if upstream.health.is_probe_due(waits, now)
-            && let Some((listener, options, target)) = upstream.probe(&self.local)
+            && let Some((listener, options, target)) =
+                upstream.probe(&self.local, self.relay.hops.own_parameter())
         {
             // OPTIONS that cannot be sent count as unanswered.
             let _ = network.request_server(listener, target, options);
@@ -330,40 +396,44 @@ impl Proxy {
             upstream.health.checked(is_closed);
         }
         if upstream.health.falls_silent(now) {
-            network.note(Note::UpstreamSilent);
+            network.note(Note::UpstreamSilent(at));
         }
         if let Some(since) = upstream.health.refuses_since() {
             upstream.failover.refuse_waiting(since, self.settings.timings.upstream_hold, now);
-            self.perform_failover(now, network);
+            self.perform_failover(at, now, network);
         }
     }
 
-    fn upstream_received(&mut self, what: Received, now: Instant, network: &mut dyn Network) {
-        let upstream = self.upstream.as_mut();
-        if let Some(after) = upstream.and_then(|upstream| upstream.health.received(what, now)) {
-            network.note(Note::UpstreamAnswers { after });
+    fn upstream_received(
+        &mut self,
+        upstream: usize,
+        what: Received,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        if let Some(after) = self.upstreams[upstream].health.received(what, now) {
+            network.note(Note::UpstreamAnswers { upstream, after });
         }
     }
 
     /// Returns the response to a request that no server accepts.
-    fn no_server(&self) -> Refusal {
-        match self.upstream_silent_since() {
+    fn no_server(&self, at: usize) -> Refusal {
+        match self.upstreams[at].health.silent_since() {
             Some(_) => Refusal::UpstreamSilent,
             None => self.unavailable(),
         }
     }
 
-    fn perform_failover(&mut self, now: Instant, network: &mut dyn Network) {
+    fn perform_failover(&mut self, at: usize, now: Instant, network: &mut dyn Network) {
         let mut refused = SmallVec::<[Arc<Relayed>; 1]>::new();
-        while let Some(output) = self.upstream.as_mut().and_then(|upstream| upstream.failover.poll_output()) {
+        while let Some(output) = self.upstreams[at].failover.poll_output() {
             match output {
                 FailoverOutput::Send { key, target, attempt, request } => {
                     if attempt > 0 {
                         network.note(Note::Retried);
                     }
-                    let sent = self.send_upstream(key, NextHop { target, attempt }, &request, network);
-                    if let (Err(_), Some(upstream)) = (sent, &mut self.upstream) {
-                        upstream.failover.unsent(key, now);
+                    if self.send_upstream(at, key, NextHop { target, attempt }, &request, network).is_err() {
+                        self.upstreams[at].failover.unsent(key, now);
                     }
                 }
                 FailoverOutput::Refuse { request } => refused.push(request),
@@ -375,21 +445,31 @@ impl Proxy {
             if self.is_for_managers(key, 503, now, network) {
                 continue;
             }
-            self.refuse(&relayed.request, &relayed.from, self.no_server(), network);
+            self.refuse(&relayed.request, &relayed.from, self.no_server(at), network);
         }
     }
 
     fn send_upstream(
         &self,
+        at: usize,
         key: Key,
         next_hop: NextHop,
         relayed: &Relayed,
         network: &mut dyn Network,
     ) -> Result<(), Unsent> {
-        let NextHop { target, attempt } = next_hop;
-        let upstream = self.upstream.as_ref().ok_or(Unsent::Gone)?;
-        let edited = upstream.relay.to_upstream(relayed, key, attempt, &target, &self.local, &self.forwarder);
-        let (listener, bytes) = edited.ok_or(Unsent::Gone)?;
-        network.request_server(listener, target, bytes)
+        let (listener, bytes) = self.edited(at, key, next_hop, relayed).ok_or(Unsent::Gone)?;
+        network.request_server(listener, next_hop.target, bytes)
+    }
+
+    /// Returns a request as a server of the upstream gets it, and the listener to send it from.
+    fn edited(&self, at: usize, key: Key, next_hop: NextHop, relayed: &Relayed) -> Option<(usize, Bytes)> {
+        self.relay.to_upstream(
+            relayed,
+            key,
+            next_hop,
+            &self.upstreams.parameter(at),
+            &self.local,
+            &self.forwarder,
+        )
     }
 }

@@ -25,7 +25,10 @@ pub struct RelayBranch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Towards {
     Upstream,
+    /// From the upstream.
     Phone,
+    /// From a phone, in a call without an upstream.
+    OtherPhone,
 }
 
 impl Towards {
@@ -33,6 +36,7 @@ impl Towards {
         match letter {
             "u" => Some(Towards::Upstream),
             "p" => Some(Towards::Phone),
+            "d" => Some(Towards::OtherPhone),
             _ => None,
         }
     }
@@ -40,7 +44,11 @@ impl Towards {
 
 impl RelayBranch {
     pub fn text(&self, local: &LocalAddresses, secret: &Secret) -> String {
-        let towards = if self.towards == Towards::Upstream { 'u' } else { 'p' };
+        let towards = match self.towards {
+            Towards::Upstream => 'u',
+            Towards::Phone => 'p',
+            Towards::OtherPhone => 'd',
+        };
         let back = self.back.token(local).seal(secret);
         format!("{COOKIE}{:032x}.{towards}{:x}.{back}", self.key.0, self.attempt)
     }

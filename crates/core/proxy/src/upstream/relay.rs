@@ -1,24 +1,31 @@
-//! Edits the requests between phones and the upstream (RFC 3261 16.6, 16.11).
+//! Edits the requests between phones and the upstream, and between two phones (RFC 3261 16.6, 16.11).
 //!
 //! The upstream knows this proxy by a public address: it sends its responses there, and its own requests, whose Route has the
 //! phone's flow token.
+
+use std::net::SocketAddr;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use placement::PresentityKey;
 use serde::Deserialize;
-use sip::{Contacts, Edit, FlowToken, Message, Method, Name, Scheme, Secret};
+use sip::{Contacts, Edit, Message, Method, Name, Scheme, Secret};
 
-use super::branch::{self, RelayBranch, Towards};
-use super::servers::{Target, Targets};
+use super::branch::{RelayBranch, Towards};
+use super::contact::{self, ContactForm};
+use super::failover::NextHop;
+use super::servers::Targets;
 use crate::branch::Key;
-use crate::deliver::{self, Delivery};
+use crate::direct::{self, DirectRoutes};
 use crate::forward::{self, Forwarder, answered_at};
-use crate::local_addresses::{self, Flow, LocalAddresses};
+use crate::hop::{Hops, PhoneFlow};
+use crate::incoming::Request;
+use crate::local_addresses::{self, Flow, LocalAddresses, MASKED_HOST, TransportNames};
 use crate::refusal::Refusal;
+use crate::settings::Settings;
 
-/// A request to the upstream.
+/// A request as a phone sent it.
 #[derive(Clone)]
 pub struct Relayed {
     pub request: Message,
@@ -29,36 +36,45 @@ pub struct Relayed {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Path {
-    /// For phones that support it, as the RFC requires.
-    #[default]
+    /// For phones that support it, as the RFC recommends.
     Supported,
-    /// For all phones; for registrars that require it without the phone's support.
+    /// For all phones. A phone ignores the Path in the response (RFC 3327 5.1), so it needs no support.
+    #[default]
     Always,
     Never,
 }
 
 pub struct Relay {
+    pub hops: Hops,
+    direct: DirectRoutes,
     flow_key: Secret,
     branch_key: Secret,
     path: Path,
-    /// Whether any server can be reached over TLS.
-    has_tls: bool,
+    contact: ContactForm,
 }
 
 impl Relay {
-    pub fn new(secret: &Secret, path: Path, has_tls: bool) -> Relay {
-        Relay { flow_key: secret.derive("flow"), branch_key: secret.derive("relay"), path, has_tls }
+    /// `inner` is the inner address of this dispatcher.
+    pub fn new(secret: &Secret, settings: &Settings, inner: SocketAddr) -> Relay {
+        Relay {
+            hops: Hops::new(secret, inner),
+            direct: DirectRoutes::new(secret),
+            flow_key: secret.derive("flow"),
+            branch_key: secret.derive("relay"),
+            path: settings.upstream_path,
+            contact: settings.upstream_contact,
+        }
     }
 
     pub fn flow_key(&self) -> &Secret {
         &self.flow_key
     }
 
-    /// Returns whether the request may be forwarded to the upstream.
-    pub fn check(&self, request: &Message, local: &LocalAddresses) -> Result<(), Refusal> {
+    /// Returns whether the request may be forwarded to the upstream. `has_tls`: a server of it can be reached over TLS.
+    pub fn check(&self, request: &Message, has_tls: bool, local: &LocalAddresses) -> Result<(), Refusal> {
         request.check()?;
         forward::hops_left(request)?;
-        if Scheme::of(request.request_uri()) == Scheme::Sips && !self.has_tls {
+        if Scheme::of(request.request_uri()) == Scheme::Sips && !has_tls {
             return Err(Refusal::NoTls);
         }
         // A request that was already sent to the upstream is in a loop (RFC 3261 16.3). If a phone forwards a call, the last Via of
@@ -73,79 +89,108 @@ impl Relay {
         }
     }
 
-    /// Returns the request for this server, and the listener to send it from; `None` if no listener can send to it.
+    /// Returns the request for a server, and the listener to send it from; `None` if no listener can send to it. `upstream` is the
+    /// parameter that names the upstream.
     pub fn to_upstream(
         &self,
         relayed: &Relayed,
         key: Key,
-        attempt: u8,
-        target: &Target,
+        next_hop: NextHop,
+        upstream: &str,
         local: &LocalAddresses,
         forwarder: &Forwarder,
     ) -> Option<(usize, Bytes)> {
-        let (request, from) = (&relayed.request, &relayed.from);
+        let (request, from, NextHop { target, attempt }) = (&relayed.request, &relayed.from, next_hop);
         let listener = local.listener_for(target.address, target.transport)?;
-        let back = answered_at(request, from);
+        let (back, named) = (answered_at(request, from), self.hops.own_parameter());
         let branch =
             RelayBranch { key, towards: Towards::Upstream, attempt, back }.text(local, &self.branch_key);
         let via = local.connection_via(listener, target.transport);
-        let via = [&*via, &branch];
         let hops = forward::hops_left(request).ok()?;
-        let edit = Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&via);
+        let edit =
+            Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&[&via, &branch, named]);
         let edit = forwarder.pop_own_routes(request, true, local, edit);
         let edit = forwarder.strip_claims(request, from, edit);
         let token = forward::listening(request, from).token(local).seal(&self.flow_key);
         let scheme = forward::scheme(request);
-        let route = local.flow_route(listener, target.transport, scheme, &token);
+        let route = with_parameters(&local.flow_route(listener, target.transport, scheme, &token), &[named]);
         let edit = match request.method() {
-            Method::Register if self.adds_path(request) => edit.insert("Path", path_of(&route, request)),
+            Method::Register => {
+                let transport = if local.speaks(listener, target.transport) {
+                    target.transport
+                } else {
+                    local.stream(listener)
+                };
+                let edit = contact::with_tokens(
+                    request,
+                    self.contact,
+                    (local.listener_address(listener), transport),
+                    edit,
+                );
+                if self.adds_path(request) { with_path(request, &route, edit) } else { edit }
+            }
             method if records(method) => edit
                 .push_record_route(local.public_record_route(from.listener, from.transport, scheme))
-                .push_record_route(&route),
+                .push_record_route(&with_parameters(&route, &[upstream])),
             _ => edit,
         };
         Some((listener, edit.finish()))
     }
 
-    /// Returns the upstream's request for the phone with this flow token.
-    pub fn to_phone(
+    /// Returns a request for a phone. `upstream` is the parameter that names the upstream that sent it; `None` if a phone sent it.
+    pub(crate) fn to_phone(
         &self,
-        request: &Message,
-        from: &Flow,
-        token: &FlowToken,
+        request: &Request,
+        to: &PhoneFlow,
+        upstream: Option<&str>,
         local: &LocalAddresses,
         forwarder: &Forwarder,
-    ) -> Result<Delivery, Refusal> {
-        request.check()?;
-        let hops = forward::hops_left(request)?;
-        let to = deliver::flow_of(token, local)?;
-        let (key, back) = (branch::key(request, from), answered_at(request, from));
-        let branch =
-            RelayBranch { key, towards: Towards::Phone, attempt: 0, back }.text(local, &self.branch_key);
-        let via = [local.public_via(to.listener, to.transport), &branch];
-        let edit = Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&via);
-        let edit = forwarder.pop_own_routes(request, false, local, edit);
-        let edit = if records(request.method()) {
-            let scheme = forward::scheme(request);
-            let token = token.seal(&self.flow_key);
-            let route = local.flow_route(from.listener, from.transport, scheme, &token);
-            edit.push_record_route(&route).push_record_route(local.public_record_route(
-                to.listener,
-                to.transport,
-                scheme,
-            ))
-        } else {
-            edit
+    ) -> Result<Bytes, Refusal> {
+        let Request { key, message, from, .. } = request;
+        message.check()?;
+        let hops = forward::hops_left(message)?;
+        let towards = if upstream.is_some() { Towards::Phone } else { Towards::OtherPhone };
+        let back = answered_at(message, from);
+        let branch = RelayBranch { key: *key, towards, attempt: 0, back }.text(local, &self.branch_key);
+        let names = TransportNames::new(to.token.listener, to.token.transport);
+        let via = [names.via(), &branch, self.hops.own_parameter()];
+        let edit = Edit::new(message).note_source(from.remote).max_forwards(hops).push_via(&via);
+        let Some(upstream) = upstream else {
+            // The other phone could guess the password from the credentials.
+            let edit = edit.strip(Name::Authorization).strip(Name::ProxyAuthorization);
+            let edit =
+                forwarder.strip_claims(message, from, edit.pop_routes(direct::own_routes(message, local)));
+            let caller =
+                PhoneFlow { token: forward::listening(message, from).token(local), dispatcher: None };
+            let edit = if records(message.method()) {
+                self.direct.record(message, (&caller, to), &self.hops, edit)
+            } else {
+                edit
+            };
+            return Ok(edit.finish());
         };
-        Ok(Delivery { to, bytes: edit.finish() })
+        let mut edit = forwarder.pop_own_routes(message, false, local, edit);
+        if let Some((_, contact)) = contact::restored(message.request_uri()) {
+            edit = edit.request_uri(&contact);
+        }
+        if records(message.method()) {
+            let scheme = forward::scheme(message);
+            let route =
+                local.flow_route(from.listener, from.transport, scheme, &to.token.seal(&self.flow_key));
+            let route = with_parameters(&route, &[&self.hops.parameter_of(to), upstream]);
+            edit = edit.push_record_route(&route).push_record_route(names.record_route(scheme));
+        }
+        Ok(edit.finish())
     }
 
-    /// Returns the topmost branch of a response if this proxy made it.
+    /// Returns the phone that a request is for if it belongs to a call without an upstream.
+    pub fn other_phone(&self, request: &Message) -> Option<PhoneFlow> {
+        self.direct.destination(request, &self.hops)
+    }
+
+    /// Returns the topmost branch of a response if a dispatcher with the same listener made it.
     pub fn branch_of(&self, response: &Message, local: &LocalAddresses) -> Option<RelayBranch> {
-        let via = response.via().ok()?;
-        let address = local_addresses::address(via.host, via.port)?;
-        local.listener(address)?;
-        RelayBranch::open(via.branch?, local, &self.branch_key)
+        RelayBranch::open(response.via().ok()?.branch?, local, &self.branch_key)
     }
 
     fn adds_path(&self, request: &Message) -> bool {
@@ -182,6 +227,27 @@ pub fn user_of(request: &Message) -> Option<PresentityKey> {
     PresentityKey::of(&format!("sip:{user}"))
 }
 
+/// Returns a Route to this proxy that names the user as a Path does.
+pub fn route_of_user(user: &PresentityKey) -> String {
+    format!("<sip:{MASKED_HOST};lr{}>", user_parameter(user))
+}
+
+fn user_parameter(user: &PresentityKey) -> String {
+    format!(";{USER}={}", URL_SAFE_NO_PAD.encode(user.as_str()))
+}
+
+/// Adds the Path, and its option tag: a registrar refuses a Path without it (RFC 3327 5.3), and Asterisk reads only the first
+/// Supported header.
+fn with_path<'a>(register: &Message, route: &str, edit: Edit<'a>) -> Edit<'a> {
+    let others = register
+        .values(Name::Supported)
+        .filter(|option| !option.is_empty() && !option.eq_ignore_ascii_case(b"path"));
+    let options: Vec<_> = others.map(String::from_utf8_lossy).chain(["path".into()]).collect();
+    edit.insert(Name::Path, path_of(route, register))
+        .strip(Name::Supported)
+        .append(Name::Supported, options.join(", "))
+}
+
 /// Adds the user, and `ob` if the first hop of a phone registers a flow (RFC 5626 5.1), so that the registrar uses this path for it.
 fn path_of(route: &str, register: &Message) -> String {
     let knows_outbound =
@@ -189,10 +255,15 @@ fn path_of(route: &str, register: &Message) -> String {
     let has_flow = matches!(register.contacts(), Ok(Contacts::List(contacts))
         if contacts.iter().any(|contact| contact.param("reg-id").flatten().is_some()));
     let user = register.to().ok().and_then(|to| PresentityKey::of(to.uri));
-    let user = user.map(|user| format!(";{USER}={}", URL_SAFE_NO_PAD.encode(user.as_str())));
+    let user = user.as_ref().map(user_parameter).unwrap_or_default();
     let is_first_hop = knows_outbound && has_flow && register.vias().count() == 1;
     let outbound = if is_first_hop { ";ob" } else { "" };
-    format!("{}{}{outbound}>", route.trim_end_matches('>'), user.unwrap_or_default())
+    with_parameters(route, &[&user, outbound])
+}
+
+/// Adds parameters, each with its semicolon, to the URI of a Route.
+fn with_parameters(route: &str, parameters: &[&str]) -> String {
+    format!("{}{}>", route.trim_end_matches('>'), parameters.concat())
 }
 
 fn records(method: Method) -> bool {

@@ -9,6 +9,7 @@ use presence::package::MAILBOX;
 use sip::{FlowToken, Message, Method, Name, Scheme, Secret, Uri};
 
 use crate::forward::route_uri;
+use crate::hop::Hops;
 use crate::local_addresses::LocalAddresses;
 use crate::settings::Settings;
 
@@ -44,14 +45,17 @@ pub struct RoutingPolicy {
 impl RoutingPolicy {
     pub fn new(settings: &Settings) -> RoutingPolicy {
         let events = ["presence", "dialog", "presence.winfo", "dialog.winfo"].map(str::to_owned);
+        // The registrar knows the registrations.
+        let of_registrar = (!settings.upstream_registers).then(|| "reg".to_owned());
         RoutingPolicy {
             registers: settings.upstream_registers,
             feature_code: settings.feature_code.clone(),
-            events: [&events[..], &settings.local_events].concat(),
+            events: [&events[..], of_registrar.as_slice(), &settings.local_events].concat(),
             peer_domains: settings.peer_domains.concat(),
         }
     }
 
+    /// `side` is that of the sender.
     pub fn route(&self, request: &Message, side: Side, local: &LocalAddresses, flow_key: &Secret) -> Route {
         let in_dialog = request.to().is_ok_and(|to| to.tag().is_some());
         match recorded(request, local, flow_key) {
@@ -62,6 +66,7 @@ impl RoutingPolicy {
             Some(_) if in_dialog => Route::Managers,
             // Any receiver of a token can copy it, so outside a dialog it does not count.
             _ if self.is_for_managers(request, local) => Route::Managers,
+            _ if !in_dialog && self.is_voicemail(request, side, local) => Route::Managers,
             _ => Route::Upstream,
         }
     }
@@ -98,15 +103,28 @@ impl RoutingPolicy {
         }
     }
 
+    /// Whether this is the state of a mailbox that a voicemail server sends without a subscription, and the upstream does not get it.
+    fn is_voicemail(&self, request: &Message, side: Side, local: &LocalAddresses) -> bool {
+        request.method() == Method::Notify
+            && request
+                .event()
+                .is_ok_and(|event| event.is_some_and(|event| event.package == "message-summary"))
+            && (side == Side::Upstream || self.is_served(request))
+            && Uri::parse(request.request_uri()).is_ok_and(|target| is_local(&target, local))
+    }
+
     /// Without a valid Event the managers refuse the request.
     fn is_served(&self, request: &Message) -> bool {
         let Ok(Some(event)) = request.event() else { return true };
-        self.events.iter().any(|served| served == event.package)
+        // Shared lines need control of the calls (RFC 7463, and `sla` of its drafts).
+        let is_shared_line = event.package == "dialog"
+            && ["shared", "sla"].iter().any(|name| event.params.get(name).is_some());
+        !is_shared_line && self.events.iter().any(|served| served == event.package)
     }
 
     /// Whether this is a call or message to the feature code, or a MESSAGE to the sender's own address that begins with the code.
     /// Messages to other users are never read. A call to the code without a digit is for the voice menu of the upstream.
-    fn is_feature(&self, request: &Message, target: &Uri) -> bool {
+    pub fn is_feature(&self, request: &Message, target: &Uri) -> bool {
         let code = self.feature_code.as_str();
         if code.is_empty() {
             return false;
@@ -143,7 +161,9 @@ fn recorded(request: &Message, local: &LocalAddresses, flow_key: &Secret) -> Opt
     for (position, route) in request.values(Name::Route).enumerate() {
         let uri = route_uri(route)?;
         if let Some(flow) = uri.user.and_then(|token| FlowToken::open(token, flow_key)) {
-            let by_upstream = uri.socket_addr().is_some_and(|address| local.listener(address).is_some());
+            // The listener may be that of another dispatcher.
+            let by_upstream = Hops::is_named(uri.params)
+                || uri.socket_addr().is_some_and(|address| local.listener(address).is_some());
             return Some(Recorded { flow, by_upstream, is_first: position == 0 });
         }
         if !local.is_local(&uri) {
@@ -192,6 +212,31 @@ mod tests {
         ] {
             assert_eq!(route_of(&request("SUBSCRIBE sip:bob@lab.test", event, "")), route, "{event}");
         }
+    }
+
+    #[test]
+    fn shared_lines_go_to_the_upstream_and_registration_events_to_the_registrar() {
+        let route = |upstream_registers, event: &str| {
+            let policy = RoutingPolicy::new(&Settings { upstream_registers, ..Settings::default() });
+            let request = request("SUBSCRIBE sip:bob@lab.test", &format!("Event: {event}\r\n"), "");
+            policy.route(&request, Side::Phones, &local(), &key())
+        };
+
+        assert_eq!(
+            ["dialog;sla", "dialog; shared", "reg"].map(|event| route(true, event)),
+            [Route::Upstream; 3]
+        );
+        assert_eq!([route(true, "dialog;id=sla"), route(false, "reg")], [Route::Managers; 2]);
+    }
+
+    #[test]
+    fn the_mailbox_state_of_the_upstream_or_of_a_local_mailbox_goes_to_the_managers() {
+        let notify = request("NOTIFY sip:bob@lab.test", "Event: message-summary\r\n", "");
+        let keeping = RoutingPolicy { events: vec!["message-summary".into()], ..policy() };
+
+        assert_eq!(policy().route(&notify, Side::Upstream, &local(), &key()), Route::Managers);
+        assert_eq!(keeping.route(&notify, Side::Phones, &local(), &key()), Route::Managers);
+        assert_eq!(route_of(&notify), Route::Upstream);
     }
 
     #[test]

@@ -22,6 +22,27 @@ const SATURDAY: &str = "2026-08-01T12:00+02:00";
 const SUNDAY: &str = "2026-08-02T12:00+02:00";
 
 #[test]
+fn a_call_is_not_forwarded_to_its_caller_nor_to_an_address_that_it_has_visited() {
+    let rules = CallRules::parse(
+        br#"{"forward": {"default": {"always": ["200", "carol@lab.test"], "busy": "200"}}}"#,
+    )
+    .unwrap();
+    let decide = |caller, visited: &[String]| {
+        rules.decide(
+            &Call { caller, aliases: &[], visited, status: Status::Available, now: Timestamp(0) },
+            None,
+        )
+    };
+
+    assert_eq!(decide("sip:100@lab.test", &[]), Decision::Forward("200".parse().unwrap()));
+    assert_eq!(decide("sip:200@192.0.2.1", &[]), Decision::Forward("carol@lab.test".parse().unwrap()));
+    assert_eq!(
+        decide("200", &["sip:carol@lab.test".into()]),
+        Decision::Ring { if_busy: None, if_unanswered: None }
+    );
+}
+
+#[test]
 fn without_settings_only_do_not_disturb_refuses() {
     for document in ["{}", "null", "[]", r#"{"forward": {"away": null}, "ring_through": []}"#] {
         let rules = CallRules::parse(document.as_bytes()).unwrap();
@@ -113,7 +134,7 @@ fn calls_can_be_refused_each_night_in_every_status() {
     assert_eq!(decide(&rules, "999", Status::Available, night), "refuse: Do not disturb");
     assert_eq!(decide(&rules, "100", Status::Available, night), "ring");
     assert_eq!(decide(&rules, "999", Status::Available, MONDAY_NOON), "ring");
-    let call = Call { caller: "", aliases: &[], status: Status::Away, now: time(night) };
+    let call = Call { caller: "", aliases: &[], visited: &[], status: Status::Away, now: time(night) };
     let refusal = Decision::Refuse { reason: "Do not disturb".into() };
     assert_eq!(rules.decide(&call, Some("Back at noon")), refusal);
 }
@@ -193,7 +214,7 @@ fn no_time_is_too_late_to_decide() {
     let rules = parse(RULES);
 
     for now in [0, i64::MAX as u64, 253_402_207_200_000, 253_402_207_199_999, u64::MAX].map(Timestamp) {
-        rules.decide(&Call { caller: "", aliases: &[], status: Status::Away, now }, None);
+        rules.decide(&Call { caller: "", aliases: &[], visited: &[], status: Status::Away, now }, None);
         let next = rules.next_change(now);
         assert!(next.is_none_or(|next| next > now), "{now:?} {next:?}");
     }
@@ -210,7 +231,8 @@ fn a_reason_is_a_phrase_of_one_line() {
         ("\n\t%", "Do not disturb"),
         (&"é".repeat(1000), &"é".repeat(100)),
     ] {
-        let call = Call { caller: "", aliases: &[], status: Status::DoNotDisturb, now: Timestamp(0) };
+        let call =
+            Call { caller: "", aliases: &[], visited: &[], status: Status::DoNotDisturb, now: Timestamp(0) };
 
         let decision = CallRules::default().decide(&call, Some(comment));
 
@@ -414,7 +436,7 @@ proptest! {
             if let Ok(callers) = text.parse::<Callers>() {
                 prop_assert_eq!(callers.to_string().parse(), Ok(callers));
             }
-            let call = Call { caller: &text, aliases: &[], status: Status::Away, now: Timestamp(now) };
+            let call = Call { caller: &text, aliases: &[], visited: &[], status: Status::Away, now: Timestamp(now) };
             parse(RULES).decide(&call, Some(&text));
         }
     }
@@ -439,13 +461,13 @@ fn shown(at: Timestamp) -> String {
 }
 
 fn holds(rules: &CallRules, now: Timestamp) -> bool {
-    let call = Call { caller: "", aliases: &[], status: Status::Available, now };
+    let call = Call { caller: "", aliases: &[], visited: &[], status: Status::Available, now };
     matches!(rules.decide(&call, None), Decision::Forward(_))
 }
 
 /// Formats a decision in one line.
 fn decide(rules: &CallRules, caller: &str, status: Status, at: &str) -> String {
-    match rules.decide(&Call { caller, aliases: &[], status, now: time(at) }, None) {
+    match rules.decide(&Call { caller, aliases: &[], visited: &[], status, now: time(at) }, None) {
         Decision::Ring { if_busy, if_unanswered } => {
             let busy = if_busy.map(|to| format!(", busy: {to}"));
             let unanswered = if_unanswered.map(|(to, delay)| format!(", after {delay} s: {to}"));

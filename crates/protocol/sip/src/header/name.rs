@@ -94,6 +94,8 @@ names! {
     RetryAfter = "Retry-After";
     Path = "Path";
     PAssertedIdentity = "P-Asserted-Identity";
+    Diversion = "Diversion";
+    HistoryInfo = "History-Info";
     Date = "Date";
     Subject = "Subject", b's';
     SessionExpires = "Session-Expires", b'x';

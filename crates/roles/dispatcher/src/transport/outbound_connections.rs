@@ -129,8 +129,13 @@ impl ConnectRequest {
 async fn secure(remote: SocketAddr, host: Option<&str>, receiver: &Receiver) -> io::Result<tls::Stream> {
     let socket = TcpStream::connect(remote).await?;
     let _ = keep_alive(&SockRef::from(&socket));
+    let upstream = receiver.proxy.lock().upstream_at(remote);
     let peer = receiver.config.peers.iter().find(|peer| Some(&*peer.host) == host);
-    match (host, &receiver.upstream, peer.map(|peer| &peer.client).or(receiver.config.pbx_tls.as_ref())) {
+    match (
+        host,
+        upstream.map(|position| &receiver.upstreams[position]),
+        peer.map(|peer| &peer.client).or(receiver.config.pbx_tls.as_ref()),
+    ) {
         (Some(host), _, Some(tls)) => tls.open(socket, host, tls::Protocol::Sip).await,
         (None, Some(upstream), _) => upstream.secure(socket).await,
         _ => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),

@@ -1,5 +1,6 @@
 //! Answers the DNS queries of a [`Search`] with hickory. No other file uses hickory.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,9 @@ pub struct Located {
 #[error("cannot use the DNS: {0}")]
 pub struct NoDns(String);
 
+/// The answers that the last search used.
+pub type DnsAnswers = BTreeMap<DnsQuestion, DnsRecords>;
+
 /// The records and the end of their validity.
 type Answer = (DnsRecords, Option<Instant>);
 
@@ -59,8 +63,20 @@ impl Dns {
         Ok(Dns { resolver: builder.build().map_err(failed)?, parallel: limits.lookups.max(1) })
     }
 
-    /// Performs all queries of a search. If queries fail, the result is incomplete.
+    /// Performs all queries of a search.
     pub async fn locate(&self, destination: &Destination, transports: &[Transport]) -> Located {
+        self.locate_again(destination, transports, &mut DnsAnswers::default()).await
+    }
+
+    /// As [`Dns::locate`]. A query that fails keeps its answer of the last search, or else counts as having no records:
+    /// some name servers fail every NAPTR query, and a short failure must not move requests from TLS to UDP.
+    pub async fn locate_again(
+        &self,
+        destination: &Destination,
+        transports: &[Transport],
+        answers: &mut DnsAnswers,
+    ) -> Located {
+        let mut earlier = std::mem::take(answers);
         let mut search = Search::new(destination, transports);
         let (mut complete, mut good_until) = (true, None::<Instant>);
         loop {
@@ -75,7 +91,10 @@ impl Dns {
             });
             for (question, answer) in asked.buffer_unordered(self.parallel).collect::<Vec<_>>().await {
                 complete &= answer.is_ok();
-                let (records, until) = answer.unwrap_or_else(|()| (nothing(&question), None));
+                let (records, until) = answer.unwrap_or_else(|()| {
+                    (earlier.remove(&question).unwrap_or_else(|| nothing(&question)), None)
+                });
+                answers.insert(question.clone(), records.clone());
                 good_until = [good_until, until].into_iter().flatten().min();
                 search.answer(question, records);
             }

@@ -41,6 +41,8 @@ pub struct Dispatcher {
     /// it.
     #[serde(deserialize_with = "home::setting")]
     pub upstream_ca: Option<PathBuf>,
+    /// The upstreams that take the place of `upstream` for the phones of some domains.
+    pub upstreams: Vec<UpstreamOfDomains>,
     /// The DNS servers for `upstream`; the default is those of the system.
     pub dns: Vec<SocketAddr>,
     /// Addresses and networks whose P-Asserted-Identity is trusted.
@@ -68,6 +70,17 @@ pub struct PhoneListener {
     pub transport: ListenerProtocol,
     pub bind: SocketAddr,
     pub advertise: Option<Advertised>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpstreamOfDomains {
+    pub domains: Vec<String>,
+    /// As `dispatcher.upstream`.
+    pub uri: String,
+    /// As `dispatcher.upstream_ca`, which is the default.
+    #[serde(default, deserialize_with = "home::setting")]
+    pub ca: Option<PathBuf>,
 }
 
 impl Settings {
@@ -115,8 +128,14 @@ impl Settings {
             phone_tls: problems.take(own.phone_tls(), None),
             peers: problems.take(self.peer_tls(), Vec::new()),
             hep: problems.take(own.hep.clone().map(checked_hep).transpose(), None),
-            upstream: problems
-                .take(own.upstream.as_deref().map(|uri| own.upstream_at(uri)).transpose(), None),
+            upstream: problems.take(
+                own.upstream
+                    .as_deref()
+                    .map(|uri| own.upstream_at(uri, None, "dispatcher.upstream"))
+                    .transpose(),
+                None,
+            ),
+            domain_upstreams: problems.take(own.domain_upstreams(&self.domains), Vec::new()),
             // Tenants name PBXs, so these get no client certificate.
             pbx_tls: tls::ExternalTls::new(
                 "pbx",
@@ -218,17 +237,45 @@ impl Dispatcher {
         Ok(plain.chain(others).collect())
     }
 
+    /// Returns each upstream with its domains. Each domain must be in `served`, and have one upstream.
+    fn domain_upstreams(&self, served: &[String]) -> anyhow::Result<Vec<(Vec<String>, Upstream)>> {
+        let mut upstreams: Vec<(Vec<String>, Upstream)> = Vec::new();
+        for UpstreamOfDomains { domains, uri, ca } in &self.upstreams {
+            let domains: Vec<_> = domains
+                .iter()
+                .map(|domain| domain.trim().trim_end_matches('.').to_ascii_lowercase())
+                .collect();
+            if domains.is_empty() {
+                bail!(
+                    "`dispatcher.upstreams`: {uri:?} has no domains: name them, or set it as `dispatcher.upstream`"
+                );
+            }
+            for domain in &domains {
+                if !served.iter().any(|served| served.eq_ignore_ascii_case(domain)) {
+                    bail!("`dispatcher.upstreams`: the domain {domain:?} is not served: add it to `domains`");
+                }
+                if upstreams.iter().any(|(earlier, _)| earlier.contains(domain)) {
+                    bail!(
+                        "`dispatcher.upstreams`: the domain {domain:?} has two upstreams: keep one, and list its servers in SRV records"
+                    );
+                }
+            }
+            upstreams.push((domains, self.upstream_at(uri, ca.clone(), "dispatcher.upstreams")?));
+        }
+        Ok(upstreams)
+    }
+
     /// Parses a SIP URI, or a host with or without a port. The certificate for phones is also the client certificate.
-    fn upstream_at(&self, uri: &str) -> anyhow::Result<Upstream> {
-        let destination =
-            Destination::parse(uri).with_context(|| format!("`dispatcher.upstream`: {uri:?}"))?;
+    fn upstream_at(&self, uri: &str, ca: Option<PathBuf>, key: &str) -> anyhow::Result<Upstream> {
+        let destination = Destination::parse(uri).with_context(|| format!("`{key}`: {uri:?}"))?;
+        let key = if ca.is_some() { key } else { "dispatcher.upstream_ca" };
         let files = tls::ExternalTlsFiles {
-            ca: self.upstream_ca.clone(),
+            ca: ca.or_else(|| self.upstream_ca.clone()),
             own: self.cert.clone().zip(self.key.clone()),
         };
-        let tls =
-            (files.ca.is_some() || destination.over_tls()).then(|| tls::ExternalTls::new("upstream", files));
-        let tls = tls.transpose().context("`dispatcher.upstream_ca`")?;
+        let tls = (files.ca.is_some() || destination.over_tls())
+            .then(|| tls::ExternalTls::for_pbx("upstream", files));
+        let tls = tls.transpose().with_context(|| format!("`{key}`"))?;
         Ok(Upstream { destination, tls, name_servers: self.dns.clone() })
     }
 }
@@ -248,6 +295,29 @@ fn checked_hep(mut hep: HepSettings) -> anyhow::Result<HepSettings> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_served_domain_has_at_most_one_upstream_of_its_own() {
+        let problem = |lists: &[&[&str]]| {
+            let upstream = |domains: &&[&str]| UpstreamOfDomains {
+                domains: domains.iter().map(ToString::to_string).collect(),
+                uri: "pbx.test".into(),
+                ca: None,
+            };
+            let dispatcher =
+                Dispatcher { upstreams: lists.iter().map(upstream).collect(), ..Dispatcher::default() };
+            dispatcher
+                .domain_upstreams(&["a.test".into(), "b.test".into()])
+                .err()
+                .map(|error| error.to_string())
+                .unwrap_or_default()
+        };
+
+        assert_eq!(problem(&[&["A.test."], &["b.test"]]), "");
+        assert!(problem(&[&["a.test"], &["b.test", "A.test"]]).contains("two upstreams"));
+        assert!(problem(&[&["c.test"]]).contains("add it to `domains`"));
+        assert!(problem(&[&[]]).contains("has no domains"));
+    }
 
     #[test]
     fn a_dispatcher_drains_only_if_an_advertised_address_is_not_of_this_machine() {

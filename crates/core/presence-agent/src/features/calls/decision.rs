@@ -14,10 +14,10 @@ use presence::package;
 use presence::position::Position;
 use presence::status::Status;
 use proto::v1::SubscriptionState;
-use sip::control::{Answer, CallDecision};
-use sip::{Instant, Message};
+use sip::control::{self, Answer, CallDecision, DiversionReason};
+use sip::{Instant, Message, Uri};
 
-use super::rules;
+use super::{onward, rules};
 use crate::agent::pending::AuthorisationPurpose;
 use crate::agent::{LinkId, Output};
 use crate::api::{ApiReply, ApiTicket};
@@ -44,8 +44,17 @@ pub(crate) struct Question {
     pub is_resolved: bool,
     /// The URI or number that a trusted peer asserted.
     pub caller: String,
-    pub is_message: bool,
+    pub topic: Topic,
     pub asker: Asker,
+}
+
+/// What a question is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Topic {
+    Call,
+    Message,
+    /// Where the phones of the user are.
+    Phones,
 }
 
 #[derive(Debug)]
@@ -93,12 +102,21 @@ impl Decisions {
     }
 
     fn proceed(&mut self, cx: &mut Context<'_>, id: QuestionId, question: Question) {
-        let Question { called, caller, is_message, .. } = &question;
-        // The caller may ring through under another address.
-        let rings = |cx| matches!(decide(cx, called, (caller, &[]), None), Decision::Ring { .. });
+        let Question { called, caller, topic, .. } = &question;
+        if let (Topic::Phones, true, Asker::Dispatcher { link, request, to_tag }) =
+            (topic, question.is_resolved, &question.asker)
+        {
+            let bytes = onward::phones(cx, called).response(request, to_tag);
+            return cx.outbox.push(Output::Respond { link: *link, bytes });
+        }
+        // Under another address the caller may ring through, or be the target of a forward.
+        let rings = |cx| {
+            decide(cx, called, (caller, &[]), &[], None)
+                == Decision::Ring { if_busy: None, if_unanswered: None }
+        };
         let for_billing = match user_of(caller, called) {
             _ if !question.is_resolved => AuthorisationRequest::of_address(called),
-            Some(user) if *is_message || !rings(cx) => {
+            Some(user) if *topic == Topic::Message || !rings(cx) => {
                 let (watcher, realm) = (user.as_str(), called.domain());
                 AuthorisationRequest::of_subscription(watcher, package::PRESENCE, called.as_str(), realm)
             }
@@ -112,7 +130,8 @@ impl Decisions {
 impl Question {
     /// `billing`: the answer about the caller as a watcher.
     fn answer(self, cx: &mut Context<'_>, billing: &Authorisation) {
-        let Question { called, caller, is_message, asker, .. } = self;
+        let visited = self.visited();
+        let Question { called, caller, topic, asker, .. } = self;
         let user = user_of(&caller, &called);
         let is_foreign = user.as_ref().is_none_or(|user| !cx.config.serves(user.domain()));
         let user = billing.identity.as_ref().or(user.as_ref()).map_or("", PresentityKey::as_str);
@@ -127,18 +146,51 @@ impl Question {
             .then_some((user, &billing.addresses[..]));
         let aliases: Vec<_> =
             billing.identity.iter().chain(&billing.addresses).map(PresentityKey::uri).collect();
-        let decision = decide(cx, &called, (&caller, &aliases), watcher);
-        let is_blocked = is_message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
+        let (decision, reason) = match decide(cx, &called, (&caller, &aliases), &visited, watcher) {
+            Decision::Ring { if_busy: Some(target), .. } if is_busy(cx, &called) => {
+                (Decision::Forward(target), DiversionReason::Busy)
+            }
+            decision => (decision, DiversionReason::Unconditional),
+        };
+        let is_blocked =
+            topic == Topic::Message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
         cx.outbox.push(match asker {
             Asker::Api(ticket) => Output::Reply { ticket, reply: ApiReply::Decided(decision) },
             Asker::Dispatcher { link, request, to_tag } if is_blocked => {
                 Output::Respond { link, bytes: Answer::Forbidden.response(&request, &to_tag) }
             }
             Asker::Dispatcher { link, request, to_tag } => {
-                Output::Respond { link, bytes: response(&request, &called, decision, &to_tag) }
+                Output::Respond { link, bytes: response(&request, &called, decision, reason, &to_tag) }
             }
         });
     }
+
+    /// Returns the addresses to which the call must not be forwarded. Many PBXs write their own IP address in place of the domain.
+    fn visited(&self) -> Vec<String> {
+        let mut visited = match &self.asker {
+            Asker::Dispatcher { request, .. } => request
+                .extensions(control::VISITED)
+                .map(|uri| String::from_utf8_lossy(uri).into_owned())
+                .collect(),
+            Asker::Api(_) => Vec::new(),
+        };
+        let in_domain = |address: &String| {
+            let user = Uri::parse(address).ok().filter(|uri| uri.socket_addr().is_some())?.user?;
+            Some(format!("sip:{user}@{}", self.called.domain()))
+        };
+        let in_domain: Vec<_> = visited.iter().chain([&self.caller]).filter_map(in_domain).collect();
+        visited.extend(in_domain);
+        visited
+    }
+}
+
+/// Returns whether the user is in a call, and wants no second one to ring.
+fn is_busy(cx: &mut Context<'_>, user: &PresentityKey) -> bool {
+    rules::parsed(user, cx.shard.presentity(user)).is_ok_and(|rules| rules.is_busy_in_call())
+        && matches!(
+            cx.gate.show(Reader::Operator, user.as_str(), package::presence()).status,
+            Status::OnThePhone | Status::InConference
+        )
 }
 
 /// Returns whether the user refuses calls and messages of this caller at present.
@@ -147,7 +199,7 @@ pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: 
     let main = sender.as_ref().map(|sender| cx.shard.main_address(sender.as_str()).unwrap_or(sender));
     let further = main.into_iter().flat_map(|main| cx.shard.further_addresses(main.as_str()));
     let aliases: Vec<_> = main.into_iter().chain(further).map(PresentityKey::uri).collect();
-    matches!(decide(cx, called, (caller, &aliases), None), Decision::Refuse { .. })
+    matches!(decide(cx, called, (caller, &aliases), &[], None), Decision::Refuse { .. })
 }
 
 /// Returns the reason with which the user refuses a message, if the user does and the sender may see that.
@@ -158,7 +210,7 @@ pub(crate) fn visible_refusal(
     addresses: &[PresentityKey],
 ) -> Option<String> {
     let aliases: Vec<_> = addresses.iter().map(PresentityKey::uri).collect();
-    match decide(cx, called, (sender, &aliases), Some((sender, addresses))) {
+    match decide(cx, called, (sender, &aliases), &[], Some((sender, addresses))) {
         Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
         _ => None,
     }
@@ -175,6 +227,7 @@ fn decide(
     cx: &mut Context<'_>,
     called: &PresentityKey,
     (caller, aliases): (&str, &[String]),
+    visited: &[String],
     watcher: Option<(&str, &[PresentityKey])>,
 ) -> Decision {
     let rules = rules::parsed(called, cx.shard.presentity(called)).unwrap_or_else(|_| {
@@ -190,7 +243,7 @@ fn decide(
         _ => watcher.is_some_and(|(watcher, addresses)| cx.gate.shows_activities(watcher, addresses, user)),
     };
     let note = view.as_ref().and_then(|view| view.notes.first()).map(String::as_str);
-    match rules.decide(&Call { caller, aliases, status, now: host_time(cx) }, note) {
+    match rules.decide(&Call { caller, aliases, visited, status, now: host_time(cx) }, note) {
         Decision::Refuse { .. } if !is_visible => Decision::Refuse { reason: UNAVAILABLE.to_owned() },
         decision => decision,
     }
@@ -210,11 +263,17 @@ fn user_of(caller: &str, called: &PresentityKey) -> Option<PresentityKey> {
 }
 
 /// Writes the answer to the OPTIONS of a dispatcher.
-fn response(request: &Message, called: &PresentityKey, decision: Decision, to_tag: &str) -> Bytes {
+fn response(
+    request: &Message,
+    called: &PresentityKey,
+    decision: Decision,
+    reason: DiversionReason,
+    to_tag: &str,
+) -> Bytes {
     let uri = |target: &Target| target.uri(called.domain());
     let decision = match decision {
         Decision::Refuse { reason } => CallDecision::Answer(Answer::Refused { reason }),
-        Decision::Forward(target) => CallDecision::Answer(Answer::Elsewhere { target: uri(&target) }),
+        Decision::Forward(target) => CallDecision::Answer(Answer::Elsewhere { target: uri(&target), reason }),
         Decision::Ring { if_busy, if_unanswered } => CallDecision::Ring {
             if_busy: if_busy.as_ref().map(uri),
             if_unanswered: if_unanswered.map(|(target, seconds)| (uri(&target), seconds.into())),
@@ -301,6 +360,23 @@ mod tests {
 
         assert_eq!(read(&manager), [1, 0, 2]);
         assert_eq!(manager.with_context(|cx| rules::key_sources(cx.shard.presentity(&alice)).count()), 0);
+    }
+
+    #[test]
+    fn the_forward_for_a_busy_phone_applies_during_a_call_only_if_the_user_wants_that() {
+        let (alice, target) = (PresentityKey::restored("alice@lab.test"), "201".parse::<Target>().unwrap());
+        let decide = |status, is_wanted| {
+            let rules =
+                format!(r#"{{"busy_in_call": {is_wanted}, "forward": {{"default": {{"busy": "201"}}}}}}"#);
+            manager(status, &rules).decide(&alice, "100")
+        };
+        let rings = Decision::Ring { if_busy: Some(target.clone()), if_unanswered: None };
+
+        assert_eq!(decide(Status::OnThePhone, true), Decision::Forward(target));
+        assert_eq!(
+            [decide(Status::OnThePhone, false), decide(Status::Available, true)],
+            [rings.clone(), rings]
+        );
     }
 
     #[test]

@@ -85,14 +85,18 @@ impl DialRequest {
     }
 }
 
+/// Returns whether the Request-URI begins with the feature code.
+pub(crate) fn is_to_code(request: &Message, code: &str) -> bool {
+    let dialled = Uri::parse(request.request_uri()).ok().and_then(|uri| uri.user).map(sip::unescape);
+    !code.is_empty() && dialled.is_some_and(|dialled| dialled.starts_with(code))
+}
+
 /// Returns the feature code of a request that is addressed to the code or, for a MESSAGE, to its sender. A MESSAGE
 /// to another user is never a feature code.
 fn feature_code(request: &Message, is_to_sender: bool, code: &str) -> Result<FeatureCode, Refusal> {
     let uri = Uri::parse(request.request_uri()).map_err(|_| Refusal::UnknownPresentity)?;
     let dialled = uri.user.map(sip::unescape).unwrap_or_default();
-    let is_to_code = !code.is_empty() && dialled.starts_with(code);
-
-    if !is_to_code && !is_to_sender {
+    if !is_to_code(request, code) && !is_to_sender {
         return Err(Refusal::UnknownPresentity);
     }
     let read = FeatureCode::parse(code, &dialled, &text(request)?).ok_or(Refusal::UnknownPresentity)?;

@@ -5,6 +5,7 @@ pub(crate) mod dial;
 mod dialogs;
 pub mod feature_code;
 pub(crate) mod feature_keys;
+pub(crate) mod onward;
 pub(crate) mod quiet_hours;
 pub(crate) mod rules;
 mod sdp;

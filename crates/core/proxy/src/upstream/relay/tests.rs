@@ -1,9 +1,10 @@
-use std::net::SocketAddr;
-
-use sip::{Limits, ResponseWriter, Transport};
+use sip::{FlowToken, Limits, ResponseWriter, Transport};
 
 use super::*;
+use crate::incoming::Caller;
 use crate::local_addresses::ListenerProtocol;
+use crate::upstream::branch;
+use crate::upstream::servers::Target;
 
 const OWN_ROUTE: &str = "Route: <sip:192.0.2.1:5061;transport=tls;lr>, <sip:203.0.113.1;lr>\r\n";
 const INVITE: &str = "INVITE sip:bob@lab.test SIP/2.0\r\n\
@@ -32,7 +33,8 @@ fn the_upstream_gets_a_public_via_and_no_unverified_identity() {
 #[test]
 fn a_dialog_records_the_flow_for_the_upstream_and_the_listener_for_the_phone() {
     let token = phone_token().seal(relay(Path::Never).flow_key());
-    let ours = format!("<sip:{token}@192.0.2.1:5060;transport=tcp;lr>");
+    let ours =
+        format!("<sip:{token}@192.0.2.1:5060;transport=tcp;lr{}>", relay(Path::Never).hops.own_parameter());
     let listener = "<sip:192.0.2.1:5061;transport=tls;lr>";
 
     assert_eq!(values(&relayed(INVITE), Name::RecordRoute), [ours.as_str(), listener]);
@@ -90,35 +92,55 @@ fn a_path_is_added_as_configured() {
 }
 
 #[test]
+fn with_a_path_the_first_supported_header_has_its_option_tag() {
+    for (lines, expected) in [
+        ("", "path"),
+        ("Supported: replaces, outbound\r\nk: gruu, Path\r\n", "replaces, outbound, gruu, path"),
+        ("Supported:\r\n", "path"),
+    ] {
+        let register = INVITE.replace("INVITE", "REGISTER").replace("Supported: Path\r\n", lines);
+
+        assert_eq!(relayed_with(Path::default(), &register).text(Name::Supported), Some(expected));
+    }
+}
+
+#[test]
 fn a_request_that_already_went_to_the_upstream_is_answered_482() {
     let (relay, local) = (relay(Path::Never), local());
     let once = relayed(INVITE);
 
-    assert_eq!(relay.check(&parse(INVITE.into()), &local), Ok(()));
-    assert_eq!(relay.check(&once, &local).map_err(|refusal| refusal.status()), Err(482));
+    assert_eq!(relay.check(&parse(INVITE.into()), false, &local), Ok(()));
+    assert_eq!(relay.check(&once, false, &local).map_err(|refusal| refusal.status()), Err(482));
     let turned_round = to_phone("Max-Breadth: 60");
-    assert_eq!(relay.check(&turned_round, &local), Ok(()), "a phone that forwards its calls");
+    assert_eq!(relay.check(&turned_round, false, &local), Ok(()), "a phone that forwards its calls");
 }
 
 #[test]
 fn a_sips_request_is_not_forwarded_without_tls() {
     let secure = parse(INVITE.replace("INVITE sip:", "INVITE sips:").into());
 
-    let refusal = relay(Path::Never).check(&secure, &local()).unwrap_err();
+    let refusal = relay(Path::Never).check(&secure, false, &local()).unwrap_err();
 
     assert_eq!(refusal.status(), 480);
     let ours =
         parse(INVITE.replace("<sip:192.0.2.1:5061;transport=tls;lr>", "<sips:192.0.2.1:5061;lr>").into());
-    assert_eq!(relay(Path::Never).check(&ours, &local()), Ok(()), "only the hop to this proxy had TLS");
+    assert_eq!(
+        relay(Path::Never).check(&ours, false, &local()),
+        Ok(()),
+        "only the hop to this proxy had TLS"
+    );
     assert_eq!(parse(refusal.response(&secure).unwrap()).status(), Some(480));
 }
 
 #[test]
 fn without_hops_left_no_request_is_forwarded() {
     let spent = parse(INVITE.replace("Max-Forwards: 70", "Max-Forwards: 0").into());
-    let delivery = relay(Path::Never).to_phone(&spent, &phone(), &phone_token(), &local(), &forwarder());
+    let delivery = for_phone(spent.clone());
 
-    assert_eq!(relay(Path::Never).check(&spent, &local()).map_err(|refusal| refusal.status()), Err(483));
+    assert_eq!(
+        relay(Path::Never).check(&spent, false, &local()).map_err(|refusal| refusal.status()),
+        Err(483)
+    );
     assert_eq!(delivery.map_err(|refusal| refusal.status()), Err(483));
 }
 
@@ -176,16 +198,6 @@ fn the_path_of_a_phone_that_registers_a_flow_has_ob() {
     assert!(!path("path", flow).contains(";ob"));
 }
 
-#[test]
-fn a_token_for_a_listener_of_another_dispatcher_is_answered_430() {
-    let elsewhere = FlowToken { listener: "192.0.2.99:5060".parse().unwrap(), ..phone_token() };
-
-    let refusal =
-        relay(Path::Never).to_phone(&parse(INVITE.into()), &phone(), &elsewhere, &local(), &forwarder());
-
-    assert_eq!(refusal.map_err(|refusal| refusal.status()), Err(430));
-}
-
 fn relayed(text: &str) -> Message {
     relayed_with(Path::Never, text)
 }
@@ -194,27 +206,38 @@ fn relayed_with(path: Path, text: &str) -> Message {
     let relayed = Relayed { request: parse(text.to_owned().into()), from: phone() };
     let target = Target { transport: Transport::Tcp, address: "203.0.113.1:5060".parse().unwrap() };
     let key = branch::key(&relayed.request, &relayed.from);
-    let edited = relay(path).to_upstream(&relayed, key, 0, &target, &local(), &forwarder());
+    let edited =
+        relay(path).to_upstream(&relayed, key, NextHop { target, attempt: 0 }, "", &local(), &forwarder());
     parse(edited.unwrap().1)
 }
 
 fn to_phone(route: &str) -> Message {
     let text = INVITE.replace("Route: <sip:192.0.2.1:5061;transport=tls;lr>, <sip:203.0.113.1;lr>", route);
-    let upstream = Flow {
+    parse(for_phone(parse(text.into())).unwrap())
+}
+
+fn for_phone(message: Message) -> Result<Bytes, Refusal> {
+    let from = Flow {
         transport: Transport::Tcp,
         listener: 0,
         remote: "203.0.113.1:5060".parse().unwrap(),
         connection: 9,
     };
-    let relay = relay(Path::Never);
-    let delivery =
-        relay.to_phone(&parse(text.into()), &upstream, &phone_token(), &local(), &forwarder()).unwrap();
-    assert_eq!(delivery.to, phone());
-    parse(delivery.bytes)
+    let to = PhoneFlow { token: phone_token(), dispatcher: None };
+    let request = Request {
+        key: Key(1),
+        message,
+        from,
+        caller: Caller::Upstream(0),
+        user: None,
+        phone: Some(to),
+        history: Default::default(),
+    };
+    relay(Path::Never).to_phone(&request, &to, Some(""), &local(), &forwarder())
 }
 
-fn relay(path: Path) -> Relay {
-    Relay::new(&Secret::new("test"), path, false)
+fn relay(upstream_path: Path) -> Relay {
+    Relay::new(&Secret::new("test"), &Settings { upstream_path, ..Settings::default() }, local().inner())
 }
 
 fn forwarder() -> Forwarder {

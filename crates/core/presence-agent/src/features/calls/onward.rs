@@ -1,0 +1,104 @@
+//! Requests that a dispatcher sends onward after this manager has authenticated and authorised them; see [`Offer`].
+//!
+//! A call without an upstream goes to the phone that registered last. A user may call those whom it may watch. The dispatcher then asks
+//! for the call rules as it does for a call of the upstream. A SUBSCRIBE for a name that nothing here knows goes to the upstream.
+
+use placement::PresentityKey;
+use presence::package;
+use proto::v1::SubscriptionState;
+use sip::control::{Location, Offer, Onward};
+use sip::{Message, Name};
+
+use crate::auth::Authorisation;
+use crate::config::Config;
+use crate::context::Context;
+use crate::requests::common::{presentity, route_flow};
+use crate::requests::responses::Refusal;
+use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
+use crate::shard::{Presentity, Shard};
+
+/// A call to a registered phone.
+#[derive(Debug)]
+pub(crate) struct CallRequest {
+    /// The called user.
+    pub presentity: PresentityKey,
+}
+
+impl CallRequest {
+    pub fn parse(request: &Message, shard: &Shard, config: &Config) -> Result<CallRequest, Refusal> {
+        let presentity = presentity(request.request_uri(), config)?;
+        match Offer::of(request) {
+            _ if config.open => {
+                Err(Refusal::NoCalls("calls between phones need accounts; this server has none"))
+            }
+            Some(Offer::Phone) => Ok(CallRequest { presentity }),
+            Some(Offer::PhoneIfStrict) if shard.is_strict() => Ok(CallRequest { presentity }),
+            _ => Err(Refusal::NoCalls(
+                "calls are off; set dispatcher.direct_calls = true, or name a PBX in dispatcher.upstream",
+            )),
+        }
+    }
+
+    /// Checks that the account may call the user. To a caller who sees nothing of the user, the user is offline.
+    pub fn admit(&self, cx: &mut Context<'_>, account: &str, billing: &Authorisation) -> Result<(), Refusal> {
+        let (called, denied) =
+            (self.presentity.as_str(), |status| Err(Refusal::Denied { status, reason: String::new() }));
+        // A tenant that lets another one watch its users does not let it call them, unless that is mutual.
+        let (own, other) = (&billing.tenant, &billing.presentity_tenant);
+        let is_mutual = cx.gate.may_reach(called, account.rsplit_once('@').map_or("", |(_, domain)| domain))
+            && (own.is_empty()
+                || other.is_empty()
+                || cx.config.tenants.may_watch_named(own, other)
+                    && cx.config.tenants.may_watch_named(other, own));
+        match cx.gate.admit(account, called, package::presence(), billing).filter(|_| is_mutual) {
+            None | Some(SubscriptionState::Rejected) => denied(403),
+            _ if billing.unknown_presentity => Err(Refusal::UnknownPresentity),
+            Some(SubscriptionState::Active)
+                if cx.gate.shows_anything(account, &billing.addresses, called) =>
+            {
+                Ok(())
+            }
+            Some(_) => denied(480),
+        }
+    }
+
+    /// Returns the phone that registered last, except the one that calls.
+    pub fn onward(&self, cx: &Context<'_>, request: &Message) -> Onward {
+        let caller = request.text(Name::RecordRoute).and_then(route_flow);
+        let mut onward = phones(cx, &self.presentity);
+        let is_own_user = request.from().ok().and_then(|from| PresentityKey::of(from.uri)).as_ref()
+            == Some(&self.presentity);
+        onward.phones.retain(|phone| !is_own_user || route_flow(&phone.route) != caller);
+        onward.phones.truncate(1);
+        onward
+    }
+}
+
+/// Returns the phones of a user that a dispatcher can reach.
+pub(crate) fn phones(cx: &Context<'_>, user: &PresentityKey) -> Onward {
+    let bindings = cx.shard.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
+    let reachable = bindings.filter(|binding| cx.now.log < binding.expires_at && !binding.route.is_empty());
+    let mut phones: Vec<_> = reachable
+        .map(|binding| Location { contact: binding.contact.clone(), route: binding.route.to_string() })
+        .collect();
+    // Each REGISTER moves its binding to the end.
+    phones.reverse();
+    Onward { user: user.to_string(), phones }
+}
+
+/// Returns whether a subscription is for a lamp that only the upstream can know, such as a parking slot.
+pub(crate) fn is_for_upstream(
+    request: &Message,
+    subscribe: &SubscribeRequest,
+    billing: &Authorisation,
+    shard: &Shard,
+) -> bool {
+    billing.unknown_presentity
+        && Offer::of(request) == Some(Offer::Upstream)
+        && [package::PRESENCE, package::DIALOG].contains(&subscribe.package.name)
+        && subscribe.kind != SubscribeKind::InDialog
+        && !subscribe.is_list()
+        // A copy of a request that was served here.
+        && shard.subscription_of(&subscribe.local_tag).is_none()
+        && !shard.presentity(&subscribe.presentity).is_some_and(Presentity::has_state)
+}

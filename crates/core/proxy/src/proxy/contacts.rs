@@ -1,0 +1,227 @@
+//! Requests of the upstream that name a phone only by its Contact, because the upstream ignores Path.
+//!
+//! The token in the Contact names the user, and a manager names the flows of that user's phones. A Contact has no token if an older
+//! release registered it, or if the upstream drops parameters. The user is then taken from To or from the user part of the Contact.
+
+use std::time::Duration;
+
+use placement::PresentityKey;
+use sip::control::{Location, Onward};
+use sip::{Edit, FlowToken, Instant, Message, Method, Name, Uri, uri};
+
+use super::{Proxy, full};
+use crate::branch::Key;
+use crate::forward::route_uri;
+use crate::hop::PhoneFlow;
+use crate::incoming::{Caller, Request};
+use crate::local_addresses::Flow;
+use crate::locator::{Located, Locator, Lookup, Wanted};
+use crate::network::{Network, Queue};
+use crate::refusal::Refusal;
+use crate::upstream::routing_policy::{Route, Side};
+use crate::upstream::{branch, contact, relay};
+
+/// Managers may not know a younger registration yet.
+const FRESH: Duration = Duration::from_secs(3);
+
+impl Proxy {
+    /// Returns the Contact that a request from the upstream's side is for, if it may be for one. `route` is where it goes otherwise.
+    pub(super) fn wanted(&self, request: &Message, from: &Flow, route: Route) -> Option<Wanted> {
+        if let Some((user, contact)) = contact::restored(request.request_uri()) {
+            return Some(Wanted { contact, user: Some(user), has_token: true, is_rewritten: false });
+        }
+        let may_be_for_phone =
+            route == Route::Upstream || matches!(request.method(), Method::Options | Method::Notify);
+        let target =
+            Uri::parse(request.request_uri()).ok().filter(|target| !self.local.serves(target.host))?;
+        // A phone on the upstream's machine must not call past the upstream.
+        if !may_be_for_phone || !self.upstreams.is_server(from.remote) {
+            return None;
+        }
+        let (name, is_own) =
+            (target.user?, |domain: &str| self.local.serves(domain) && self.speaks_for(from, domain));
+        let called = request
+            .to()
+            .ok()
+            .and_then(|to| PresentityKey::of(to.uri))
+            .filter(|called| is_own(called.domain()));
+        let named = || {
+            PresentityKey::of(&format!(
+                "sip:{name}@{}",
+                self.local.domains().iter().find(|domain| is_own(domain))?
+            ))
+        };
+        Some(Wanted {
+            contact: request.request_uri().to_owned(),
+            user: called.or_else(named),
+            has_token: false,
+            is_rewritten: self.local.is_local(&target),
+        })
+    }
+
+    /// Finds the phone of a Contact, and sends the request to it.
+    pub(super) fn look_up(
+        &mut self,
+        request: &Message,
+        from: &Flow,
+        wanted: Wanted,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        if wanted.user.as_ref().is_some_and(|user| !self.speaks_for(from, user.domain())) {
+            return self.refuse(request, from, Refusal::OtherUpstream, network);
+        }
+        let key = branch::key(request, from);
+        if self.locator.join(key, request) {
+            return;
+        }
+        let (fallback, registered_at) = self.known_phone(request, from, &wanted, now).unzip();
+        let is_fresh = registered_at.is_some_and(|at| now < at + FRESH)
+            && fallback.as_ref().map(|known| &known.user) == wanted.user.as_ref();
+        let user = wanted.user.clone().filter(|user| !is_fresh && self.local.serves(user.domain()));
+        let lookup = Lookup { key, messages: vec![request.clone()], from: *from, wanted, fallback };
+        full(network, Queue::Observed, self.locator.is_full().into());
+        let Some(user) = user.filter(|_| !self.locator.is_full()) else {
+            return self.located(lookup, None, now, network);
+        };
+        let question = Locator::question_key(key);
+        self.locator.wait(lookup, now);
+        let bytes = self.origin(question).phones_question(&user.uri(), request.call_id());
+        if !self.send_own_request(question, bytes, now, network)
+            && let Some(lookup) = self.locator.take(question)
+        {
+            self.located(lookup, None, now, network);
+        }
+    }
+
+    /// Continues with the answer of a manager, or without one.
+    pub(super) fn located(
+        &mut self,
+        lookup: Lookup,
+        answer: Option<Onward>,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let Lookup { key, messages, from, wanted, fallback } = lookup;
+        let phone =
+            answer.and_then(|answer| answer.phones.into_iter().find(|phone| wanted.matches(&phone.contact)));
+        let named = phone.zip(wanted.user).map(|(phone, user)| Located {
+            caller: self.upstream_caller(&from, Some(&user)),
+            user,
+            phone: Some(phone),
+        });
+        let located = named.or(fallback);
+        if located.is_some() {
+            self.upstreams
+                .at(from.remote)
+                .into_iter()
+                .for_each(|upstream| self.upstreams[upstream].used_contact());
+        }
+        for message in &messages {
+            match &located {
+                Some(located) => self.send_to_located(key, message, &from, located, now, network),
+                None if wanted.has_token => self.refuse_for_phone(message, &from, Refusal::NoPhone, network),
+                None => {
+                    match self.policy.route(message, Side::Upstream, &self.local, self.relay.flow_key()) {
+                        Route::Managers => self.for_managers(message, &from, now, network),
+                        _ => self.refuse_for_phone(message, &from, Refusal::SentBack, network),
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn locator_timeout(&mut self, now: Instant, network: &mut dyn Network) {
+        while let Some(lookup) = self.locator.take_overdue(now) {
+            self.pending.answered(Locator::question_key(lookup.key), now);
+            self.located(lookup, None, now, network);
+        }
+    }
+
+    /// Sends a request to a phone as a registrar would that uses its Path.
+    pub(super) fn send_to_located(
+        &mut self,
+        key: Key,
+        message: &Message,
+        from: &Flow,
+        located: &Located,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        if message.method() == Method::Invite && self.locator.call(key, now).is_none() {
+            self.locator.remember_call(key, located.clone(), now);
+        }
+        let mut edit =
+            Edit::new(message).strip(Name::Route).insert(Name::Route, relay::route_of_user(&located.user));
+        let mut phone = None;
+        if let Some(Location { contact, route }) = &located.phone {
+            let (first, further) = route.split_once(',').unwrap_or((route, ""));
+            edit = edit.request_uri(&uri::in_request(contact));
+            if !further.is_empty() {
+                edit = edit.insert(Name::Route, further.trim());
+            }
+            // A manager has verified the token, perhaps with a secret that was replaced since.
+            phone = route_uri(first.as_bytes()).and_then(|uri| {
+                let dispatcher = uri.socket_addr().filter(|address| *address != self.local.inner());
+                Some(PhoneFlow { token: FlowToken::read(uri.user?)?, dispatcher })
+            });
+        }
+        let Some(message) = self.parse(edit.finish()) else {
+            return self.refuse(message, from, Refusal::TooLarge, network);
+        };
+        let (caller, user) = (located.caller, Some(located.user.clone()));
+        self.receive_for_phone(
+            Request { key, message, from: *from, caller, user, phone, history: Default::default() },
+            now,
+            network,
+        );
+    }
+
+    /// Returns the phone that registered this Contact through this dispatcher, and when it did.
+    fn known_phone(
+        &self,
+        request: &Message,
+        from: &Flow,
+        wanted: &Wanted,
+        now: Instant,
+    ) -> Option<(Located, Instant)> {
+        let of = |user: &PresentityKey| {
+            let phone = self.registrations.phones(user, now).find(|phone| wanted.matches(&phone.contact))?;
+            let location = Location {
+                contact: phone.contact.clone(),
+                route: self.forwarder.route_to(&phone.flow, &self.local),
+            };
+            let caller = self.upstream_caller(from, Some(user));
+            Some((Located { user: user.clone(), phone: Some(location), caller }, phone.registered_at))
+        };
+        if let Some(found) = wanted.user.as_ref().map(of).filter(|found| found.is_some() || wanted.has_token)
+        {
+            return found;
+        }
+        // Phones of several customers may have the same Contact, each in its own network.
+        let called = request
+            .to()
+            .ok()
+            .and_then(|to| PresentityKey::of(to.uri))
+            .filter(|called| self.local.serves(called.domain()));
+        let may_be_called = |user: &&PresentityKey| {
+            self.speaks_for(from, user.domain())
+                && called.as_ref().is_none_or(|called| called.domain() == user.domain())
+        };
+        let mut found = self.registrations.owners(&wanted.contact).filter(may_be_called).filter_map(of);
+        found.next().filter(|_| found.next().is_none())
+    }
+
+    /// Returns whether the upstream or trusted peer at this flow may send requests to the phones of a domain.
+    pub(super) fn speaks_for(&self, from: &Flow, domain: &str) -> bool {
+        let senders = self.upstreams.at(from.remote);
+        senders.is_empty()
+            || self.upstreams.of_domain(domain).is_some_and(|upstream| senders.contains(&upstream))
+    }
+
+    /// Returns the upstream that gets the phone's requests in a dialog that begins with a request from this flow.
+    pub(super) fn upstream_caller(&self, from: &Flow, user: Option<&PresentityKey>) -> Caller {
+        let of_user = user.and_then(|user| self.upstreams.of_domain(user.domain()));
+        Caller::Upstream(of_user.or_else(|| self.upstreams.at(from.remote).first().copied()).unwrap_or(0))
+    }
+}

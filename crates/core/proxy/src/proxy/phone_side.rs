@@ -1,0 +1,210 @@
+//! Requests of the upstream or of another phone on their last hop to a phone, and their responses.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use sip::{FlowToken, Instant, Message, Method, Transport};
+
+use super::Proxy;
+use crate::branch::Key;
+use crate::deliver::{self, Delivery};
+use crate::forward;
+use crate::hop::PhoneFlow;
+use crate::incoming::{Caller, Request};
+use crate::local_addresses::Flow;
+use crate::network::{DropReason, Network, Note};
+use crate::observer::is_of_call;
+use crate::refusal::Refusal;
+use crate::upstream::branch::{self, RelayBranch, Towards};
+
+impl Proxy {
+    /// Handles an envelope that the network could not send to another dispatcher.
+    pub fn handle_unsent_hop(&mut self, envelope: Bytes, now: Instant, network: &mut dyn Network) {
+        if let Some(envelope) = self.parse(envelope) {
+            self.handle_hop(&envelope, now, network);
+        }
+    }
+
+    pub(super) fn handle_hop(&mut self, envelope: &Message, now: Instant, network: &mut dyn Network) {
+        let opened =
+            self.relay.hops.open(envelope).and_then(|(token, bytes)| Some((token, self.parse(bytes)?)));
+        let Some((token, message)) = opened else { return network.note(Note::Dropped(DropReason::NotOurs)) };
+        let flow = self.local.observed_flow(&token);
+        if !message.is_request() {
+            return self.relayed_response(&message, &flow, now, network);
+        }
+        if self.deliver_here(&message, &token, message.bytes().clone(), now, network).is_err() {
+            self.fail_delivery(&message, &flow, now, network);
+        }
+    }
+
+    /// Answers a request that this proxy has written for a phone, as if the phone had, so that the response finds its way.
+    pub(super) fn fail_delivery(
+        &mut self,
+        request: &Message,
+        phone: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let is_relayed = request.branch().and_then(RelayBranch::direction).is_some();
+        if !(is_relayed && request.method() == Method::Options)
+            && let Some(response) = Refusal::FlowFailed.response(request).and_then(|bytes| self.parse(bytes))
+        {
+            self.phone_response(&response, phone, now, network);
+        }
+    }
+
+    /// Forwards a request of a call whose phone is known: from its INVITE, or from its Route. Returns whether it was one.
+    pub(super) fn continues_call(
+        &mut self,
+        request: &Message,
+        from: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> bool {
+        if matches!(request.method(), Method::Invite | Method::Cancel | Method::Ack) {
+            let key = branch::key(request, from);
+            if let Some(located) = self.locator.call(key, now).cloned() {
+                self.send_to_located(key, request, from, &located, now, network);
+                return true;
+            }
+        }
+        let Some(phone) = self.relay.other_phone(request) else { return false };
+        let (key, message) = (branch::key(request, from), request.clone());
+        let request = Request {
+            key,
+            message,
+            from: *from,
+            caller: Caller::Phone,
+            user: None,
+            phone: Some(phone),
+            history: Default::default(),
+        };
+        self.send_to_phone(&request, now, network);
+        true
+    }
+
+    /// Sends a request to its phone, or refuses it.
+    pub(super) fn send_to_phone(&mut self, request: &Request, now: Instant, network: &mut dyn Network) {
+        if let Err(refusal) = self.try_phone(request, now, network) {
+            self.refuse_for_phone(&request.message, &request.from, refusal, network);
+        }
+    }
+
+    pub(super) fn try_phone(
+        &mut self,
+        request: &Request,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> Result<(), Refusal> {
+        let Request { key, message, from, caller, .. } = request;
+        let phone = request.phone.as_ref().ok_or(Refusal::NoPhone)?;
+        let upstream = match caller {
+            Caller::Upstream(upstream) => Some(self.upstreams.parameter(*upstream)),
+            Caller::Phone => None,
+        };
+        let bytes = self.relay.to_phone(request, phone, upstream.as_deref(), &self.local, &self.forwarder)?;
+        let sent = match self.other_dispatcher(phone) {
+            Some(to) => network
+                .send_to_dispatcher(to, self.relay.hops.wrap(&phone.token, &bytes))
+                .map_err(|_| Refusal::FlowFailed),
+            None => self.deliver_here(message, &phone.token, bytes, now, network),
+        };
+        // If the phone is gone, so is its call.
+        if sent.is_ok() || matches!(message.method(), Method::Bye | Method::Cancel) {
+            let to = self.local.observed_flow(&phone.token);
+            self.observe(now, network, |observer| {
+                observer.request(*key, message, &to, false, now);
+                if *caller == Caller::Phone {
+                    observer.request(sender_key(*key), message, from, true, now);
+                }
+            });
+        }
+        // A phone must not get a 430 (RFC 5626 section 11.5).
+        sent.map_err(|refusal| {
+            if (refusal, *caller) == (Refusal::FlowFailed, Caller::Phone) {
+                Refusal::NoPhone
+            } else {
+                refusal
+            }
+        })
+    }
+
+    /// Refuses a request for a phone. OPTIONS for a phone that is gone get no response: Asterisk takes any for a sign of life.
+    pub(super) fn refuse_for_phone(
+        &self,
+        request: &Message,
+        from: &Flow,
+        refusal: Refusal,
+        network: &mut dyn Network,
+    ) {
+        match (request.method(), refusal) {
+            (Method::Options, Refusal::FlowFailed | Refusal::NoPhone | Refusal::SentBack) => {
+                network.note(Note::Dropped(DropReason::FlowGone))
+            }
+            _ => self.refuse(request, from, refusal, network),
+        }
+    }
+
+    /// Returns the response of a phone to the upstream or to the other phone.
+    pub(super) fn response_of_phone(
+        &mut self,
+        response: &Message,
+        branch: &RelayBranch,
+        from: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let is_direct = branch.towards == Towards::OtherPhone;
+        if !self.answers_instead(branch.key, response, now, network) {
+            let status = Some(480).filter(|_| is_direct && matches!(response.status(), Some(430 | 503)));
+            network.respond(&branch.back, forward::without_via_as(response, status));
+            if is_direct {
+                self.observe_sender(branch.key, response, &branch.back, now, network);
+            }
+        }
+        if is_of_call(response) {
+            self.observe(now, network, |observer| observer.response(branch.key, response, from, true, now));
+        }
+    }
+
+    /// Observes a response at the phone that has sent its request to another phone.
+    pub(super) fn observe_sender(
+        &mut self,
+        key: Key,
+        response: &Message,
+        phone: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        if is_of_call(response) {
+            self.observe(now, network, |observer| {
+                observer.response(sender_key(key), response, phone, false, now)
+            });
+        }
+    }
+
+    /// Returns the dispatcher that must send to a phone, unless this one can: all with the same listener can send a datagram.
+    fn other_dispatcher(&self, phone: &PhoneFlow) -> Option<SocketAddr> {
+        let is_shared =
+            phone.token.transport == Transport::Udp && self.local.listener(phone.token.listener).is_some();
+        phone.dispatcher.filter(|_| !is_shared)
+    }
+
+    fn deliver_here(
+        &self,
+        request: &Message,
+        token: &FlowToken,
+        bytes: Bytes,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> Result<(), Refusal> {
+        let to = deliver::flow_of(token, &self.local)?;
+        self.deliver(request, Delivery { to, bytes }, now, network)
+    }
+}
+
+/// Returns the key under which a transaction between two phones is observed at its sender. The receiver has the key itself.
+fn sender_key(key: Key) -> Key {
+    Key(key.0 ^ 1)
+}

@@ -1,0 +1,282 @@
+//! How requests reach phones: from upstreams, from other phones, and through other dispatchers.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
+use proxy::managers::{ManagerId, Pong};
+
+use proxy::upstream::servers::{Server, ServerList, Service, Target};
+use proxy::{DomainUpstream, Network, Note, Proxy, Settings, Unsent};
+use sip::control::{Location, Offer, Onward};
+use sip::{Instant, Limits, Message, Method, Name, ResponseWriter, Secret, Transport};
+
+const PBX: &str = "203.0.113.1:5060";
+const OTHER_PBX: &str = "203.0.113.2:5060";
+const CONTACT: &str = "sip:alice@192.168.1.7:5060";
+const NOW: Instant = Instant(1_000);
+
+#[test]
+fn the_upstream_keeps_one_contact_of_a_phone_whatever_its_flow() {
+    let mut lab = Lab::with_upstream(1);
+
+    let (first, answer) = lab.register(udp("198.51.100.7:40000"));
+    let (second, _) = lab.register(udp("198.51.100.7:40001"));
+
+    assert!(contact(&first).contains(";vedette="), "{first:?}");
+    assert_eq!(contact(&first), contact(&second));
+    assert_eq!(contact(&answer), CONTACT);
+    assert!(first.text(Name::Supported).is_some_and(|tags| tags.contains("path")));
+}
+
+#[test]
+fn a_request_for_a_contact_reaches_the_last_flow_with_or_without_the_token() {
+    let mut lab = Lab::with_upstream(1);
+    lab.register(udp("198.51.100.7:40000"));
+    let (register, _) = lab.register(udp("198.51.100.7:40001"));
+
+    for target in [contact(&register), CONTACT] {
+        lab.receive(&request("OPTIONS", target, "pbx@lab.test", ""), udp(PBX));
+
+        let (flow, options) = lab.sent.to_phones.pop().expect(target);
+        assert_eq!((flow.remote.port(), options.request_uri()), (40001, CONTACT));
+    }
+}
+
+#[test]
+fn a_phone_cannot_use_the_contact_of_another_one() {
+    let mut lab = Lab::with_upstream(1);
+    let (register, _) = lab.register(udp("198.51.100.7:40000"));
+
+    lab.receive(&request("OPTIONS", contact(&register), "bob@lab.test", ""), udp("198.51.100.8:5060"));
+
+    assert!(lab.sent.to_phones.is_empty());
+}
+
+#[test]
+fn a_connection_at_another_dispatcher_is_reached_in_one_hop() {
+    let (mut own, mut other) = (Lab::with_upstream(1), Lab::with_upstream(2));
+    let connection = Flow { transport: Transport::Tcp, connection: 7, ..udp("198.51.100.7:40000") };
+    let (register, _) = own.register(connection);
+    let route = format!("Route: {}\r\n", register.text(Name::Path).unwrap());
+
+    other.receive(&request("OPTIONS", CONTACT, "pbx@lab.test", &route), udp(PBX));
+    let (to, envelope) = other.sent.to_dispatchers.pop().unwrap();
+    own.proxy.handle_manager_request(&envelope, inner(2).ip(), NOW, &mut own.sent).unwrap();
+    let (flow, options) = own.sent.to_phones.pop().unwrap();
+    own.receive(&parse(ResponseWriter::new(&options, 200).to_tag("b").finish()), connection);
+
+    assert_eq!((to, flow), (inner(1), connection));
+    assert!(other.sent.to_phones.is_empty());
+    assert_eq!(own.sent.responses.pop().map(|(flow, _)| flow), Some(udp(PBX)));
+}
+
+#[test]
+fn an_upstream_gets_and_reaches_only_the_phones_of_its_domains() {
+    let domain_upstreams = vec![DomainUpstream { domains: vec!["other.test".into()], has_tls: false }];
+    let mut lab = Lab::new(1, Settings { has_upstream: true, domain_upstreams, ..Settings::default() });
+    lab.proxy.set_servers_of(0, servers(PBX));
+    lab.proxy.set_servers_of(1, servers(OTHER_PBX));
+    let (register, _) = lab.register(udp("198.51.100.7:40000"));
+    let route = format!("Route: {}\r\n", register.text(Name::Path).unwrap());
+
+    lab.receive(&request("INVITE", "sip:100@other.test", "bob@other.test", ""), udp("198.51.100.8:5060"));
+    lab.receive(&request("MESSAGE", CONTACT, "pbx@other.test", &route), udp(OTHER_PBX));
+    lab.receive(&request("MESSAGE", contact(&register), "pbx@other.test", ""), udp(OTHER_PBX));
+
+    assert_eq!(lab.sent.to_servers.pop().unwrap().0, udp(OTHER_PBX).remote);
+    assert!(lab.sent.to_phones.is_empty());
+    assert_eq!(lab.statuses().iter().filter(|status| **status == 403).count(), 2);
+}
+
+#[test]
+fn a_subscription_that_the_managers_pass_on_meets_a_stale_challenge() {
+    let mut lab = Lab::with_upstream(1);
+    let headers = "Event: dialog\r\nAuthorization: Digest username=\"alice\", realm=\"lab.test\", nonce=\"n\", \
+                   uri=\"sip:701@lab.test\", response=\"0\"\r\n";
+
+    lab.receive(
+        &request("SUBSCRIBE", "sip:701@lab.test", "alice@lab.test", headers),
+        udp("198.51.100.7:40000"),
+    );
+    let asked = lab.sent.to_managers.pop().unwrap();
+    assert!(lab.sent.to_servers.is_empty() && Offer::of(&asked) == Some(Offer::Upstream));
+    lab.answer_as_manager(Onward { user: "701@lab.test".into(), phones: vec![] }.response(&asked, "m"));
+    let (_, passed) = lab.sent.to_servers.pop().unwrap();
+    let challenge = "Digest realm=\"lab.test\", nonce=\"pbx\"";
+    let challenge = ResponseWriter::new(&passed, 401).to_tag("b").header("WWW-Authenticate", challenge);
+    lab.receive(&parse(challenge.finish()), udp(PBX));
+
+    assert_eq!(passed.header(Name::Authorization), None);
+    let (_, response) = lab.sent.responses.pop().unwrap();
+    assert!(response.text(Name::WwwAuthenticate).unwrap().ends_with("stale=true"), "{response:?}");
+}
+
+#[test]
+fn a_call_without_an_upstream_goes_only_where_a_manager_sends_it() {
+    let mut lab = Lab::new(1, Settings { call_rules: false, ..Settings::default() });
+    let (callee, caller) = (udp("198.51.100.7:40000"), udp("198.51.100.8:5060"));
+    lab.receive(&request("REGISTER", "sip:lab.test", "alice@lab.test", ""), callee);
+    let register = lab.sent.to_managers.pop().unwrap();
+    let route = register.text(Name::Path).or(register.text(Name::RecordRoute)).unwrap().to_owned();
+
+    lab.receive(&request("INVITE", "sip:alice@lab.test", "bob@lab.test", ""), caller);
+    let asked = lab.sent.to_managers.pop().unwrap();
+    assert!(lab.sent.to_phones.is_empty());
+    let phones = vec![Location { contact: CONTACT.into(), route }];
+    lab.answer_as_manager(Onward { user: "alice@lab.test".into(), phones }.response(&asked, "m"));
+    lab.receive(&request("CANCEL", "sip:alice@lab.test", "bob@lab.test", ""), caller);
+
+    let received: Vec<_> = lab.sent.to_phones.iter().map(|(flow, it)| (*flow, it.method())).collect();
+    assert_eq!(received, [(callee, Method::Invite), (callee, Method::Cancel)]);
+    assert_eq!(lab.sent.to_phones[0].1.branch(), lab.sent.to_phones[1].1.branch());
+}
+
+#[test]
+fn a_registration_without_a_way_for_calls_is_reported() {
+    let mut lab = Lab::with_upstream(1);
+
+    lab.register(udp("198.51.100.7:40000"));
+    lab.proxy.handle_timeout(Instant(600_000), &mut lab.sent);
+
+    assert_eq!(lab.sent.bypassing, 1);
+}
+
+struct Lab {
+    proxy: Proxy,
+    sent: Sent,
+}
+
+impl Lab {
+    /// All dispatchers have the same public address.
+    fn new(number: u8, settings: Settings) -> Lab {
+        let listeners = [("192.0.2.1:5060".parse().unwrap(), ListenerProtocol::UdpAndTcp)];
+        let local = LocalAddresses::new(inner(number), &listeners, &["lab.test".into(), "other.test".into()]);
+        let (mut proxy, mut sent) =
+            (Proxy::new(settings, Arc::new(local), &Secret::new("lab"), 0), Sent::default());
+        proxy.set_managers([("manager-0", ManagerId(1))]);
+        proxy.manager_connected(ManagerId(1));
+        proxy.manager_answered(ManagerId(1), Pong::Serves, NOW, &mut sent);
+        proxy.set_level(3);
+        Lab { proxy, sent }
+    }
+
+    fn with_upstream(number: u8) -> Lab {
+        let mut lab = Lab::new(number, Settings { has_upstream: true, ..Settings::default() });
+        lab.proxy.set_servers(servers(PBX));
+        lab
+    }
+
+    fn receive(&mut self, message: &Message, from: Flow) {
+        self.proxy.handle_phone_message(message, &from, NOW, &mut self.sent);
+    }
+
+    fn answer_as_manager(&mut self, response: Bytes) {
+        self.proxy.handle_manager_response(&parse(response), Some(ManagerId(1)), NOW, &mut self.sent);
+    }
+
+    /// Registers alice at an upstream that ignores Path. Returns what the upstream and the phone get.
+    fn register(&mut self, from: Flow) -> (Message, Message) {
+        self.receive(&request("REGISTER", "sip:lab.test", "alice@lab.test", ""), from);
+        let (_, register) = self.sent.to_servers.pop().unwrap();
+        let binding = format!("<{}>;expires=3600", contact(&register));
+        let accepted = ResponseWriter::new(&register, 200).to_tag("b").header("Contact", binding).finish();
+        self.receive(&parse(accepted), udp(PBX));
+        (register, self.sent.responses.pop().unwrap().1)
+    }
+
+    fn statuses(&self) -> Vec<u16> {
+        self.sent.responses.iter().filter_map(|(_, response)| response.status()).collect()
+    }
+}
+
+#[derive(Default)]
+struct Sent {
+    to_managers: Vec<Message>,
+    to_servers: Vec<(SocketAddr, Message)>,
+    to_dispatchers: Vec<(SocketAddr, Message)>,
+    to_phones: Vec<(Flow, Message)>,
+    responses: Vec<(Flow, Message)>,
+    bypassing: u64,
+}
+
+impl Network for Sent {
+    fn request_phone(&mut self, to: &Flow, request: Bytes) -> Result<(), Unsent> {
+        self.to_phones.push((*to, parse(request)));
+        Ok(())
+    }
+
+    fn request_phone_over_tcp(&mut self, _: SocketAddr, _: Bytes) -> Result<(), Unsent> {
+        Err(Unsent::Gone)
+    }
+
+    fn respond(&mut self, to: &Flow, response: Bytes) {
+        self.responses.push((*to, parse(response)));
+    }
+
+    fn request_manager(&mut self, _: ManagerId, request: Bytes) -> Result<(), Unsent> {
+        self.to_managers.push(parse(request));
+        Ok(())
+    }
+
+    fn respond_to_manager(&mut self, _: SocketAddr, _: Bytes) {}
+
+    fn request_server(&mut self, _: usize, to: Target, request: Bytes) -> Result<(), Unsent> {
+        self.to_servers.push((to.address, parse(request)));
+        Ok(())
+    }
+
+    fn request_remote(&mut self, _: usize, _: &sip::remote::RemoteServer, _: Bytes) -> Result<(), Unsent> {
+        Err(Unsent::Gone)
+    }
+
+    fn send_to_dispatcher(&mut self, to: SocketAddr, envelope: Bytes) -> Result<(), Unsent> {
+        self.to_dispatchers.push((to, parse(envelope)));
+        Ok(())
+    }
+
+    fn check_port(&mut self, _: SocketAddr, _: &[u8]) -> Option<bool> {
+        None
+    }
+
+    fn keep_open(&mut self, _: &Flow) {}
+
+    fn note(&mut self, note: Note<'_>) {
+        if let Note::CallsBypass { registrations, .. } = note {
+            self.bypassing += registrations;
+        }
+    }
+}
+
+/// Returns a request whose transaction is named by its target, so that a CANCEL matches its INVITE.
+fn request(method: &str, target: &str, from: &str, headers: &str) -> Message {
+    let to = if method == "REGISTER" { format!("sip:{from}") } else { target.to_owned() };
+    let id = placement::hash(target.as_bytes());
+    parse(format!(
+        "{method} {target} SIP/2.0\r\nVia: SIP/2.0/UDP 192.168.1.7:5060;branch=z9hG4bK{id};rport\r\n{headers}\
+         Max-Forwards: 70\r\nFrom: <sip:{from}>;tag=a\r\nTo: <{to}>\r\nCall-ID: {id}\r\nCSeq: 1 {method}\r\n\
+         Contact: <{CONTACT}>\r\nContent-Length: 0\r\n\r\n"
+    ))
+}
+
+fn contact(message: &Message) -> &str {
+    message.contact().unwrap().unwrap().uri
+}
+
+fn servers(address: &str) -> ServerList {
+    let servers = vec![Server::only(vec![address.parse().unwrap()])];
+    ServerList::new(vec![Service { transport: Transport::Udp, servers }])
+}
+
+fn inner(number: u8) -> SocketAddr {
+    ([10, 0, 0, number], 7060).into()
+}
+
+fn udp(remote: &str) -> Flow {
+    Flow { transport: Transport::Udp, listener: 0, remote: remote.parse().unwrap(), connection: 0 }
+}
+
+fn parse(bytes: impl AsRef<[u8]>) -> Message {
+    Message::parse(Bytes::copy_from_slice(bytes.as_ref()), &Limits::default()).unwrap()
+}

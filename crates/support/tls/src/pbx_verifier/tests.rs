@@ -1,0 +1,93 @@
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SanType, SigningKey};
+
+use super::*;
+
+#[test]
+fn a_certificate_in_the_file_is_trusted_whatever_it_names_until_it_expires() {
+    let (own, _) = self_signed("freepbx", 2_100);
+    let (old, _) = self_signed("freepbx", 2_001);
+
+    assert_eq!(cause(&own, &own, "192.0.2.1"), "");
+    assert_eq!(cause(&old, &old, "192.0.2.1"), "expired");
+    assert_eq!(cause(&own, &self_signed("freepbx", 2_100).0, "freepbx"), "issuer");
+}
+
+#[test]
+fn a_certificate_of_version_1_needs_the_signature_of_the_ca_and_the_name() {
+    let ((ca, key), (_, other_key)) = (self_signed("CA", 2_100), self_signed("CA", 2_100));
+
+    assert_eq!(cause(&ca, &version_1(&ca, &key, "pbx.test"), "PBX.test"), "");
+    assert_eq!(cause(&ca, &version_1(&ca, &key, "192.0.2.1"), "192.0.2.1"), "");
+    assert_eq!(cause(&ca, &version_1(&ca, &key, "pbx.test"), "other.test"), "name");
+    assert_eq!(cause(&ca, &version_1(&ca, &other_key, "pbx.test"), "pbx.test"), "issuer");
+}
+
+#[test]
+fn the_common_name_counts_only_without_other_names_and_a_wildcard_never() {
+    let (ca, key) = self_signed("CA", 2_100);
+    let issuer = rcgen::Issuer::new(parameters("CA"), key);
+    let with = |names: Vec<SanType>| {
+        let mut parameters = parameters("pbx.test");
+        parameters.subject_alt_names = names;
+        cause(&ca, parameters.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap().der(), "pbx.test")
+    };
+
+    assert_eq!(with(vec![]), "");
+    assert_eq!(with(vec![SanType::URI("sip:pbx.test".try_into().unwrap())]), "");
+    assert_eq!(with(vec![SanType::URI("sip:alice@pbx.test".try_into().unwrap())]), "name");
+    assert_eq!(with(vec![SanType::DnsName("*.test".try_into().unwrap())]), "name");
+}
+
+#[test]
+fn a_certificate_that_is_cut_anywhere_is_refused() {
+    let (own, _) = self_signed("pbx.test", 2_100);
+
+    assert!((0..own.len()).all(|length| Parts::of(&own[..length]).is_none()));
+}
+
+/// Returns the cause for which `shown` is refused if the file has `named`; empty if it is trusted.
+fn cause(named: &CertificateDer<'static>, shown: &CertificateDer<'_>, host: &str) -> &'static str {
+    let mut roots = RootCertStore::empty();
+    roots.add(named.clone()).unwrap();
+    let verifier = PbxVerifier::new(Arc::new(roots), vec![named.clone()]);
+    let verified = verifier.verify_server_cert(shown, &[], &host.try_into().unwrap(), &[], UnixTime::now());
+    verified.err().map_or("", |error| Reason::of_tls(&error).cause)
+}
+
+fn parameters(name: &str) -> CertificateParams {
+    let mut parameters = CertificateParams::default();
+    parameters.distinguished_name.push(DnType::CommonName, name);
+    parameters
+}
+
+fn self_signed(name: &str, until: i32) -> (CertificateDer<'static>, KeyPair) {
+    let (mut parameters, key) = (parameters(name), KeyPair::generate().unwrap());
+    parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    parameters.not_after = rcgen::date_time_ymd(until, 1, 1);
+    (parameters.self_signed(&key).unwrap().der().clone(), key)
+}
+
+/// Writes a certificate without version and extensions, as `openssl x509 -req` does.
+fn version_1(ca: &[u8], key: &KeyPair, name: &str) -> CertificateDer<'static> {
+    let tagged = |tag: u8, value: &[u8]| match u16::try_from(value.len()).unwrap().to_be_bytes() {
+        [0, length @ ..=0x7f] => [&[tag, length], value].concat(),
+        [0, length] => [&[tag, 0x81, length], value].concat(),
+        [high, low] => [&[tag, 0x82, high, low], value].concat(),
+    };
+    let (model, _) = self_signed(name, 2_100);
+    let (ca, model) = (Parts::of(ca).unwrap(), Parts::of(&model).unwrap());
+    let algorithm = tagged(SEQUENCE, ca.signature_algorithm);
+    let validity =
+        tagged(SEQUENCE, &[tagged(0x17, b"200101000000Z"), tagged(0x18, b"21000101000000Z")].concat());
+    let fields = [
+        tagged(INTEGER, &[1]),
+        algorithm.clone(),
+        tagged(SEQUENCE, ca.subject),
+        validity,
+        tagged(SEQUENCE, model.subject),
+        model.key_info.to_vec(),
+    ];
+    let signed = tagged(SEQUENCE, &fields.concat());
+    let signature = tagged(BIT_STRING, &[vec![0], key.sign(&signed).unwrap()].concat());
+    tagged(SEQUENCE, &[signed, algorithm, signature].concat()).into()
+}
