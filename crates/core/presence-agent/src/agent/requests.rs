@@ -399,7 +399,12 @@ impl Agent {
             let domain = account.rsplit_once('@').map_or("", |(_, domain)| domain);
             PresentityKey::of_uri_in(&recorded, domain).is_some_and(|key| key.as_str() == account)
         };
-        if recorded != account && is_same() { recorded } else { account }
+        // Billing is not asked about a request that ends its dialog, so `account` may be a further address of the watcher.
+        let is_further = || {
+            subscribe.expires == 0
+                && self.shard.main_address(account).is_some_and(|main| main.as_str() == recorded)
+        };
+        if recorded != account && (is_same() || is_further()) { recorded } else { account }
     }
 
     /// Refuses a request before its sender is authenticated.
