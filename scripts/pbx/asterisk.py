@@ -1,0 +1,128 @@
+"""Asterisk as a customer runs it, with the contexts and hints of FreePBX, and with the snippets of a recipe added to its files."""
+
+import os
+from pathlib import Path
+
+from lab import DOMAIN, EXTENSIONS, PBX, Failed, Process, password, program, require, run, snippet
+from softphones import Softphone
+
+MODULES = [
+    *("res_pjproject", "res_sorcery_config", "res_sorcery_memory", "res_sorcery_astdb", "res_timing_timerfd", "res_rtp_asterisk"),
+    *("res_pjsip", "chan_pjsip", "res_parking", "res_adsi", "res_smdi", "res_curl", "pbx_config", "bridge_simple", "bridge_holding"),
+    *("res_manager_devicestate", "res_manager_presencestate", "codec_ulaw", "codec_gsm", "format_gsm", "format_pcm"),
+    *(f"res_pjsip_{name}" for name in ("session", "sdp_rtp", "registrar", "path", "nat", "caller_id", "diversion", "refer", "pubsub")),
+    *(f"res_pjsip_{name}" for name in ("authenticator_digest", "outbound_authenticator_digest", "endpoint_identifier_user")),
+    *(f"res_pjsip_{name}" for name in ("outbound_publish", "exten_state", "mwi")),
+    *(f"res_pjsip_{name}_body_generator" for name in ("dialog_info", "pidf", "mwi")),
+    *(f"app_{name}" for name in ("dial", "stack", "exec", "voicemail", "directed_pickup")),
+    *(f"func_{name}" for name in ("callerid", "devstate", "presencestate", "logic", "curl", "json", "uri", "strings", "cut")),
+]
+
+DIALPLAN = """
+[from-internal]
+include => ext-local
+include => parkedcalls
+exten => _*1XX,1,VoiceMail(${EXTEN:1}@default,s)
+exten => _**1XX,1,PickupChan(PJSIP/${EXTEN:2},p)
+exten => *280,hint,Custom:DAYNIGHT0
+[ext-local]
+exten => _1XX,1,NoOp()
+%s
+ same => n,Dial(PJSIP/${EXTEN},60)
+ same => n,Hangup()
+"""
+
+EXTENSION = """
+[{user}]
+type = auth
+username = {user}
+password = {password}
+[{user}]
+type = aor
+max_contacts = 1
+remove_existing = yes
+mailboxes = {user}@default
+{aor}
+[{user}]
+type = endpoint
+context = from-internal
+auth = {user}
+aors = {user}
+callerid = Phone {user} <{user}>
+allow = !all,ulaw
+direct_media = no
+{endpoint}
+"""
+
+
+class Asterisk:
+    """`is_freepbx`: the extensions have what FreePBX writes for them, and no Path."""
+
+    def __init__(self, way: str, is_freepbx: bool, manager_conf: str = "[general]\n") -> None:
+        root, folder = Path(os.environ.get("ASTERISK_ROOT", "/")), Path("asterisk").resolve()
+        folder.mkdir()
+        modules = next(path for pattern in ("usr/lib*/asterisk/modules", "usr/lib/*/asterisk/modules") for path in root.glob(pattern))
+        data = next(path for name in ("usr/share/asterisk", "var/lib/asterisk") if (path := root / name).joinpath("documentation").exists())
+        own = "".join(f"ast{name}dir = {folder}\n" for name in ("etc", "varlib", "db", "key", "spool", "run", "log"))
+        files = {
+            "asterisk": f"[directories]\n{own}astmoddir = {modules}\nastdatadir = {data}\n[options]\nverbose = 3\n",
+            "modules": "[modules]\nautoload = no\n" + "".join(f"load = {module}.so\n" for module in MODULES),
+            "logger": "[logfiles]\nconsole = notice,warning,error,verbose\n",
+            "features": "[general]\n",
+            "res_parking": "[default]\nparkext = 700\nparkpos = 701-703\ncontext = parkedcalls\nparkinghints = yes\n",
+            "voicemail": "[general]\nformat = gsm\n[default]\n" + "".join(f"{user} = 0000,Phone {user}\n" for user in EXTENSIONS),
+            "manager": manager_conf,
+            "pjsip": "".join(f"[{name}]\ntype = transport\nprotocol = {name}\nbind = {PBX}:5060\n" for name in ("udp", "tcp")),
+            "extensions": DIALPLAN % ("" if way == "front" else snippet("asterisk-gosub")),
+        }
+        aor = "qualify_frequency = 60" if is_freepbx else snippet("asterisk-front") if way == "front" else ""
+        endpoint = "rewrite_contact = yes\nrtp_symmetric = yes\nforce_rport = yes\ntrust_id_inbound = yes" if is_freepbx else ""
+        for user in EXTENSIONS:
+            files["pjsip"] += EXTENSION.format(user=user, password=password(user), aor=aor, endpoint=endpoint)
+            files["extensions"] += f"exten => {user},hint,PJSIP/{user}&Custom:DND{user},CustomPresence:{user}\n"
+        if way != "front":
+            files["pjsip"] += snippet(f"asterisk-{way}")
+            files["extensions"] += snippet("asterisk-decision")
+        for name, text in files.items():
+            (folder / f"{name}.conf").write_text(text)
+
+        self.command = [*asterisk_command(), "-C", f"{folder}/asterisk.conf"]
+        self.process = Process("asterisk", "pbx", [*self.command, "-f", "-n"])
+        self.await_start()
+        # As FreePBX writes "off". With NOT_INUSE a phone that is not registered would count as idle.
+        for user in EXTENSIONS:
+            self.cli(f"devstate change Custom:DND{user} UNAVAILABLE")
+
+    def await_start(self) -> None:
+        def has_booted() -> bool:
+            try:
+                return "fully booted" in self.cli("core waitfullybooted")
+            except Failed:
+                return False
+
+        self.process.await_start(has_booted)
+
+    def cli(self, line: str) -> str:
+        return run(*self.command, "-rx", line)
+
+    def park(self, phone: Softphone) -> None:
+        phone.dial("700")
+
+    def unpark(self, phone: Softphone) -> None:
+        phone.dial("701")
+
+    def leave_message(self, phone: Softphone, user: str) -> None:
+        phone.dial(f"*{user}")
+        recordings = Path(f"asterisk/voicemail/default/{user}/tmp")
+        require(f"{user}@{DOMAIN} has a recording", lambda: any(file.stat().st_size for file in recordings.glob("*.gsm")), phone, 30)
+        phone.hang_up()
+
+
+def asterisk_command() -> list[str]:
+    """Returns the command that starts Asterisk, or nothing if it is missing. Unpacked packages run with their own C library."""
+    if "ASTERISK_ROOT" not in os.environ:
+        return [found] if (found := program("asterisk")) else []
+    root = Path(os.environ["ASTERISK_ROOT"])
+    for loader in root.glob("usr/lib/*/ld-linux*.so.?"):
+        return ["env", "OPENSSL_CONF=/dev/null", str(loader), "--library-path", str(loader.parent), f"{root}/usr/sbin/asterisk"]
+    return []

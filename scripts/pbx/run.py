@@ -1,0 +1,173 @@
+#!/usr/bin/env python3
+"""Runs the recipes of docs/pbx.md, docs/federation.md and docs/tutorial.md against real PBXs and softphones."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+sys.dont_write_bytecode = True
+sys.path.insert(1, os.path.join(os.path.dirname(__file__), ".."))
+
+# ruff: noqa: E402
+import asterisk
+import federation
+import lab
+import links
+import office
+import tutorial
+
+USAGE = """Usage: run.py [SCENARIO[:STEP,...]]...
+
+Runs the given scenarios, or all, and prints a line for each check. The snippets are read from the manual. Each scenario has a closed
+network of its own with the manual's addresses; that needs Linux with user namespaces, iproute2 and util-linux, but no root.
+
+{scenarios}
+
+The steps of the first nine: {steps}.
+
+From the environment:
+  BIN=FILE              the vedette binary [built by cargo build --release]; `speed` needs an optimised one and an idle machine
+  ASTERISK, KAMAILIO, BARESIP, LINPHONEC=FILE
+                        the programs [from PATH]. In Debian 12: baresip-core linphone-cli openssl kamailio
+                        kamailio-{{presence,sqlite,tls,utils,json}}-modules
+  ASTERISK_ROOT=FOLDER  in place of ASTERISK: the folder of unpack-asterisk.sh, for systems without an Asterisk package
+  KEEP=1                keep the folder with configurations and logs also after success
+  TRACE=1               capture the network into that folder; needs dumpcap
+
+Exit status: 0 all checks passed, 1 a check failed, 2 wrong usage or a program is missing. Then no scenario runs.
+"""
+
+
+class Scenario(NamedTuple):
+    summary: str
+    needs: tuple[str, ...]
+    # Takes the chosen steps, and returns whether all have passed.
+    play: Callable[[list[str]], bool]
+    steps: tuple[str, ...] = ()
+
+
+def play_office(product: str, way: str, steps: list[str]) -> bool:
+    people = office.Office(product, way)
+    has_passed = True
+    for done, name in enumerate(steps, 1):
+        has_passed &= attempt(partial(office.STEPS[name], people), f"the step {name} ends here")
+        if not attempt(people.reset, f"after the step {name}; not run: {', '.join(steps[done:]) or 'nothing'}"):
+            return False
+    return has_passed
+
+
+def attempt(action: Callable[[], None], consequence: str) -> bool:
+    try:
+        action()
+    except lab.Failed as failure:
+        lab.report("FAILED", f"{failure} ({consequence})")
+        return False
+    return True
+
+
+def single(summary: str, action: Callable[[], None], *needs: str) -> Scenario:
+    return Scenario(summary, needs, lambda _: attempt(action, "the scenario ends here"))
+
+
+PRODUCTS = {"freepbx": "Asterisk as FreePBX sets it up", "asterisk": "plain Asterisk", "kamailio": "Kamailio"}
+WAYS = {"front": "Vedette in front of {}", "beside": "Vedette beside {}", "publishes": "{} publishes to Vedette"}
+SCENARIOS = {
+    f"{product}-{way}": Scenario(
+        summary.format(name),
+        ("kamailio" if product == "kamailio" else "asterisk", "baresip", "linphonec"),
+        partial(play_office, product, way),
+        tuple(office.STEPS),
+    )
+    for way, summary in WAYS.items()
+    for product, name in PRODUCTS.items()
+} | {
+    "ami-reads": single("AMI alone: extensions, do not disturb, mailboxes, parking", links.ami_reads, "asterisk", "baresip"),
+    "ami-writes": single("AMI's way back: the PBX's own lamps, call and pick up", links.ami_writes, "asterisk", "baresip"),
+    "speed": single("the time from the PBX to 100 lamps; what 1,000 watchers cost the PBX", links.speed, "asterisk"),
+    "hep": single("Kamailio's sipcapture reads the copies of a dispatcher", links.hep, "kamailio"),
+    "federation": single("two clusters watch each other over mutual TLS", federation.two_clusters, "openssl"),
+    "federation-kamailio": single("the same with Kamailio's presence server", federation.with_kamailio, "openssl", "kamailio"),
+    "tutorial": single("docs/tutorial.md, typed into four terminals", tutorial.follow, "baresip"),
+}
+
+
+def main(arguments: list[str]) -> int:
+    if arguments[:1] == ["--inside"]:
+        return play(arguments[1])
+    if {"-h", "--help"} & set(arguments):
+        lines = [f"  {name:21} {scenario.summary} [{', '.join(scenario.needs)}]" for name, scenario in SCENARIOS.items()]
+        print(USAGE.format(scenarios="\n".join(lines), steps=", ".join(office.STEPS)), end="")
+        return 0
+    chosen = arguments or list(SCENARIOS)
+    if problem := find_problem(chosen):
+        print(f"run.py: {problem}; see --help", file=sys.stderr)
+        return 2
+
+    folder, environment = Path(tempfile.mkdtemp(prefix="vedette-pbx-")), prepare_environment()
+    failed = []
+    for argument in chosen:
+        own = folder / argument.partition(":")[0]
+        own.mkdir()
+        # The kernel ends all processes of a PID namespace with its first one.
+        namespaces = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
+        if subprocess.run([*namespaces, sys.executable, lab.HERE / "run.py", "--inside", argument], cwd=own, env=environment).returncode:
+            failed.append(argument)
+    print(f"{len(chosen) - len(failed)} of {len(chosen)} scenarios passed" + "".join(f"; {name} failed" for name in failed))
+    if failed or os.environ.get("KEEP"):
+        print(f"Configurations and logs are in {folder}")
+    else:
+        shutil.rmtree(folder)
+    return 1 if failed else 0
+
+
+def find_problem(chosen: list[str]) -> str | None:
+    needs, names = {"unshare", "nsenter", "ip", "ss"}, set()
+    for argument in chosen:
+        name, steps = parse(argument)
+        if name not in SCENARIOS or not set(steps) <= set(SCENARIOS[name].steps):
+            return f"{argument} is no scenario, or names a step that it does not have"
+        if name in names:
+            return f"{name} is given twice: write its steps as {name}:STEP,STEP"
+        names.add(name)
+        needs |= set(SCENARIOS[name].needs)
+    missing = [name for name in sorted(needs) if not (asterisk.asterisk_command() if name == "asterisk" else lab.program(name))]
+    if "BIN" in os.environ and not shutil.which(os.path.abspath(os.environ["BIN"])):
+        missing.append(f"BIN={os.environ['BIN']}")
+    return f"not found: {', '.join(missing)}" if missing else None
+
+
+def prepare_environment() -> dict[str, str]:
+    """Returns the environment of the scenarios, with absolute paths and without settings of Vedette or HTTP proxies."""
+    if "BIN" not in os.environ:
+        subprocess.run(["cargo", "build", "--release", "--locked"], cwd=lab.ROOT, check=True)
+        os.environ["BIN"] = str(lab.ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "release/vedette")
+    paths = {name: os.path.abspath(os.environ[name]) for name in ("BIN", "ASTERISK_ROOT") if name in os.environ}
+    paths |= {name.upper(): path for name in ("asterisk", "kamailio", "baresip", "linphonec") if (path := lab.program(name))}
+    unwanted = [name for name in os.environ if name.startswith("VEDETTE_") and name != "VEDETTE_LOG" or name.lower().endswith("_proxy")]
+    return {name: value for name, value in os.environ.items() if name not in unwanted} | paths
+
+
+def play(argument: str) -> int:
+    name, steps = parse(argument)
+    try:
+        lab.create_network()
+        return 0 if SCENARIOS[name].play(steps or list(SCENARIOS[name].steps)) else 1
+    except lab.Failed as failure:
+        lab.report("FAILED", f"{failure} (no step has run)")
+        return 1
+
+
+def parse(argument: str) -> tuple[str, list[str]]:
+    name, _, steps = argument.partition(":")
+    return name, steps.split(",") if steps else []
+
+
+if __name__ == "__main__":
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    sys.exit(main(sys.argv[1:]))
