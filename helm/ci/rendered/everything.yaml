@@ -254,6 +254,10 @@
 +        image: registry.example.com/vedette:1
 +        imagePullPolicy: Always
 
++        - mountPath: /etc/vedette-pbx
++          name: pbx
++          readOnly: true
+
 +      imagePullSecrets:
 +      - name: registry
 +      priorityClassName: high
@@ -264,6 +268,11 @@
 
 -              name: vedette-secret
 +              name: vedette-secrets
+
++      - name: pbx
++        secret:
++          defaultMode: 288
++          secretName: vedette-pbx
 
 -      spec: {"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"5Gi"}}}
 +      spec: {"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"20Gi"}},"storageClassName":"fast"}
@@ -411,6 +420,13 @@
 +          annotations:
 +            summary: "{{ $labels.pod }} has reached a limit ({{ $labels.limit }}) and refused requests"
 +            runbook_url: https://runbooks.example.com/vedette#vedettelimitreached
++        - alert: VedettePbxDown
++          expr: sum by (namespace, pbx, link) (vedette_pbx_down) > 0
++          for: 1m
++          labels: {severity: warning}
++          annotations:
++            summary: The PBX of {{ $labels.pbx }} is not reached ({{ $labels.link }}); its lamps are dark
++            runbook_url: https://runbooks.example.com/vedette#vedettepbxdown
 +        - alert: VedetteTwoVersions
 +          expr: count by (namespace) (count by (namespace, version, commit) (vedette_build_info)) > 1
 +          for: 1h

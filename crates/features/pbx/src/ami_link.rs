@@ -301,7 +301,7 @@ async fn connect(
     tls: Option<Arc<tls::ExternalTls>>,
 ) -> Result<Box<dyn Socket>, Failure> {
     let found = resolver.resolve(&ami.server, pbx.guard.as_ref()).await;
-    let mut problem = found.problem.unwrap_or_default();
+    let mut problem = found.problem;
     for server in found.servers.iter().take(MAX_ADDRESSES) {
         let opened = timeout(SOCKET_TIME, async {
             let socket = TcpStream::connect(server.address).await?;
@@ -318,8 +318,10 @@ async fn connect(
         });
         match opened.await.map_err(std::io::Error::from).flatten() {
             Ok(socket) => return Ok(socket),
-            Err(error) => problem = format!("cannot connect to {}: {error}", server.address),
+            Err(error) => {
+                problem = problem.or(Some(format!("cannot connect to {}: {error}", server.address)))
+            }
         }
     }
-    Err(Failure::Unreachable(problem))
+    Err(Failure::Unreachable(problem.unwrap_or_default()))
 }

@@ -114,7 +114,8 @@ impl Pbxs for ApiLink {
         let owner =
             self.resolve(codec::presentity(&user, &api.domains).map_err(Status::invalid_argument)?).await?;
         if owner.is_denied {
-            return Err(Status::permission_denied("billing refuses this account"));
+            let error = format!("billing refuses {}, or has no such account", owner.main.uri());
+            return Err(refused(Code::PermissionDenied, error, "only the users of accounts start calls"));
         }
         let (group, domain) = (api.demux.group_of(&owner.main), owner.main.domain().to_owned());
         let names = names_in(&domain, &[&[owner.main], &*owner.addresses].concat());

@@ -235,7 +235,7 @@ impl Office {
     }
 
     fn store_pbx(&self) {
-        let calls = json!({ "context": "phones", "allowed": ["202"] });
+        let calls = json!({ "context": "phones", "allowed": ["202"], "pickup": "**" });
         let ami = json!({ "server": Asterisk::start().address, "user": "ami", "password": "marker-ami-password", "calls": calls });
         let server = self.pbx.local_addr().expect("a bound socket has an address");
         let pbx = json!({ "server": server, "host": "marker-pbx-host.test", "user": "199", "password": "marker-pbx-password", "ami": ami });

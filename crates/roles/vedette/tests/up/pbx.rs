@@ -107,7 +107,8 @@ fn start(folder: &TempDir, networks: &str) -> Server {
          [http]\ntoken = \"{OPERATOR}\"\n\
          tokens = [{{ token = \"{TENANT}\", tenant = \"acme\" }}, {{ token = \"{ALICE}\", user = \"sip:alice@vedette.test\" }}]\n"
     );
-    let account = "[[account]]\nuri = \"sip:alice@vedette.test\"\npassword = \"pw\"\naddresses = [\"sip:201@vedette.test\"]\n";
+    let account = "[[account]]\nuri = \"sip:alice@vedette.test\"\npassword = \"pw\"\naddresses = [\"sip:201@vedette.test\"]\n\
+        [[account]]\nuri = \"sip:202@vedette.test\"\npassword = \"pw\"\n";
     std::fs::write(path("vedette.toml"), settings)
         .and(std::fs::write(path("accounts.toml"), account))
         .unwrap();
