@@ -5,31 +5,29 @@
 //! the job removes when the PBX is lost or the state is no longer wanted. A name that is no account, such as a parking slot, is a
 //! user with one address.
 
+mod visit;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
 use placement::PresentityKey;
 use presence::package::{self, Package};
 use presence::position::Position;
-use proto::v1;
-use proto::v1::command::Kind;
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Transport};
 
-use super::{Job, JobOutput, Next};
-use crate::agent::pending::AuthorisationPurpose;
+use super::JobOutput;
 use crate::agent::{LinkId, Output};
-use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
+use crate::auth::{Authorisation, Decision, Invalidated};
 use crate::bound::Bound;
 use crate::config::Config;
 use crate::context::Context;
-use crate::features::{addresses, new_repeat_key};
-use crate::shard::{Capability, Presentity, SubscriptionId};
-use crate::subscriber::{self, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
+use crate::features::addresses;
+use crate::shard::SubscriptionId;
+use crate::subscriber::{self, Remote, RemoteEvent, RemoteHealth, Subscriber};
 
 /// The PBX of a domain.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -91,73 +89,11 @@ type Watch = (PresentityKey, PresentityKey, &'static str);
 
 const BY_SIP: &str = "vedette-pbx:";
 const BY_AMI: &str = "vedette-ami:";
-/// A subscription outlasts its last watcher by up to this time, so that a phone that subscribes anew finds the state.
-const LINGER: Duration = Duration::from_secs(30);
 /// How long the sources of the previous leader stay without a subscription or report that explains them.
 const INHERITED: Duration = Duration::from_secs(20);
-/// The intervals at which billing is asked for the owner of an address, after an answer and without one.
+/// The interval at which billing is asked for the owner of an address.
 const ASK_EVERY: Duration = Duration::from_secs(600);
-const ASK_AGAIN: Duration = Duration::from_secs(3);
 const SHOW_EVERY: Duration = Duration::from_millis(500);
-
-impl Job for PbxSources {
-    fn found(&mut self, key: &PresentityKey, presentity: &Presentity, _: &Context<'_>) -> bool {
-        !presentity.watchers.is_empty() && self.pbxs.contains_key(key.domain())
-            || presentity.sources.keys().any(|name| is_own(name))
-    }
-
-    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, _: &Context<'_>) -> bool {
-        let Some(known) = self.names.get_mut(key) else { return false };
-        if document == Some(Fact::AddressOf) {
-            known.ask_at = Instant(0);
-        }
-        true
-    }
-
-    fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
-        let now = cx.now.monotonic;
-        let pbx =
-            self.pbxs.get(key.domain()).filter(|_| cx.shard.level().has(Capability::PbxSources)).cloned();
-        let mut known = self.names.remove(key).unwrap_or_default();
-        known.count_watchers(key, cx);
-        known
-            .aliases
-            .retain(|alias| self.names.get(alias).is_some_and(|alias| alias.main.as_ref() == Some(key)));
-        let is_listed = self
-            .pbxs
-            .get(key.domain())
-            .is_some_and(|pbx| known.all_addresses(key).any(|one| pbx.listed.contains(one)));
-        let is_needed = self.pbxs.contains_key(key.domain())
-            && (is_listed
-                || known.is_in_list
-                || known.watched != Watched::default()
-                || !known.reported.is_empty()
-                || !known.aliases.is_empty());
-        if is_needed && known.ask_at <= now {
-            known.ask_at = now + ASK_AGAIN;
-            cx.outbox
-                .authorise(AuthorisationPurpose::PbxName(key.clone()), AuthorisationRequest::of_address(key));
-        }
-        let pbx = pbx.filter(|_| cx.config.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
-        self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
-        let correction = self.correction(key, &known, pbx.is_some(), cx);
-
-        let has_sources =
-            cx.shard.presentity(key).is_some_and(|state| state.sources.keys().any(|name| is_own(name)));
-        let next = if is_needed { known.ask_at.min(known.count_watchers_at) - now } else { ASK_AGAIN };
-        if is_needed || has_sources {
-            self.names.insert(key.clone(), known);
-        }
-        match correction {
-            Some(source) => Next::Propose(Kind::SetSource(source)),
-            None if has_sources && self.inherited.is_some_and(|(until, _)| now < until) => {
-                Next::VisitAfter(next.min(ASK_AGAIN))
-            }
-            None if is_needed || has_sources => Next::VisitAfter(next),
-            None => Next::Nothing,
-        }
-    }
-}
 
 impl PbxSources {
     pub fn new(config: &Config) -> PbxSources {
@@ -392,111 +328,6 @@ impl PbxSources {
             }
         }
     }
-
-    /// Begins and ends the subscriptions of a user.
-    fn subscribe(
-        &mut self,
-        key: &PresentityKey,
-        known: &mut Known,
-        pbx: Option<&Pbx>,
-        is_listed: bool,
-        cx: &mut Context<'_>,
-    ) {
-        let remote = pbx.and_then(|pbx| Some((pbx, pbx.remote.as_ref()?))).filter(|_| known.main.is_some());
-        let (status, mailbox) =
-            (known.watched.status || known.is_in_list || is_listed, known.watched.mailbox || is_listed);
-        let events = [(package::DIALOG, status), (package::PRESENCE, status), (package::MAILBOX, mailbox)];
-        let events = events
-            .into_iter()
-            .filter_map(|(event, is_wanted)| (is_wanted && remote.is_some()).then_some(event));
-        let wanted: BTreeSet<_> = events
-            .flat_map(|event| known.all_addresses(key).map(move |address| (address.clone(), event)))
-            .collect();
-
-        let now = cx.now.monotonic;
-        for ((address, event), _) in known.subscribed.extract_if(.., |watch, _| !wanted.contains(watch)) {
-            self.subscriber.unsubscribe(&(key.clone(), address, event), now);
-        }
-        let Some((pbx, remote)) = remote else { return };
-        for watch in wanted {
-            let Some(package) = package::find(watch.1).filter(|_| !known.subscribed.contains_key(&watch))
-            else {
-                continue;
-            };
-            if self.subscriber.health(&pbx.domain).is_none_or(|health| health.wanted >= pbx.max_subscriptions)
-            {
-                return cx.outbox.note_full(Bound::PbxSubscriptions);
-            }
-            let topic = Topic {
-                to: format!("sip:{}@{}", user_of(&watch.0), pbx.host),
-                from: remote.from.clone(),
-                package,
-            };
-            self.subscriber.subscribe((key.clone(), watch.0.clone(), watch.1), &pbx.domain, topic, now);
-            known.subscribed.insert(watch, None);
-        }
-    }
-
-    /// Returns the next command that makes the sources of a user equal to the states at the PBX.
-    fn correction(
-        &self,
-        key: &PresentityKey,
-        known: &Known,
-        has_pbx: bool,
-        cx: &mut Context<'_>,
-    ) -> Option<v1::SetSource> {
-        let mut wanted = BTreeMap::new();
-        for ((address, event), document) in &known.subscribed {
-            wanted.insert(format!("{BY_SIP}{}:{event}", user_of(address)), (*event, document.as_ref()));
-        }
-        let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
-        for (address, of_address) in aliases.chain([(key, known)]).filter(|_| has_pbx && known.main.is_some())
-        {
-            for (event, document) in &of_address.reported {
-                wanted.insert(format!("{BY_AMI}{}:{event}", user_of(address)), (*event, Some(document)));
-            }
-        }
-        let stored = cx.shard.presentity(key).map(|state| &state.sources);
-        let stored_document = |name: &String| {
-            stored.and_then(|stored| stored.get(name)).map_or(&[][..], |source| &source.document)
-        };
-        let differs = wanted.iter().find_map(|(name, (event, document))| {
-            Some((name, *event, document.filter(|document| **document != stored_document(name))?.clone()))
-        });
-        let (until, upto) = self.inherited.unwrap_or_default();
-        let is_inherited = |at| cx.now.monotonic < until && at <= upto;
-        let mut unwanted = stored.into_iter().flatten().filter(|(name, source)| {
-            is_own(name) && !wanted.contains_key(*name) && !is_inherited(source.documented_at)
-        });
-        let (name, event, document) =
-            unwanted.next().map(|(name, _)| (name, "", Bytes::new())).or(differs)?;
-        Some(v1::SetSource {
-            presentity: key.to_string(),
-            source: name.clone(),
-            event: if event == package::PRESENCE { String::new() } else { event.to_owned() },
-            document,
-            repeat_key: new_repeat_key(cx),
-            ..v1::SetSource::default()
-        })
-    }
-}
-
-impl Known {
-    fn all_addresses<'a>(&'a self, key: &'a PresentityKey) -> impl Iterator<Item = &'a PresentityKey> {
-        self.addresses.union(&self.aliases).chain([key])
-    }
-
-    /// Reads all watchers of the user, at most once in [`LINGER`].
-    fn count_watchers(&mut self, key: &PresentityKey, cx: &Context<'_>) {
-        if self.count_watchers_at <= cx.now.monotonic {
-            (self.count_watchers_at, self.watched) = (cx.now.monotonic + LINGER, Watched::default());
-            let ids = cx.shard.presentity(key).into_iter().flat_map(|state| &state.watchers);
-            let live = ids
-                .filter_map(|id| cx.shard.subscription(*id))
-                .filter(|one| one.ended.is_none() && !one.dialog.is_list());
-            live.for_each(|subscription| self.watched.add(subscription.dialog.package()));
-        }
-    }
 }
 
 impl Watched {
@@ -508,12 +339,6 @@ impl Watched {
 
 pub(crate) fn is_own(source: &str) -> bool {
     source.starts_with(BY_SIP) || source.starts_with(BY_AMI)
-}
-
-/// Returns the user part of the URI of an address.
-fn user_of(address: &PresentityKey) -> String {
-    let uri = address.uri();
-    uri.trim_start_matches("sip:").rsplit_once('@').map_or("", |(user, _)| user).to_owned()
 }
 
 #[cfg(test)]
