@@ -35,6 +35,18 @@ pub enum Mutant {
     MessagesOvertake,
     /// A group does not report changes to the lists of other groups.
     GroupsSilent,
+    /// A NOTIFY of a PBX with the CSeq of the previous NOTIFY is taken for a copy.
+    RepeatedCSeqIgnored,
+    /// A NOTIFY of a PBX counts although a later NOTIFY has arrived.
+    LateNotifyCounts,
+    /// A 481 to a refresh causes no refresh of the other dialogs at the PBX.
+    RestartUnnoticed,
+    /// A request that a silent PBX does not answer ends only its own subscription.
+    SilenceIsNoLoss,
+    /// A NOTIFY of a dialog that the subscriber has dropped is answered with 200.
+    StrayDialogStays,
+    /// A source from a PBX stays after its subscription has ended.
+    PbxSourceStays,
 }
 
 #[cfg(feature = "mutants")]

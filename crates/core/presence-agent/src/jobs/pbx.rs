@@ -26,7 +26,7 @@ use crate::bound::Bound;
 use crate::config::Config;
 use crate::context::Context;
 use crate::features::addresses;
-use crate::shard::SubscriptionId;
+use crate::shard::{Capability, SubscriptionId};
 use crate::subscriber::{self, Remote, RemoteEvent, RemoteHealth, Subscriber};
 
 /// The PBX of a domain.
@@ -56,6 +56,8 @@ pub(crate) struct PbxSources {
     /// What operators were last shown, and when that is compared next.
     shown: BTreeMap<String, RemoteHealth>,
     shows_at: Instant,
+    /// Whether the level of the group permitted the sources at the last tick.
+    has_level: bool,
     woken: Vec<PresentityKey>,
 }
 
@@ -74,6 +76,8 @@ struct Known {
     watched: Watched,
     is_in_list: bool,
     count_watchers_at: Instant,
+    /// Until then a proposed command may still store a source, which a visit must find.
+    proposed_until: Instant,
     /// The document of each subscription: `None` while unknown, empty if the PBX has no state.
     subscribed: BTreeMap<(PresentityKey, &'static str), Option<Bytes>>,
 }
@@ -89,7 +93,7 @@ type Watch = (PresentityKey, PresentityKey, &'static str);
 
 const BY_SIP: &str = "vedette-pbx:";
 const BY_AMI: &str = "vedette-ami:";
-/// How long the sources of the previous leader stay without a subscription or report that explains them.
+/// How long the sources of the previous leader stay without a report, or a subscription at a PBX that answers.
 const INHERITED: Duration = Duration::from_secs(20);
 /// The interval at which billing is asked for the owner of an address.
 const ASK_EVERY: Duration = Duration::from_secs(600);
@@ -105,6 +109,7 @@ impl PbxSources {
             reported: BTreeMap::new(),
             shown: BTreeMap::new(),
             shows_at: Instant(0),
+            has_level: false,
             woken: Vec::new(),
         }
     }
@@ -154,6 +159,9 @@ impl PbxSources {
         self.woken.extend(self.names.keys().filter(|key| key.domain() == domain).cloned());
         let Some(pbx) = pbx else {
             self.forget_reported(&domain);
+            // Without a PBX the changes of lists are not followed.
+            let of_domain = self.names.iter_mut().filter(|(key, _)| key.domain() == domain);
+            of_domain.for_each(|(_, known)| known.is_in_list = false);
             return false;
         };
         self.begin(&pbx, now);
@@ -222,7 +230,9 @@ impl PbxSources {
 
     /// Drops all reported states of a domain.
     pub fn forget_reported(&mut self, domain: &str) {
-        self.reported.remove(domain);
+        if self.reported.remove(domain).is_none() {
+            return;
+        }
         for (key, known) in self.names.iter_mut().filter(|(key, _)| key.domain() == domain) {
             known.reported.clear();
             self.woken.push(key.clone());
@@ -272,6 +282,10 @@ impl PbxSources {
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>) {
+        let has_level = cx.shard.level().has(Capability::PbxSources);
+        if std::mem::replace(&mut self.has_level, has_level) != has_level {
+            self.woken.extend(self.names.keys().cloned());
+        }
         self.subscriber.tick(cx);
         self.take_events(cx.config.limits.document);
         if cx.now.monotonic < self.shows_at || self.inherited.is_none() {

@@ -1,6 +1,5 @@
 //! What the responses, the NOTIFYs and the silence of a server mean for a subscription, and for all subscriptions at that server.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use sip::digest::Challenge;
@@ -8,13 +7,17 @@ use sip::header::subscription_state::State;
 use sip::remote::{CONNECTION, SubscriberTag};
 use sip::{Instant, Message, Name};
 
-use super::dialog::RemoteDialog;
-use super::remote::Loss;
-use super::{
-    AFTER_END, AFTER_REFUSAL, CHECK, EXPIRES, MAX_EXPIRES, MAX_PAUSE, Purpose, RemoteEvent, Step, Subscriber,
-};
+use super::remote::{Link, Loss};
+use super::{AFTER_END, CHECK, EXPIRES, Purpose, RemoteEvent, Step, Subscriber};
 use crate::context::Context;
+use crate::mutants::{Mutant, broken};
 
+/// The most seconds that a 423 can raise a subscription to.
+const MAX_EXPIRES: u32 = 86_400;
+/// The first pauses after a refusal and after another error, and the longest pause.
+const AFTER_REFUSAL: Duration = Duration::from_secs(15);
+const AFTER_ERROR: Duration = Duration::from_secs(2);
+const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// A refresh precedes the end by more than a transaction lasts.
 const MARGIN: Duration = Duration::from_secs(40);
 /// How long a NOTIFY may follow the 2xx.
@@ -29,96 +32,54 @@ impl<K: Clone + Ord> Subscriber<K> {
         let Some(completed) = self.clients.receive(response, now) else { return false };
         let (number, status) = (completed.tag, completed.status);
         let Step::Open { challenges, .. } = self.set_step(number, Step::Nothing) else { return true };
-        self.note_connection(number, response, now);
         let Some((wanted, link)) = self.parts(number) else { return true };
-        let reason: String =
-            response.reason().chars().filter(|one| !one.is_control()).take(MAX_REASON).collect();
-        let (answer, has_account) = (format!("{status} {reason}"), link.remote.account.is_some());
-        let challenge = Challenge::of(response)
-            .filter(|challenge| has_account && (challenges == 0 || challenges == 1 && challenge.is_stale));
-        let was_established = wanted.is_established();
-        let min_expires = response.text(Name::MinExpires).and_then(|text| text.trim().parse().ok());
-        link.heard_at = Some(now);
+        link.note_message(now);
+        // The server cannot reach its dialogs over a connection that the dispatcher has replaced.
+        if let Some((dialog, connection)) = wanted.dialog.as_ref().zip(connection(response))
+            && link
+                .connections
+                .insert(dialog.dispatcher, connection)
+                .is_some_and(|before| before != connection)
+        {
+            link.doubt(now);
+        }
+        let challenge = Challenge::of(response).filter(|challenge| {
+            link.remote.account.is_some() && (challenges == 0 || challenges == 1 && challenge.is_stale)
+        });
+        // A request in a dialog, or the first request, shows the state of the server. Others may fail because of their user.
+        let is_test = wanted.is_established() || !link.has_served || wanted.purpose == Purpose::Probe;
 
-        match status {
-            _ if challenge.is_some() => {
-                self.send(cx, number, challenge.map(|challenge| (challenge, challenges + 1)))
+        if let Some(challenge) = challenge {
+            match cx.now.has_lease() {
+                true => self.send(cx, number, Some((challenge, challenges + 1))),
+                false => self.refresh(number, now),
             }
-            _ if wanted.purpose == Purpose::Unsubscribe => self.remove(number),
-            // The dispatcher answers 430 if it cannot connect.
-            430 => self.lose(
-                number,
-                Loss::Unreachable("the dispatcher cannot connect to it; see the dispatcher's log".into()),
-                now,
-            ),
-            408 | 503 if !was_established || status == 503 => {
-                self.lose(number, Loss::Unreachable(format!("it answers {answer}")), now)
-            }
-            401 | 407 if has_account => self.lose(
-                number,
-                Loss::WrongAccount(format!("it refuses the account ({answer}); check user and password")),
-                now,
-            ),
-            403 if has_account && link.health.active == 0 => {
-                self.lose(
-                    number,
-                    Loss::WrongAccount(format!(
-                        "it answers {answer}; check user, password and the rights of the account"
-                    )),
-                    now,
-                );
-            }
-            _ if wanted.purpose == Purpose::Probe => {
-                link.set_up();
-                self.remove(number);
-            }
-            200..300 => {
-                link.set_up();
-                wanted.failures *= u32::from(!was_established);
-                wanted.dialog.iter_mut().for_each(|dialog| dialog.handle_accepted(response));
-                wanted.refresh_at = refresh_time(
-                    response.expires().ok().flatten().unwrap_or(wanted.expires).min(wanted.expires),
-                    now,
-                );
-                let due = if wanted.awaits_notify { now + NOTIFY_WAIT } else { wanted.refresh_at };
-                self.set_step(number, Step::Due(due));
-            }
-            423 if min_expires.is_some_and(|min| (wanted.expires + 1..=MAX_EXPIRES).contains(&min)) => {
-                link.set_up();
-                wanted.expires = min_expires.unwrap_or(EXPIRES);
-                self.refresh(number, now);
-            }
-            _ if was_established => {
-                link.set_up();
-                self.restart(number, AFTER_END, None, now);
-                self.refresh_all(number, now);
-            }
-            _ => {
-                link.set_up();
-                let remedy = if status < 400 { "; redirects are not followed" } else { "" };
-                link.health.failure = Some(format!(
-                    "{} for {} of {}{remedy}",
-                    answer, wanted.topic.package.name, wanted.topic.to
-                ));
-                let event = match status {
-                    401 | 403 | 407 | 603 => RemoteEvent::Refused("rejected"),
-                    404 | 410 | 489 | 604 => RemoteEvent::Refused("noresource"),
-                    _ => RemoteEvent::Lost,
-                };
-                self.restart(number, AFTER_REFUSAL, Some(event), now);
-            }
+        } else if wanted.purpose == Purpose::Unsubscribe {
+            self.remove(number);
+        } else if let Some(loss) = loss(response, status, link, is_test) {
+            self.lose(number, loss, now);
+        } else if wanted.purpose == Purpose::Probe {
+            link.set_up();
+            self.remove(number);
+        } else {
+            link.set_serving();
+            self.handle_result(number, response, status, now);
         }
         true
     }
 
     /// Returns whether the NOTIFY belongs to a dialog that continues, or that the NOTIFY ends.
     pub fn handle_notify(&mut self, notify: &Message, tag: SubscriberTag, now: Instant) -> bool {
-        let Some((wanted, link)) = self.parts(tag.number) else { return false };
+        let is_stray_accepted = broken(Mutant::StrayDialogStays);
+        let Some((wanted, link)) = self.parts(tag.number) else { return is_stray_accepted };
         let Some(dialog) = wanted.dialog.as_mut().filter(|dialog| dialog.is_for(notify, tag)) else {
-            return false;
+            return is_stray_accepted;
         };
         let Purpose::Watch(key) = &wanted.purpose else { return true };
-        link.heard_at = Some(now);
+        link.note_message(now);
+        if broken(Mutant::RepeatedCSeqIgnored) && dialog.is_repeated_by(notify) {
+            return true;
+        }
         if !dialog.handle_notify(notify) {
             // Which state is newer is unknown. A new dialog begins with the present one.
             self.restart(tag.number, AFTER_END, None, now);
@@ -137,10 +98,11 @@ impl<K: Clone + Ord> Subscriber<K> {
                 return true;
             }
             Some(State::Pending) => RemoteEvent::Pending,
-            _ => RemoteEvent::Active { notify: notify.clone(), is_first: !wanted.is_active },
+            _ => RemoteEvent::Active { notify: notify.clone(), is_first: wanted.active_since.is_none() },
         };
         let key = key.clone();
-        link.health.active += usize::from(!std::mem::replace(&mut wanted.is_active, true));
+        link.health.active += usize::from(wanted.active_since.is_none());
+        wanted.active_since.get_or_insert(now);
         if let Some(expires) = state.and_then(|state| state.expires) {
             wanted.refresh_at = wanted.refresh_at.min(refresh_time(expires, now));
         }
@@ -152,46 +114,14 @@ impl<K: Clone + Ord> Subscriber<K> {
         true
     }
 
-    /// Refreshes the dialogs of a dispatcher that has opened a new connection to the server, which cannot reach them any more.
-    fn note_connection(&mut self, number: u64, response: &Message, now: Instant) {
-        let connection =
-            response.extension(CONNECTION).and_then(|value| str::from_utf8(value).ok()?.parse().ok());
-        let Some(((wanted, link), connection)) = self.parts(number).zip(connection) else { return };
-        let Some(dispatcher) = wanted.dialog.as_ref().map(|dialog| dialog.dispatcher) else { return };
-        if link.connections.insert(dispatcher, connection).is_some_and(|before| before != connection) {
-            let due = link.due.clone();
-            self.refresh_those(due, |dialog| dialog.dispatcher == dispatcher, now);
-        }
-    }
-
-    fn refresh_those(
-        &mut self,
-        due: BTreeSet<(Instant, u64)>,
-        is_meant: impl Fn(&RemoteDialog) -> bool,
-        now: Instant,
-    ) {
-        for (_, number) in due {
-            let dialog = self.subscriptions.get(&number).and_then(|wanted| wanted.dialog.as_ref());
-            if dialog.is_some_and(|dialog| dialog.is_established() && is_meant(dialog)) {
-                self.refresh(number, now);
-            }
-        }
-    }
-
+    /// Handles the timeout of a request.
     pub(super) fn handle_silence(&mut self, number: u64, now: Instant) {
-        let Some((wanted, link)) = self.parts(number) else { return };
-        match link.heard_at.is_some_and(|at| at > wanted.sent_at) {
-            true => self.restart(number, AFTER_END, Some(RemoteEvent::Lost), now),
-            false => {
-                let server =
-                    link.server().map(|server| format!("{} over {}", server.address, server.transport));
-                self.lose(
-                    number,
-                    Loss::Unreachable(format!("{} does not answer", server.unwrap_or_default())),
-                    now,
-                );
-            }
+        let Some((_, link)) = self.parts(number) else { return };
+        if !link.is_silent(now) || broken(Mutant::SilenceIsNoLoss) {
+            return self.restart(number, AFTER_END, Some(RemoteEvent::Lost), now);
         }
+        let server = link.server().map(|server| format!("{} over {}", server.address, server.transport));
+        self.lose(number, Loss::Unreachable(format!("{} does not answer", server.unwrap_or_default())), now);
     }
 
     /// Ends all dialogs at the server of a subscription. That subscription is tried last, because it may be the cause.
@@ -214,27 +144,97 @@ impl<K: Clone + Ord> Subscriber<K> {
     pub(super) fn restart(&mut self, number: u64, pause: Duration, event: Option<RemoteEvent>, now: Instant) {
         let Some((wanted, link)) = self.parts(number) else { return };
         let Purpose::Watch(key) = &wanted.purpose else { return self.remove(number) };
+        let active_since = wanted.active_since.take();
+        if active_since.is_some_and(|since| since + CHECK <= now) {
+            wanted.failures = 0;
+        }
         let pause = pause.saturating_mul(2u32.saturating_pow(wanted.failures)).min(MAX_PAUSE);
         // The last state is not shown during a long pause.
         let event = event.or((pause >= CHECK).then_some(RemoteEvent::Lost)).map(|event| (key.clone(), event));
-        link.health.active -= usize::from(std::mem::take(&mut wanted.is_active));
-        (wanted.dialog, wanted.awaits_notify, wanted.failures) =
-            (None, false, wanted.failures.saturating_add(1));
+        link.health.active -= usize::from(active_since.is_some());
+        (wanted.dialog, wanted.awaits_notify, wanted.expires) = (None, false, EXPIRES);
+        wanted.failures = wanted.failures.saturating_add(1);
         self.events.extend(event);
         self.set_step(number, Step::Due(now + pause));
     }
 
-    /// Refreshes the other dialogs at a server that has forgotten this one, unless the failed refresh was part of such a pass.
-    fn refresh_all(&mut self, number: u64, now: Instant) {
-        let Some((_, link)) = self.parts(number) else { return };
-        let is_in_pass = link.due.first().is_some_and(|(at, _)| *at == link.refreshed_all_at);
-        if is_in_pass || link.refreshed_all_at != Instant(0) && now < link.refreshed_all_at + CHECK / 2 {
-            return;
+    /// Handles the final response to a SUBSCRIBE of a server that serves.
+    fn handle_result(&mut self, number: u64, response: &Message, status: u16, now: Instant) {
+        let Some((wanted, link)) = self.parts(number) else { return };
+        let min_expires = response.text(Name::MinExpires).and_then(|text| text.trim().parse().ok());
+        let raised =
+            min_expires.filter(|min| wanted.expires == EXPIRES && (EXPIRES + 1..=MAX_EXPIRES).contains(min));
+        match (status, raised) {
+            (200..300, _) => {
+                if wanted.dialog.as_mut().is_some_and(|dialog| !dialog.handle_accepted(response)) {
+                    link.doubt(now);
+                }
+                // A pass leaves out the subscriptions with an open transaction.
+                link.needs_pass |= wanted.sent_at < link.doubted_at;
+                let granted = response.expires().ok().flatten().unwrap_or(wanted.expires).min(wanted.expires);
+                (wanted.confirmed_at, wanted.refresh_at) = (wanted.sent_at, refresh_time(granted, now));
+                let due = if wanted.awaits_notify { now + NOTIFY_WAIT } else { wanted.refresh_at };
+                self.set_step(number, Step::Due(due));
+            }
+            (423, Some(expires)) => {
+                wanted.expires = expires;
+                self.refresh(number, now);
+            }
+            _ if wanted.is_established() => {
+                // A dialog from before the last doubt adds no reason for another pass.
+                if wanted.confirmed_at >= link.doubted_at && !broken(Mutant::RestartUnnoticed) {
+                    link.doubt(now);
+                }
+                self.restart(number, AFTER_END, None, now);
+            }
+            _ => {
+                let (topic, remedy) =
+                    (&wanted.topic, if status < 400 { "; redirects are not followed" } else { "" });
+                link.health.failure = Some(format!(
+                    "{} for {} of {}{remedy}",
+                    answer(response, status),
+                    topic.package.name,
+                    topic.to
+                ));
+                let (pause, event) = match status {
+                    401 | 403 | 407 | 603 => (AFTER_REFUSAL, RemoteEvent::Refused("rejected")),
+                    404 | 410 | 489 | 604 => (AFTER_REFUSAL, RemoteEvent::Refused("noresource")),
+                    _ => (AFTER_ERROR, RemoteEvent::Lost),
+                };
+                self.restart(number, pause, Some(event), now);
+            }
         }
-        link.refreshed_all_at = now;
-        let due = link.due.clone();
-        self.refresh_those(due, |_| true, now);
     }
+}
+
+/// Returns why a response ends all subscriptions at its server, if it does.
+fn loss(response: &Message, status: u16, link: &Link, is_test: bool) -> Option<Loss> {
+    let (answer, has_account) = (|| answer(response, status), link.remote.account.is_some());
+    Some(match status {
+        // The dispatcher answers 430 if it cannot connect.
+        430 => Loss::Unreachable("the dispatcher cannot connect to it; see the dispatcher's log".into()),
+        408 | 503 if is_test => Loss::Unreachable(format!("it answers {}", answer())),
+        401 | 407 if has_account => {
+            Loss::WrongAccount(format!("it refuses the account ({}); check user and password", answer()))
+        }
+        // FreeSWITCH answers a wrong password with 403.
+        403 if has_account && (is_test || link.health.active == 0) => Loss::WrongAccount(format!(
+            "it answers {}; check user, password and the rights of the account",
+            answer()
+        )),
+        _ => return None,
+    })
+}
+
+/// Returns the status and the reason phrase of a response, for operators.
+fn answer(response: &Message, status: u16) -> String {
+    let reason: String = response.reason().chars().filter(|one| !one.is_control()).take(MAX_REASON).collect();
+    format!("{status} {reason}")
+}
+
+/// Returns the number of the dispatcher's connection on which a response arrived.
+fn connection(response: &Message) -> Option<u64> {
+    str::from_utf8(response.extension(CONNECTION)?).ok()?.parse().ok()
 }
 
 /// Returns when to refresh a subscription that lasts so many seconds; at most once per second.

@@ -7,6 +7,8 @@ use presence::package::Package;
 use sip::remote::SubscriberTag;
 use sip::{Addressing, Message, Name, RequestWriter};
 
+use crate::mutants::{Mutant, broken};
+
 /// What a subscription asks for.
 #[derive(Clone, Debug)]
 pub(crate) struct Topic {
@@ -79,10 +81,12 @@ impl RemoteDialog {
         more.iter().fold(request, |request, (name, value)| request.header(name, value)).finish()
     }
 
-    /// Handles the 2xx to a SUBSCRIBE.
-    pub fn handle_accepted(&mut self, response: &Message) {
-        let routes = sip::route_set(response).into_iter().rev().collect();
-        self.note_server(response, response.to().ok().and_then(|to| to.tag()), routes);
+    /// Handles the 2xx to a SUBSCRIBE. Returns whether it is of this dialog: a server that restarted after its first NOTIFY takes
+    /// a retransmitted SUBSCRIBE for a new one.
+    pub fn handle_accepted(&mut self, response: &Message) -> bool {
+        let (tag, routes) = (response.to().ok().and_then(|to| to.tag()), sip::route_set(response));
+        self.note_server(response, tag, routes.into_iter().rev().collect());
+        self.server.as_ref().is_none_or(|server| tag == Some(&server.tag))
     }
 
     /// Returns whether a NOTIFY belongs to this dialog. It may arrive before the 2xx; that of a second fork is refused.
@@ -97,7 +101,12 @@ impl RemoteDialog {
     pub fn handle_notify(&mut self, notify: &Message) -> bool {
         let cseq = notify.cseq().map_or(0, |cseq| cseq.number);
         self.note_server(notify, notify.from().ok().and_then(|from| from.tag()), sip::route_set(notify));
-        std::mem::replace(&mut self.last_notify, cseq) <= cseq && self.is_established()
+        let is_in_order = std::mem::replace(&mut self.last_notify, cseq) <= cseq;
+        (is_in_order || broken(Mutant::LateNotifyCounts)) && self.is_established()
+    }
+
+    pub fn is_repeated_by(&self, notify: &Message) -> bool {
+        notify.cseq().is_ok_and(|cseq| cseq.number == self.last_notify)
     }
 
     fn note_server(&mut self, message: &Message, tag: Option<&str>, routes: Vec<String>) {

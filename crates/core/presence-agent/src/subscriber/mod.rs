@@ -3,8 +3,8 @@
 //! The dialogs are local. The next leader or owner subscribes anew and gets the full state; the old dialog ends with the 481 to its
 //! next NOTIFY. Requests go through a dispatcher ([`sip::remote`]), and are paced for each server.
 //!
-//! Every [`CHECK`] the subscription that is next in turn is refreshed early. No answer means that the server is lost, and a 481 that
-//! it has restarted and forgotten the other dialogs too.
+//! Every [`CHECK`] the subscription that is next in turn is refreshed early. A server that answers nothing for a whole
+//! transaction is lost. After a 481, a silence or a new connection the other dialogs may be gone too, so all are refreshed.
 
 mod answers;
 mod dialog;
@@ -69,11 +69,14 @@ struct Wanted<K> {
     /// Its entry in [`Link::due`], or its open transaction.
     step: Step,
     sent_at: Instant,
+    /// When the last SUBSCRIBE that got a 2xx was sent.
+    confirmed_at: Instant,
     refresh_at: Instant,
     /// The last SUBSCRIBE was not followed by a NOTIFY yet.
     awaits_notify: bool,
-    is_active: bool,
-    /// Attempts since the last successful refresh.
+    /// When the first NOTIFY of the dialog arrived.
+    active_since: Option<Instant>,
+    /// Attempts since the last dialog that lasted for [`CHECK`].
     failures: u32,
 }
 
@@ -92,13 +95,10 @@ enum Step {
 }
 
 const CHECK: Duration = Duration::from_secs(10);
-/// The seconds asked for, and the most that a 423 can raise them to. A dialog that is left behind lasts that long.
+/// The seconds asked for. A dialog that is left behind lasts that long.
 const EXPIRES: u32 = 300;
-const MAX_EXPIRES: u32 = 86_400;
-/// The pauses after a dialog has ended and after a refusal. They double with each failure.
+/// The first pause after a dialog has ended. Pauses double with each failure.
 const AFTER_END: Duration = Duration::from_millis(100);
-const AFTER_REFUSAL: Duration = Duration::from_secs(15);
-const MAX_PAUSE: Duration = Duration::from_secs(300);
 
 impl<K: Clone + Ord> Subscriber<K> {
     pub fn new(config: &Config) -> Subscriber<K> {
@@ -193,9 +193,10 @@ impl<K: Clone + Ord> Subscriber<K> {
             expires: EXPIRES,
             step: Step::Nothing,
             sent_at: now,
-            refresh_at: now + MAX_PAUSE,
+            confirmed_at: now,
+            refresh_at: now,
             awaits_notify: false,
-            is_active: false,
+            active_since: None,
             failures: 0,
         };
         self.subscriptions.insert(self.count, wanted);
@@ -209,7 +210,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         let is_established = wanted.is_established();
         if let Purpose::Watch(key) = std::mem::replace(&mut wanted.purpose, Purpose::Unsubscribe) {
             link.health.wanted -= 1;
-            link.health.active -= usize::from(std::mem::take(&mut wanted.is_active));
+            link.health.active -= usize::from(wanted.active_since.take().is_some());
             self.numbers.remove(&key);
         }
         if is_established { self.refresh(number, now) } else { self.remove(number) }
@@ -255,6 +256,11 @@ impl<K: Clone + Ord> Subscriber<K> {
 impl<K> Wanted<K> {
     fn is_established(&self) -> bool {
         self.dialog.as_ref().is_some_and(RemoteDialog::is_established)
+    }
+
+    /// Returns whether the last SUBSCRIBE was followed by its NOTIFY.
+    fn is_settled(&self) -> bool {
+        self.is_established() && !self.awaits_notify
     }
 }
 

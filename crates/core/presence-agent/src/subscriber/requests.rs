@@ -10,7 +10,7 @@ use sip::{Instant, Name};
 
 use super::dialog::RemoteDialog;
 use super::remote::Loss;
-use super::{AFTER_REFUSAL, CHECK, Purpose, RemoteEvent, Step, Subscriber, Topic};
+use super::{AFTER_END, CHECK, Purpose, RemoteEvent, Step, Subscriber, Topic, Wanted};
 use crate::agent::Output;
 use crate::context::Context;
 
@@ -32,6 +32,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         }
         self.links.retain(|_, link| !link.is_removed || !link.subscriptions.is_empty());
         for name in self.links.keys().cloned().collect::<Vec<_>>() {
+            self.pass(&name, now);
             self.check(&name, now);
             while cx.now.has_lease()
                 && self.clients.has_room()
@@ -42,19 +43,34 @@ impl<K: Clone + Ord> Subscriber<K> {
         }
     }
 
-    /// Tests a server by an early refresh, or by OPTIONS if no subscription has a dialog or is due.
+    /// Refreshes the dialogs that a server may have lost.
+    fn pass(&mut self, name: &str, now: Instant) {
+        let Some(link) = self.links.get_mut(name) else { return };
+        if !link.take_pass(now) {
+            return;
+        }
+        let is_in_doubt = |number: &u64| {
+            self.subscriptions
+                .get(number)
+                .is_some_and(|wanted| wanted.is_settled() && wanted.confirmed_at < link.doubted_at)
+        };
+        let later = link.due.iter().filter(|(at, _)| *at > now).map(|(_, number)| *number);
+        for number in later.filter(is_in_doubt).collect::<Vec<_>>() {
+            self.refresh(number, now);
+        }
+    }
+
+    /// Tests a server by an early refresh, or by OPTIONS if no subscription has a dialog. An open transaction is no test of a
+    /// server that serves: the server may ignore just that request.
     fn check(&mut self, name: &Arc<str>, now: Instant) {
         let Some(link) = self.links.get_mut(name).filter(|link| link.next_check <= now && !link.is_removed)
         else {
             return;
         };
         link.next_check = now + CHECK;
-        let is_busy = link.open_transactions > 0 || link.due.first().is_some_and(|(at, _)| *at <= now);
-        let is_settled = |number: &u64| {
-            self.subscriptions
-                .get(number)
-                .is_some_and(|wanted| wanted.is_established() && !wanted.awaits_notify)
-        };
+        let is_busy = link.open_transactions > 0 && !link.has_served
+            || link.due.first().is_some_and(|(at, _)| *at <= now);
+        let is_settled = |number: &u64| self.subscriptions.get(number).is_some_and(Wanted::is_settled);
         match link.due.iter().map(|(_, number)| *number).find(is_settled) {
             _ if is_busy => {}
             Some(number) => self.refresh(number, now),
@@ -77,7 +93,9 @@ impl<K: Clone + Ord> Subscriber<K> {
             "no NOTIFY for {}; check that it reaches the dispatcher's advertised address",
             wanted.topic.to
         ));
-        self.restart(number, AFTER_REFUSAL, Some(RemoteEvent::Lost), cx.now.monotonic);
+        // If earlier NOTIFYs have arrived, that of the next dialog probably will.
+        let event = wanted.active_since.is_none().then_some(RemoteEvent::Lost);
+        self.restart(number, AFTER_END, event, cx.now.monotonic);
     }
 
     /// `challenged`: the challenge to answer, and the number of challenges to this request so far.

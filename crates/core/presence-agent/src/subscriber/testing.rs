@@ -1,6 +1,6 @@
 //! An agent that leads and commits every command, between phones and a server that answers as Asterisk does.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use sip::remote::RemoteServer;
 use sip::{FlowToken, Instant, Limits, Message, Method, Name, ResponseWriter, Transport};
 
 use super::{Remote, RemoteHealth};
-use crate::agent::{Agent, Leading, LinkId, LogEntry, Now, Output};
+use crate::agent::{Agent, Leading, LinkId, LogEntry, Now, Output, Ticket};
 use crate::auth::{Authorisation, Subject};
 use crate::config::Config;
 use crate::driver::Input;
@@ -21,6 +21,10 @@ pub struct Office {
     pub agent: Agent,
     pub server: FakeServer,
     pub term: Option<u64>,
+
+    /// Commands wait for the log while this is set.
+    pub is_stalled: bool,
+    proposed: VecDeque<(Ticket, Bytes)>,
     /// Changes billing's answers.
     pub billing: fn(&Subject, &mut Authorisation),
     pub health: RemoteHealth,
@@ -37,6 +41,13 @@ pub struct FakeServer {
     pub is_silent: bool,
     /// The number of the dispatcher's connection to it.
     pub connection: u64,
+    pub closes_connections: bool,
+    /// It answers OPTIONS without a challenge.
+    pub is_open_to_options: bool,
+    /// The watched users about whom it does not answer.
+    pub ignored: BTreeSet<String>,
+    /// It answers with 423, and asks for one second more each time.
+    pub raises_expires: bool,
     /// It requires digests with this password.
     pub password: Option<&'static str>,
     /// The watchers, or watched users, that get this status.
@@ -69,6 +80,9 @@ impl Office {
             agent,
             server,
             term: Some(1),
+
+            is_stalled: false,
+            proposed: VecDeque::new(),
             billing: |_, _| {},
             health,
             notified,
@@ -210,8 +224,11 @@ impl Office {
 
     fn perform(&mut self) {
         let mut sent = Vec::new();
-        while let Some(output) = self.agent.poll_output() {
+        while let Some(output) = self.next_output() {
             match output {
+                Output::Propose { ticket, command } if self.is_stalled => {
+                    self.proposed.push_back((ticket, command))
+                }
                 Output::Propose { ticket, command } => {
                     self.commands += 1;
                     let entry = LogEntry {
@@ -238,6 +255,13 @@ impl Office {
         self.status = status;
     }
 
+    fn next_output(&mut self) -> Option<Output> {
+        let released = self.proposed.pop_front_if(|_| !self.is_stalled);
+        released
+            .map(|(ticket, command)| Output::Propose { ticket, command })
+            .or_else(|| self.agent.poll_output())
+    }
+
     fn answer(&mut self, request: Message) {
         let (call, mut response) = (request.call_id().to_owned(), ResponseWriter::new(&request, 200));
         let mut notifies = false;
@@ -247,8 +271,10 @@ impl Office {
             self.server.received.push((self.time, request.clone()));
             let Some(status) = self.server.handle(&request) else { return };
             notifies = status == 200;
+            self.server.connection += u64::from(self.server.closes_connections);
             response = ResponseWriter::new(&request, status)
                 .to_tag("pbx")
+                .header(Name::MinExpires, request.expires().unwrap().unwrap_or(0) + 1)
                 .header(sip::remote::CONNECTION, self.server.connection)
                 .header("Contact", "<sip:203.0.113.66>")
                 .header("WWW-Authenticate", r#"Digest realm="asterisk",nonce="n",qop="auth""#);
@@ -271,10 +297,12 @@ impl FakeServer {
         };
         let (watcher, is_new) = (request.from().unwrap().uri, request.to().unwrap().tag().is_none());
         Some(match self.refusals.get(watcher).or(self.refusals.get(&*watched(request))) {
-            _ if self.is_silent => return None,
+            _ if self.is_silent || self.ignored.contains(&watched(request)) => return None,
+            _ if self.is_open_to_options && request.method() == Method::Options => 200,
             _ if !self.password.is_none_or(knows) => 401,
             Some(status) => *status,
             None if request.method() == Method::Options => 200,
+            None if self.raises_expires => 423,
             None if is_new => {
                 self.dialogs.insert(request.call_id().to_owned(), (request.clone(), 100)).map_or(200, |_| 482)
             }

@@ -264,6 +264,146 @@ fn a_pbx_cannot_be_a_peer_and_so_never_gets_the_certificate_for_peers() {
     assert!(office.server.received.is_empty() && office.health.is_up == Some(false), "{:?}", office.health);
 }
 
+#[test]
+fn a_name_that_the_pbx_ignores_or_fails_on_does_not_darken_the_other_lamps() {
+    let (mut office, lamp) = with_lit_lamp();
+    let before = office.notified[&lamp].len();
+    office.server.ignored.insert("102".into());
+    office.server.refusals.extend([("103", 503), ("104", 408)]);
+
+    (102..=104).for_each(|user| drop(office.watch(BOB, &format!("{user}@lab.test"), "dialog")));
+    office.wait(120_000);
+
+    assert_eq!((office.notified[&lamp].len(), office.health.is_up), (before, Some(true)));
+}
+
+#[test]
+fn a_pbx_that_is_lost_while_a_request_is_open_darkens_its_lamps_within_a_minute() {
+    let (mut office, lamp) = with_lit_lamp();
+    office.server.is_silent = true;
+    office.watch(BOB, "102@lab.test", "dialog");
+
+    office.set_busy("101", true, 1);
+    office.wait(45_000);
+
+    assert!(!office.is_lit(&lamp));
+}
+
+#[test]
+fn a_new_leader_does_not_prolong_the_lamps_of_a_lost_pbx() {
+    let (mut office, lamp) = with_lit_lamp();
+    office.server.is_silent = true;
+    office.wait(30_000);
+
+    office.term = Some(2);
+    office.wait(25_000);
+
+    assert!(!office.is_lit(&lamp));
+}
+
+#[test]
+fn a_dialog_that_the_pbx_gave_up_during_a_silence_is_replaced() {
+    let mut office = beside(pbx());
+    (102..120).for_each(|user| drop(office.watch(BOB, &format!("{user}@lab.test"), "dialog")));
+    let lamp = office.watch(BOB, DESK, "dialog");
+
+    office.server.is_silent = true;
+    office.server.dialogs.retain(|_, (request, _)| !request.request_uri().contains("101"));
+    office.server.busy.insert("101".into());
+    office.wait(25_000);
+    office.server.is_silent = false;
+    office.wait(6_000);
+
+    assert!(office.is_lit(&lamp));
+}
+
+#[test]
+fn a_pbx_that_closes_each_connection_gets_a_part_of_its_allowance() {
+    let listed = (100..200).map(|user| key(&format!("{user}@lab.test"))).collect();
+    let mut office = beside(Pbx { listed, ..pbx() });
+    office.wait(5_000);
+    office.server.received.clear();
+
+    (office.server.closes_connections, office.server.password) = (true, None);
+    office.wait(60_000);
+
+    assert!(office.server.received.len() < 60 * 100 / 3, "{}", office.server.received.len());
+}
+
+#[test]
+fn a_pbx_that_raises_its_minimum_each_time_is_asked_after_pauses() {
+    let mut office = beside(pbx());
+    (office.server.raises_expires, office.server.password) = (true, None);
+
+    office.watch(BOB, DESK, "dialog");
+    office.wait(60_000);
+
+    assert!(office.server.received.len() < 40, "{}", office.server.received.len());
+}
+
+#[test]
+fn an_answer_to_options_does_not_prove_the_password() {
+    let mut office = beside(pbx());
+    (office.server.is_open_to_options, office.server.password) = (true, Some("other"));
+    office.wait(15_000);
+    office.server.received.clear();
+
+    office.server.is_silent = true;
+    (101..106).for_each(|user| drop(office.watch(BOB, &format!("{user}@lab.test"), "dialog")));
+
+    let calls: BTreeSet<_> = office.server.received.iter().map(|(_, request)| request.call_id()).collect();
+    assert_eq!(calls.len(), 1);
+}
+
+#[test]
+fn late_notifies_that_are_far_apart_cause_no_long_pause() {
+    let (mut office, lamp) = with_lit_lamp();
+    (102..140).for_each(|user| drop(office.watch(BOB, &format!("{user}@lab.test"), "dialog")));
+    let before = office.notified[&lamp].len();
+
+    for _ in 0..10 {
+        office.set_busy("101", true, -1);
+        office.wait(15_000);
+    }
+
+    assert_eq!(office.notified[&lamp].len(), before);
+}
+
+#[test]
+fn a_source_that_is_stored_after_its_pbx_was_removed_is_removed_too() {
+    let mut office = beside(Pbx { remote: None, ..pbx() });
+    let document = Bytes::from_static(b"Messages-Waiting: yes\r\n");
+    office.is_stalled = true;
+    office.input(Input::Job(JobInput::PbxReported {
+        address: key(DESK),
+        package: package::MAILBOX,
+        document,
+    }));
+
+    set(&mut office, None);
+    office.is_stalled = false;
+    office.wait(5_000);
+
+    assert_eq!((office.sources(DESK), office.commands > 1), (0, true));
+}
+
+#[test]
+fn a_user_with_more_addresses_than_sources_has_a_true_lamp_and_causes_no_repeated_commands() {
+    let mut office = beside(pbx());
+    office.billing = |subject, answer| {
+        let numbers = (101..133).filter(|_| subject.account == "zoe@lab.test");
+        answer.addresses = numbers.map(|number| key(&format!("{number}@lab.test"))).collect();
+    };
+    let lamp = office.watch(BOB, "zoe@lab.test", "dialog");
+    office.wait(5_000);
+    office.set_busy("101", true, 1);
+    let before = office.commands;
+
+    office.wait(60_000);
+
+    assert!(office.is_lit(&lamp) && office.commands - before < 10, "{}", office.commands - before);
+}
+
 fn pbx() -> Pbx {
     Pbx {
         domain: "lab.test".into(),

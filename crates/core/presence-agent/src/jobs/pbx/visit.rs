@@ -18,6 +18,7 @@ use crate::bound::Bound;
 use crate::context::Context;
 use crate::features::new_repeat_key;
 use crate::jobs::{Job, Next};
+use crate::mutants::{Mutant, broken};
 use crate::shard::{Capability, Presentity};
 use crate::subscriber::Topic;
 
@@ -25,11 +26,12 @@ use crate::subscriber::Topic;
 const LINGER: Duration = Duration::from_secs(30);
 /// The interval at which billing is asked for the owner of an address while it does not answer.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
+/// Longer than a command waits for the log.
+const COMMAND_TIME: Duration = Duration::from_secs(40);
 
 impl Job for PbxSources {
     fn found(&mut self, key: &PresentityKey, presentity: &Presentity, _: &Context<'_>) -> bool {
-        !presentity.watchers.is_empty() && self.pbxs.contains_key(key.domain())
-            || presentity.sources.keys().any(|name| is_own(name))
+        !presentity.watchers.is_empty() && self.pbxs.contains_key(key.domain()) || has_own_sources(presentity)
     }
 
     fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, _: &Context<'_>) -> bool {
@@ -68,18 +70,22 @@ impl Job for PbxSources {
         self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
         let correction = self.correction(key, &known, pbx.is_some(), cx);
 
-        let has_sources =
-            cx.shard.presentity(key).is_some_and(|state| state.sources.keys().any(|name| is_own(name)));
-        let next = if is_needed { known.ask_at.min(known.count_watchers_at) - now } else { ASK_AGAIN };
-        if is_needed || has_sources {
+        if correction.is_some() {
+            known.proposed_until = now + COMMAND_TIME;
+        }
+        let has_sources = cx.shard.presentity(key).is_some_and(has_own_sources);
+        let may_be_inherited = has_sources && self.inherited.is_some_and(|(until, _)| now < until);
+        let is_kept = is_needed || has_sources || now < known.proposed_until;
+        let next = match is_needed {
+            true if !may_be_inherited => known.ask_at.min(known.count_watchers_at) - now,
+            _ => ASK_AGAIN,
+        };
+        if is_kept {
             self.names.insert(key.clone(), known);
         }
         match correction {
             Some(source) => Next::Propose(Kind::SetSource(source)),
-            None if has_sources && self.inherited.is_some_and(|(until, _)| now < until) => {
-                Next::VisitAfter(next.min(ASK_AGAIN))
-            }
-            None if is_needed || has_sources => Next::VisitAfter(next),
+            None if is_kept => Next::VisitAfter(next),
             None => Next::Nothing,
         }
     }
@@ -139,7 +145,11 @@ impl PbxSources {
         cx: &mut Context<'_>,
     ) -> Option<v1::SetSource> {
         let mut wanted = BTreeMap::new();
-        for ((address, event), document) in &known.subscribed {
+        // A source waits for the first NOTIFY of its subscription only while the PBX answers.
+        let is_up = self.subscriber.health(key.domain()).is_some_and(|health| health.is_up == Some(true));
+        for ((address, event), document) in
+            known.subscribed.iter().filter(|(_, document)| is_up || document.is_some())
+        {
             wanted.insert(format!("{BY_SIP}{}:{event}", user_of(address)), (*event, document.as_ref()));
         }
         let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
@@ -153,20 +163,38 @@ impl PbxSources {
         let stored_document = |name: &String| {
             stored.and_then(|stored| stored.get(name)).map_or(&[][..], |source| &source.document)
         };
-        let differs = wanted.iter().find_map(|(name, (event, document))| {
+        // The log would refuse a source above the limit, and that correction would block all later ones.
+        let has_room = |name: &String, event| {
+            let others = stored
+                .into_iter()
+                .flatten()
+                .filter(|(other, source)| *other != name && source.event == source_event(event));
+            others.count() < Presentity::MAX_SOURCES
+        };
+        let mut differs = wanted.iter().filter_map(|(name, (event, document))| {
             Some((name, *event, document.filter(|document| **document != stored_document(name))?.clone()))
+        });
+        let differs = differs.find(|(name, event, document)| {
+            let fits = document.is_empty() || has_room(name, *event);
+            if !fits {
+                cx.outbox.note_full(Bound::Sources);
+            }
+            fits
         });
         let (until, upto) = self.inherited.unwrap_or_default();
         let is_inherited = |at| cx.now.monotonic < until && at <= upto;
         let mut unwanted = stored.into_iter().flatten().filter(|(name, source)| {
-            is_own(name) && !wanted.contains_key(*name) && !is_inherited(source.documented_at)
+            is_own(name)
+                && !wanted.contains_key(*name)
+                && !is_inherited(source.documented_at)
+                && !broken(Mutant::PbxSourceStays)
         });
         let (name, event, document) =
             unwanted.next().map(|(name, _)| (name, "", Bytes::new())).or(differs)?;
         Some(v1::SetSource {
             presentity: key.to_string(),
             source: name.clone(),
-            event: if event == package::PRESENCE { String::new() } else { event.to_owned() },
+            event: source_event(event).to_owned(),
             document,
             repeat_key: new_repeat_key(cx),
             ..v1::SetSource::default()
@@ -190,6 +218,15 @@ impl Known {
             live.for_each(|subscription| self.watched.add(subscription.dialog.package()));
         }
     }
+}
+
+fn has_own_sources(presentity: &Presentity) -> bool {
+    presentity.sources.keys().any(|name| is_own(name))
+}
+
+/// Returns the name of a package as a source has it.
+fn source_event(event: &str) -> &str {
+    if event == package::PRESENCE { "" } else { event }
 }
 
 /// Returns the user part of the URI of an address.
