@@ -39,7 +39,7 @@ impl Billing {
         match address {
             Address::Main(user) | Address::Number(user) => vec![user],
             Address::Hotline => self.hotline.since(since).collect(),
-            Address::Team | Address::Inner => Vec::new(),
+            Address::Parking | Address::Team | Address::Inner => Vec::new(),
         }
     }
 

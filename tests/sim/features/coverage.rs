@@ -62,6 +62,16 @@ seen! {
     MessageRepeated => "kept messages delivered again with the same identity",
     MessageDeferred => "kept messages that an absent phone did not take",
     Reported => "reports to a connector",
+    // From here on in runs beside a PBX.
+    PbxRepeatedCSeq => "NOTIFYs with a repeated CSeq after a restart of the PBX",
+    PbxForgot => "restarts of the PBX without its dialogs",
+    PbxDatagramLost => "datagrams lost between the PBX and managers",
+    PbxGaveUp => "NOTIFYs that the PBX gave up",
+    PbxDialogRefused => "NOTIFYs of the PBX that a manager refused",
+    PbxUnsubscribed => "dialogs at the PBX that a manager ended",
+    LampPlain => "lamps of plain subscriptions compared with the PBX",
+    LampInList => "lamps in lists compared with the PBX",
+    LampOfNoAccount => "lamps of a name that is no account compared with the PBX",
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -83,12 +93,15 @@ impl Coverage {
     }
 
     pub fn print(&self) {
-        for (name, count) in NAMES.iter().zip(self.0) {
+        for (name, count) in NAMES.iter().zip(self.0).filter(|(_, count)| *count > 0) {
             println!("{count:>12}  {name}");
         }
     }
 
-    pub fn missing(&self) -> Vec<&'static str> {
-        NAMES.iter().zip(self.0).filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect()
+    /// Returns the situations that runs with or without a PBX must reach, and have not.
+    pub fn missing(&self, has_pbx: bool) -> Vec<&'static str> {
+        let first = Seen::PbxRepeatedCSeq as usize;
+        let lines = if has_pbx { first..NAMES.len() } else { 0..first };
+        lines.filter(|line| self.0[*line] == 0).map(|line| NAMES[line]).collect()
     }
 }

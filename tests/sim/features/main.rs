@@ -1,5 +1,5 @@
 //! A deterministic simulation of the features: rules, lists, statuses, forwards, calendars, messages and connectors, through the
-//! API and through SIP, on three managers with one or three groups.
+//! API and through SIP, on three managers with one or three groups. Other runs have lamps beside a PBX (`beside.rs`).
 //!
 //! The agents are the product's. The log is the model of the simulation in `..`, which also has the real dispatcher; here the
 //! dispatcher, the HTTP role and billing are models. The seed determines the whole run: `SIM_SEED=7` runs seed 7, `SIM_TRACE=1`
@@ -7,6 +7,7 @@
 
 mod agent;
 mod api;
+mod beside;
 mod billing;
 mod coverage;
 mod dispatcher;
@@ -19,6 +20,7 @@ mod managers;
 mod mutants;
 mod names;
 mod network;
+mod pbx;
 mod phones;
 #[path = "../rng.rs"]
 mod rng;
@@ -39,25 +41,16 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Enough seeds for every line of the coverage table to be counted at least once.
 const SEEDS: u64 = 60;
+const SEEDS_BESIDE_PBX: u64 = 12;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
-    let seeds = seeds();
-    let started = Instant::now();
+    check_seeds(SEEDS, Options::default(), "every_seed_keeps");
+}
 
-    let (seen, mut broken) = run_all(seeds.clone());
-
-    broken.sort_unstable();
-    let count = seeds.end - seeds.start;
-    println!("{count} seeds, {:.0} a second", count as f64 / started.elapsed().as_secs_f64());
-    seen.print();
-    assert!(
-        broken.is_empty(),
-        "seeds {broken:?} violate an invariant; trace the first with\nSIM_SEED={} SIM_TRACE=1 cargo test -p vedette-sim --test \
-         sim-features every_seed -- --nocapture",
-        broken[0]
-    );
-    assert!(count < SEEDS || seen.missing().is_empty(), "no seed covered: {:?}", seen.missing());
+#[test]
+fn every_seed_beside_a_pbx_keeps_the_invariants() {
+    check_seeds(SEEDS_BESIDE_PBX, Options { has_pbx: true, ..Options::default() }, "every_seed_beside");
 }
 
 #[test]
@@ -79,14 +72,35 @@ fn the_same_seed_gives_the_same_run() {
     assert_eq!(one.seen, other.seen);
 }
 
+/// `usual`: the number of seeds unless the environment sets it. `test`: the filter that selects the calling test.
+fn check_seeds(usual: u64, options: Options, test: &str) {
+    let seeds = seeds(usual);
+    let started = Instant::now();
+
+    let (seen, mut broken) = run_all(seeds.clone(), options);
+
+    broken.sort_unstable();
+    let count = seeds.end - seeds.start;
+    println!("{count} seeds, {:.0} a second", count as f64 / started.elapsed().as_secs_f64());
+    seen.print();
+    assert!(
+        broken.is_empty(),
+        "seeds {broken:?} violate an invariant; trace the first with\nSIM_SEED={} SIM_TRACE=1 cargo test -p vedette-sim --test \
+         sim-features {test} -- --nocapture",
+        broken[0]
+    );
+    let missing = seen.missing(options.has_pbx);
+    assert!(count < usual || missing.is_empty(), "no seed covered: {missing:?}");
+}
+
 /// Runs the seeds on all cores. Returns the summed coverage and the seeds that violated an invariant.
-fn run_all(seeds: Range<u64>) -> (Coverage, Vec<u64>) {
+fn run_all(seeds: Range<u64>, options: Options) -> (Coverage, Vec<u64>) {
     const UNPOISONED: &str = "no thread panics while it holds a lock";
     let (seeds, outcome) = (Mutex::new(seeds), Mutex::new((Coverage::default(), Vec::new())));
     let next = || seeds.lock().expect(UNPOISONED).next();
     let work = || {
         while let Some(seed) = next() {
-            let run = world::run(seed, Options::default());
+            let run = world::run(seed, options);
             let mut outcome = outcome.lock().expect(UNPOISONED);
             outcome.0.add(&run.seen);
             if let Some(violation) = run.violation {
@@ -100,11 +114,11 @@ fn run_all(seeds: Range<u64>) -> (Coverage, Vec<u64>) {
     outcome.into_inner().expect(UNPOISONED)
 }
 
-fn seeds() -> Range<u64> {
+fn seeds(usual: u64) -> Range<u64> {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     if let Some(seed) = number("SIM_SEED") {
         return seed..seed + 1;
     }
     let from = number("SIM_FROM").unwrap_or(0);
-    from..from + number("SIM_SEEDS").unwrap_or(SEEDS)
+    from..from + number("SIM_SEEDS").unwrap_or(usual)
 }

@@ -16,6 +16,7 @@ use crate::invariants::Rule;
 use crate::log::{self, Log, ProposalTimeouts, Step};
 use crate::names::{Marker, NODES, STARTED_AT};
 use crate::network::Running;
+use crate::pbx::is_for_pbx;
 use crate::rng::Rng;
 use crate::users;
 use crate::world::{Event, Options, World};
@@ -108,6 +109,9 @@ impl World {
         }
         for (group, snapshot) in snapshots.into_iter().enumerate() {
             self.call(Place { node, group }, snapshot.map_or(Call::Timeout(None), Call::Restore));
+            if self.options.has_pbx {
+                self.configure_pbx(Place { node, group });
+            }
         }
         self.reconnect_billing(node);
     }
@@ -242,6 +246,10 @@ impl World {
             match output {
                 Output::Respond { bytes, .. } | Output::Send { bytes, .. } => {
                     let message = Message::parse(bytes, &Limits::default()).expect("agents write valid SIP");
+                    if is_for_pbx(&message) {
+                        self.send_to_pbx(place, message, has_lease);
+                        continue;
+                    }
                     self.check_sent(place, &message, has_lease);
                     // The connection keeps the order.
                     self.after(2, Event::FromManager(place, message));
@@ -361,7 +369,10 @@ impl World {
                     entry.index, name.2
                 )
             });
-            self.observe_stored(number);
+            match self.options.has_pbx {
+                true => self.observe_pbx_sources(number),
+                false => self.observe_stored(number),
+            }
         }
     }
 

@@ -62,8 +62,50 @@ fn a_side_effect_without_the_lease_is_found() {
 
 #[test]
 fn a_write_that_is_acknowledged_without_a_majority_is_found() {
-    let options = Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true };
+    let options = Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true, has_pbx: false };
     expect_violation("a log that commits without a majority", options, 0);
+}
+
+#[test]
+fn a_repeated_cseq_of_a_pbx_that_is_ignored_is_found() {
+    is_found_beside_pbx(Mutant::RepeatedCSeqIgnored, Rule::LampIsTrue, 7);
+}
+
+#[test]
+fn a_late_notify_of_a_pbx_that_counts_is_found() {
+    is_found_beside_pbx(Mutant::LateNotifyCounts, Rule::InOrder, 0);
+}
+
+#[test]
+fn an_unnoticed_restart_of_a_pbx_is_found() {
+    is_found_beside_pbx(Mutant::RestartUnnoticed, Rule::LampIsTrue, 0);
+}
+
+#[test]
+fn a_lit_lamp_of_a_lost_pbx_is_found() {
+    is_found_beside_pbx(Mutant::SilenceIsNoLoss, Rule::LostIsDark, 4);
+}
+
+#[test]
+fn a_second_dialog_at_a_pbx_is_found() {
+    is_found_beside_pbx(Mutant::StrayDialogStays, Rule::OneDialogEach, 0);
+}
+
+#[test]
+fn a_source_from_a_pbx_without_a_watcher_is_found() {
+    is_found_beside_pbx(Mutant::PbxSourceStays, Rule::NothingUnwatched, 0);
+}
+
+#[test]
+fn a_request_to_a_pbx_without_the_lease_is_found() {
+    is_found_beside_pbx(Mutant::NoLease, Rule::RequestsWithLease, 9);
+}
+
+fn is_found_beside_pbx(mutant: Mutant, rule: Rule, first_seed: u64) {
+    mutants::choose(Some(mutant));
+    let options = Options { only: Some(rule), has_pbx: true, ..Options::default() };
+    expect_violation(&format!("{mutant:?}"), options, first_seed);
+    mutants::choose(None);
 }
 
 fn is_found(mutant: Mutant, rule: Rule, first_seed: u64) {

@@ -25,6 +25,8 @@ pub enum Address {
     Number(User),
     /// The number that billing gives to one user after another.
     Hotline,
+    /// A name at the PBX that is no account.
+    Parking,
     /// A stored list.
     Team,
     /// A stored list that the other list may contain.
@@ -41,7 +43,7 @@ impl Address {
         let (name, _) = text.trim_start_matches("sip:").split_once('@')?;
         let of_users = (0..USERS).flat_map(|user| [Address::Main(user), Address::Number(user)]);
         of_users
-            .chain([Address::Hotline, Address::Team, Address::Inner])
+            .chain([Address::Hotline, Address::Parking, Address::Team, Address::Inner])
             .find(|address| address.name() == name)
     }
 
@@ -49,11 +51,12 @@ impl Address {
         PresentityKey::restored(&format!("{}@{DOMAIN}", self.name()))
     }
 
-    fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Address::Main(user) => NAMES[user],
             Address::Number(user) => ["101", "102", "103", "104"][user],
             Address::Hotline => "100",
+            Address::Parking => "701",
             Address::Team => "team",
             Address::Inner => "inner",
         }

@@ -32,6 +32,8 @@ pub struct Dialog {
     confirmed: Option<(String, String)>,
     is_refreshing: bool,
     pub is_refused: bool,
+    /// The phone has sent Expires 0.
+    pub is_ending: bool,
     /// By the notifier's tag: copies of a SUBSCRIBE create different dialogs if the address changes its owner meanwhile.
     shown: BTreeMap<String, Shown>,
 }
@@ -45,8 +47,19 @@ pub enum Watch {
     Fetch,
     /// The package `dialog`.
     Lamp,
+    /// The package `dialog` of a list in the SUBSCRIBE.
+    Lamps(Vec<Address>),
     /// The package `as-feature-event`.
     Keys,
+}
+
+/// In the order of precedence, the lowest first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lamp {
+    #[default]
+    Idle,
+    Talking,
+    Ringing,
 }
 
 /// What the accepted NOTIFYs of a dialog add up to.
@@ -58,6 +71,7 @@ pub struct Shown {
     pub is_terminated: bool,
     /// The markers in the document of each presentity.
     pub markers: BTreeMap<Address, Vec<Marker>>,
+    pub lamps: BTreeMap<Address, Lamp>,
 }
 
 impl Dialog {
@@ -73,11 +87,14 @@ impl Dialog {
     fn headers(&self) -> Vec<(&'static str, String)> {
         let (event, accept) = match self.watch {
             Watch::Lamp => ("dialog", "application/dialog-info+xml"),
+            Watch::Lamps(_) => {
+                ("dialog", "application/dialog-info+xml, application/rlmi+xml, multipart/related")
+            }
             Watch::Keys => ("as-feature-event", "application/x-as-feature-event+xml"),
             _ => ("presence", "application/pidf+xml, application/rlmi+xml, multipart/related"),
         };
         // No refresh is needed, so none hides a missing NOTIFY.
-        let expires = if self.watch == Watch::Fetch { "0" } else { "3600" };
+        let expires = if self.watch == Watch::Fetch || self.is_ending { "0" } else { "3600" };
         let headers =
             [("Event", event), ("Accept", accept), ("Supported", "eventlist"), ("Expires", expires)];
         headers.map(|(name, value)| (name, value.to_owned())).into()
@@ -104,10 +121,11 @@ impl World {
             confirmed,
             is_refreshing: false,
             is_refused: false,
+            is_ending: false,
             shown,
         };
         draft.headers = dialog.headers();
-        if let Watch::Entries(entries) = &dialog.watch {
+        if let Watch::Entries(entries) | Watch::Lamps(entries) = &dialog.watch {
             let entries: String = entries.iter().map(|entry| format!("<entry uri=\"{entry}\"/>")).collect();
             let list = format!(
                 "<resource-lists xmlns=\"urn:ietf:params:xml:ns:resource-lists\"><list>{entries}</list></resource-lists>"
@@ -128,10 +146,22 @@ impl World {
     /// Refreshes any subscription that is live.
     pub fn refresh(&mut self) {
         let number = self.rng.index(self.phones.dialogs.len().max(1));
-        let Some((call_id, dialog)) = self.phones.dialogs.iter_mut().nth(number) else { return };
+        if let Some(call_id) = self.phones.dialogs.keys().nth(number).cloned() {
+            self.send_in_dialog(&call_id, false);
+        }
+    }
+
+    /// Ends a subscription if it is live.
+    pub fn unsubscribe(&mut self, call_id: &str) {
+        self.send_in_dialog(call_id, true);
+    }
+
+    fn send_in_dialog(&mut self, call_id: &str, ends: bool) {
+        let dialog = self.phones.dialogs.get_mut(call_id).expect("a phone has sent the Call-ID");
         let is_live = dialog.shown().is_some_and(|shown| !shown.is_terminated) && !dialog.is_refreshing;
         let Some((to, uri)) = dialog.confirmed.clone().filter(|_| is_live) else { return };
         (dialog.cseq, dialog.is_refreshing) = (dialog.cseq + 1, true);
+        dialog.is_ending |= ends;
         let draft = Draft {
             purpose: Purpose::Subscribe,
             user: dialog.user,
@@ -139,7 +169,7 @@ impl World {
             method: "SUBSCRIBE",
             uri,
             to,
-            call_id: call_id.clone(),
+            call_id: call_id.to_owned(),
             cseq: dialog.cseq,
             slot: dialog.remote_tag().and_then(Slot::from_prefix).expect("a tag begins with its slot"),
             headers: dialog.headers(),
@@ -228,6 +258,10 @@ impl World {
             follows = shown.apply_list(&String::from_utf8_lossy(&body));
         } else {
             shown.markers = [(dialog.target, Marker::all_in(&body))].into();
+            shown.lamps = Lamp::of(&String::from_utf8_lossy(&body))
+                .map(|lamp| (dialog.target, lamp))
+                .into_iter()
+                .collect();
         }
         let after = shown.markers.clone();
         if !follows {
@@ -264,16 +298,30 @@ impl Shown {
         let version = attribute(meta, "version").and_then(|version| version.parse::<u32>().ok());
         let is_full = attribute(meta, "fullState") == Some("true");
         if is_full {
-            self.markers.clear();
+            (self.markers, self.lamps) = Default::default();
         }
         for resource in meta.split("<resource").skip(1) {
             let Some(address) = attribute(resource, "uri").and_then(Address::parse) else { continue };
             let part = attribute(resource, "cid").and_then(|id| body.split_once(&format!("<{id}>")));
             let document = part.and_then(|(_, rest)| rest.split("\r\n--").next()).unwrap_or_default();
             self.markers.insert(address, Marker::all_in(document.as_bytes()));
+            self.lamps.remove(&address);
+            self.lamps.extend(Lamp::of(document).map(|lamp| (address, lamp)));
         }
         let last = std::mem::replace(&mut self.version, version);
         if is_full { version > last } else { last.is_some_and(|last| version == Some(last + 1)) }
+    }
+}
+
+impl Lamp {
+    /// Returns the state of the first dialog in a document.
+    fn of(document: &str) -> Option<Lamp> {
+        let (_, state) = document.split_once("</state>")?.0.rsplit_once('>')?;
+        Some(match state {
+            "terminated" => Lamp::Idle,
+            "confirmed" => Lamp::Talking,
+            _ => Lamp::Ringing,
+        })
     }
 }
 

@@ -19,6 +19,7 @@ use crate::invariants::{Invariants, Rule, Violation};
 use crate::managers::{Group, Node, Place, Work};
 use crate::names::NODES;
 use crate::network::Network;
+use crate::pbx::{Pbx, PbxEvent};
 use crate::phones::Phones;
 use crate::rng::Rng;
 
@@ -43,6 +44,7 @@ pub struct World {
     pub api: Api,
     pub dispatcher: Dispatcher,
     pub phones: Phones,
+    pub pbx: Pbx,
     pub invariants: Invariants,
     pub options: Options,
     /// By time, and within a millisecond by insertion.
@@ -62,6 +64,7 @@ pub enum Event {
     Action,
     Heartbeat,
     Fault(Fault),
+    Pbx(PbxEvent),
     Inspect,
 }
 
@@ -72,6 +75,8 @@ pub struct Options {
     pub only: Option<Rule>,
     /// A leader reports an entry as committed before a majority has it.
     pub commits_early: bool,
+    /// The users only watch the lamps of a PBX; see `beside.rs`.
+    pub has_pbx: bool,
 }
 
 pub struct Run {
@@ -109,6 +114,7 @@ impl World {
             api: Api::default(),
             dispatcher: Dispatcher::default(),
             phones: Phones::default(),
+            pbx: Pbx::default(),
             invariants: Invariants::default(),
             options,
             events: BTreeMap::new(),
@@ -118,6 +124,9 @@ impl World {
         };
         (0..NODES).for_each(|node| world.start(node));
         world.plan_faults();
+        if options.has_pbx {
+            world.plan_pbx();
+        }
         world.after(1, Event::Heartbeat);
         world.after(ACTIONS.start, Event::Action);
         world.after(ACTIONS.end, Event::Inspect);
@@ -131,9 +140,12 @@ impl World {
             Event::DispatcherTimer(transaction) => self.dispatcher_timer(transaction),
             Event::ApiReply(ticket, reply) => self.api_reply(ticket, reply),
             Event::ApiTimer(request) => self.api_timer(request),
+            Event::Action if self.options.has_pbx => self.act_beside_pbx(),
             Event::Action => self.act(),
             Event::Heartbeat => self.heartbeat(),
             Event::Fault(fault) => self.apply_fault(fault),
+            Event::Pbx(event) => self.at_pbx(event),
+            Event::Inspect if self.options.has_pbx => self.inspect_lamps(),
             Event::Inspect => self.inspect(),
         }
     }

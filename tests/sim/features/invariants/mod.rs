@@ -2,12 +2,14 @@
 
 mod effects;
 mod final_state;
+mod lamps;
 mod rights;
 mod writes;
 
 use std::fmt;
 
 use effects::Effects;
+use lamps::Lamps;
 use writes::Writes;
 pub use writes::{Answer, Register, Value};
 
@@ -35,16 +37,27 @@ pub enum Rule {
     MessageNotLost,
     /// NOTIFYs of subscriptions, kept messages and reports are sent only with the lease.
     OnlyWithLease,
-    /// Watchers, recipients and the connector get no older state or message after a newer one.
+    /// Watchers, recipients, the connector and the sources from a PBX get no older state or message after a newer one.
     InOrder,
     /// Replicas hold the same state, and can read it.
     ReplicasAgree,
+    /// Seconds after the faults have ended every lamp shows the state at the PBX.
+    LampIsTrue,
+    /// New requests to a PBX are sent only with the lease; retransmissions need none.
+    RequestsWithLease,
+    /// The lamps of a PBX that cannot be reached are dark within a minute.
+    LostIsDark,
+    /// After a NOTIFY in each dialog the PBX has at most one dialog for each name and package.
+    OneDialogEach,
+    /// After the last watcher no source from the PBX stays, and no dialog at the PBX.
+    NothingUnwatched,
 }
 
 #[derive(Default)]
 pub struct Invariants {
     pub writes: Writes,
     effects: Effects,
+    lamps: Lamps,
     /// The first violation.
     pub violation: Option<Violation>,
     /// The run is over.
