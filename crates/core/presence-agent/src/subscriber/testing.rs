@@ -48,6 +48,8 @@ pub struct FakeServer {
     pub ignored: BTreeSet<String>,
     /// It answers with 423, and asks for one second more each time.
     pub raises_expires: bool,
+    /// The Call-IDs in which it has another tag than usual.
+    pub retagged: BTreeSet<String>,
     /// It requires digests with this password.
     pub password: Option<&'static str>,
     /// The watchers, or watched users, that get this status.
@@ -178,8 +180,9 @@ impl Office {
             "presence" => "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:x@pbx.test'><tuple id='x'><status><basic>open</basic></status></tuple></presence>".into(),
             _ => "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n".into(),
         };
+        let (cseq, tag) = (*cseq, if self.server.retagged.contains(call) { "new" } else { "pbx" });
         let text = format!(
-            "NOTIFY sip:vedette@192.0.2.1 SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKn{cseq}\r\nFrom: <sip:x@pbx.test>;tag=pbx\r\nTo: {}\r\n\
+            "NOTIFY sip:vedette@192.0.2.1 SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKn{cseq}\r\nFrom: <sip:x@pbx.test>;tag={tag}\r\nTo: {}\r\n\
              Call-ID: {call}\r\nCSeq: {cseq} NOTIFY\r\nContact: <sip:203.0.113.66>\r\nEvent: {event}\r\nSubscription-State: {state}\r\n\
              Content-Type: {}\r\nContent-Length: {}\r\n\r\n{body}",
             request.text(Name::From).unwrap(),
@@ -273,7 +276,7 @@ impl Office {
             notifies = status == 200;
             self.server.connection += u64::from(self.server.closes_connections);
             response = ResponseWriter::new(&request, status)
-                .to_tag("pbx")
+                .to_tag(if self.server.retagged.contains(&call) { "new" } else { "pbx" })
                 .header(Name::MinExpires, request.expires().unwrap().unwrap_or(0) + 1)
                 .header(sip::remote::CONNECTION, self.server.connection)
                 .header("Contact", "<sip:203.0.113.66>")

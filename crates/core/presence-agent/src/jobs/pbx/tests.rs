@@ -404,6 +404,39 @@ fn a_user_with_more_addresses_than_sources_has_a_true_lamp_and_causes_no_repeate
     assert!(office.is_lit(&lamp) && office.commands - before < 10, "{}", office.commands - before);
 }
 
+#[test]
+fn a_subscribe_that_a_restarted_pbx_accepts_again_with_another_tag_is_repeated() {
+    let mut office = beside(pbx());
+    (102..120).for_each(|user| drop(office.watch(BOB, &format!("{user}@lab.test"), "dialog")));
+    (office.server.is_silent, office.server.password) = (true, None);
+    office.watch(DESK, DESK, "message-summary");
+    let is_of_mailbox = |request: &&Message| request.text(Name::Event) == Some(package::MAILBOX);
+    let request =
+        office.server.received.iter().map(|(_, request)| request).find(is_of_mailbox).unwrap().clone();
+    let call = request.call_id().to_owned();
+    office.server.dialogs.insert(call.clone(), (request, 100));
+    office.notify(&call, 1, "active");
+
+    office.server.dialogs.remove(&call);
+    office.server.retagged.insert(call);
+    office.server.is_silent = false;
+    office.wait(8_000);
+
+    assert!(office.subscribed().contains(&"101 message-summary".to_owned()));
+}
+
+#[test]
+fn the_subscriptions_begin_with_level_3() {
+    let mut office = Office::start(Config { level: 2, ..config(false) });
+    set(&mut office, Some(Pbx { listed: [key(DESK)].into(), ..pbx() }));
+    assert_eq!(office.subscribed().len(), 0);
+
+    office.agent.set_level(3);
+    office.wait(3_000);
+
+    assert_eq!(office.subscribed().len(), 3);
+}
+
 fn pbx() -> Pbx {
     Pbx {
         domain: "lab.test".into(),
