@@ -12,7 +12,7 @@
 {{- if not $host }}
 {{- $phones := list (dict "port" 5060 "protocol" "UDP") (dict "port" 5060) }}
 {{- if $own.phoneTls }}{{ $phones = concat $phones (list (dict "port" 5061) (dict "port" 8443)) }}{{ end }}
-{{- $_ := set $rules "dispatcher" (concat $phones (list (dict "port" 7000 "roles" (list "manager")) (dict "port" 8080))) }}
+{{- $_ := set $rules "dispatcher" (concat $phones (list (dict "port" 7000 "roles" (list "manager" "dispatcher")) (dict "port" 8080))) }}
 {{- end }}
 {{- range $role, $ports := $rules }}
 ---
