@@ -164,6 +164,9 @@ impl Agent {
         let needed = match fact {
             _ if document.len() > MAX_PART => Capability::DocumentParts,
             Fact::List | Fact::OwnLists if document.starts_with(b"<") => Capability::NamedLists,
+            Fact::CallRules if String::from_utf8_lossy(&document).contains("\"busy_in_call\"") => {
+                Capability::BusyInCall
+            }
             _ => Capability::StoredDocuments,
         };
         let deletes = document.is_empty() || matches!(fact, Fact::HistoryDeleted | Fact::EndedSessions);

@@ -47,6 +47,8 @@ pub enum Capability {
     CallRulesOnKeys,
     /// The states at a PBX are sources, which only a leader that knows them removes.
     PbxSources,
+    /// Call rules may have `busy_in_call`, which level 2 cannot parse.
+    BusyInCall,
     /// The publication of a PBX outlasts its lifetime by some seconds.
     PublicationGrace,
     /// A program can remove the publications of a phone or a PBX.
@@ -104,6 +106,7 @@ impl Capability {
             | AddressOwners
             | CallRulesOnKeys
             | PbxSources
+            | BusyInCall
             | PublicationGrace
             | RemovablePublications
             | Registrations => Level::THIRD,
