@@ -219,6 +219,7 @@ was upgraded, or after manager.finish_upgrade_seconds.")]
 Examples:
   vedette ctl probe sip:sip.example.com
   vedette ctl probe 'sip:192.0.2.1:5060;transport=tcp' --as alice@example.com --password alicepw
+  vedette ctl probe sip:sip.example.com --as alice@example.com --password alicepw --calls
 
 Exits with 0 if the service answers and tells phones to use the same address; otherwise it prints one line with the problem.")]
     Probe(probe::Args),
