@@ -66,10 +66,12 @@ fn a_connection_at_another_dispatcher_is_reached_in_one_hop() {
     own.proxy.handle_manager_request(&envelope, inner(2).ip(), NOW, &mut own.sent).unwrap();
     let (flow, options) = own.sent.to_phones.pop().unwrap();
     own.receive(&parse(ResponseWriter::new(&options, 200).to_tag("b").finish()), connection);
+    let (back, envelope) = own.sent.to_dispatchers.pop().unwrap();
+    other.proxy.handle_manager_request(&envelope, inner(1).ip(), NOW, &mut other.sent).unwrap();
 
-    assert_eq!((to, flow), (inner(1), connection));
+    assert_eq!((to, flow, back), (inner(1), connection, inner(2)));
     assert!(other.sent.to_phones.is_empty());
-    assert_eq!(own.sent.responses.pop().map(|(flow, _)| flow), Some(udp(PBX)));
+    assert_eq!(other.sent.responses.pop().map(|(flow, _)| flow), Some(udp(PBX)));
 }
 
 #[test]
