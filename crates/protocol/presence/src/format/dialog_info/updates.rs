@@ -92,19 +92,22 @@ fn is_overtaken(next: &DialogInfo<'_>, stored: &DialogInfo<'_>, is_same_publicat
     };
     match next.version().zip(stored.version()) {
         Some((new, old)) if new != old => new < old && (is_same_publication || pairs().next().is_some()),
-        // Kamailio writes every document with the version 0, and the end of a call without tags. A new attempt with the same
-        // Call-ID begins without the tag of the called side.
-        _ => {
-            let revives = |(new, old): (Node<'_>, Node<'_>)| {
-                let is_same_tag = |name| {
-                    value(new, name).is_some_and(|tag| value(old, name).is_none_or(|known| known == tag))
-                };
-                (state(old), state(new)) == (Some(DialogState::Terminated), Some(DialogState::Early))
-                    && is_same_tag("local-tag")
-                    && is_same_tag("remote-tag")
-            };
-            next.nodes().count() == 1 && pairs().any(revives)
-        }
+        // Kamailio writes every document with the version 0, and may repeat one after a later one.
+        _ => next.nodes().count() == 1 && pairs().any(|(new, old)| goes_back(new, old)),
+    }
+}
+
+/// Returns whether `new` is an earlier state of the dialog `old`, which RFC 4235 section 3.7.1 excludes.
+fn goes_back(new: Node<'_>, old: Node<'_>) -> bool {
+    use DialogState::{Confirmed, Early, Terminated};
+    let tags = ["local-tag", "remote-tag"].map(|name| (value(new, name), value(old, name)));
+    let is_other_fork = tags.iter().any(|(new, old)| new.is_some() && old.is_some() && new != old);
+    // Where the id is the Call-ID, a new attempt has the same id, and begins without the tag of the called side.
+    let may_be_new = value(new, "id") == value(new, "call-id") && tags.iter().any(|(new, _)| new.is_none());
+    match state(old).zip(state(new)) {
+        Some((Terminated, Early)) => !is_other_fork && !may_be_new,
+        Some((Terminated, Confirmed) | (Confirmed, Early)) => !is_other_fork,
+        _ => false,
     }
 }
 
@@ -156,6 +159,7 @@ mod tests {
         let without_call_id = |state| format!("<dialog id='101'><state>{state}</state></dialog>");
         let without_tags = "<dialog id='a' call-id='a'><state>terminated</state></dialog>".to_owned();
         let trying = "<dialog id='a' call-id='a' local-tag='l'><state>trying</state></dialog>".to_owned();
+        let of_kamailio = |state| format!("<dialog id='padi-1' call-id='a'><state>{state}</state></dialog>");
         let (ended, early) = (call("a", "terminated"), call("a", "early"));
         for (old, new, is_same_publication, is_recent, is_discarded) in [
             ((5, &ended), (4, &early), false, true, true),
@@ -164,6 +168,10 @@ mod tests {
             ((0, &without_tags), (0, &early), true, true, true),
             ((0, &without_tags), (0, &trying), true, true, false),
             ((0, &ended), (0, &call("b", "early")), true, true, false),
+            ((0, &of_kamailio("terminated")), (0, &of_kamailio("confirmed")), true, true, true),
+            ((0, &of_kamailio("terminated")), (0, &of_kamailio("early")), true, true, true),
+            ((0, &of_kamailio("confirmed")), (0, &of_kamailio("Trying")), true, true, true),
+            ((0, &of_kamailio("early")), (0, &of_kamailio("confirmed")), true, true, false),
             ((5, &without_call_id("terminated")), (4, &without_call_id("early")), true, true, true),
             // The PBX has restarted.
             ((5, &without_call_id("confirmed")), (0, &without_call_id("terminated")), false, true, false),
