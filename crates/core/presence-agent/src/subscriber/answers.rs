@@ -101,6 +101,9 @@ impl<K: Clone + Ord> Subscriber<K> {
             _ => RemoteEvent::Active { notify: notify.clone(), is_first: wanted.active_since.is_none() },
         };
         let key = key.clone();
+        if link.health.active == 0 {
+            link.health.failure = None;
+        }
         link.health.active += usize::from(wanted.active_since.is_none());
         wanted.active_since.get_or_insert(now);
         if let Some(expires) = state.and_then(|state| state.expires) {
@@ -190,12 +193,15 @@ impl<K: Clone + Ord> Subscriber<K> {
             _ => {
                 let (topic, remedy) =
                     (&wanted.topic, if status < 400 { "; redirects are not followed" } else { "" });
-                link.health.failure = Some(format!(
-                    "{} for {} of {}{remedy}",
-                    answer(response, status),
-                    topic.package.name,
-                    topic.to
-                ));
+                // A PBX knows a user by only one of the user's addresses, and a parking slot has no mailbox.
+                if status != 404 || link.health.active == 0 {
+                    link.health.failure = Some(format!(
+                        "{} for {} of {}{remedy}",
+                        answer(response, status),
+                        topic.package.name,
+                        topic.to
+                    ));
+                }
                 let (pause, event) = match status {
                     401 | 403 | 407 | 603 => (AFTER_REFUSAL, RemoteEvent::Refused("rejected")),
                     404 | 410 | 489 | 604 => (AFTER_REFUSAL, RemoteEvent::Refused("noresource")),

@@ -111,7 +111,11 @@ impl RemoteDialog {
 
     fn note_server(&mut self, message: &Message, tag: Option<&str>, routes: Vec<String>) {
         let Some((tag, contact)) = tag.zip(message.contact().ok().flatten()) else { return };
-        if tag.len() + contact.uri.len() + routes.iter().map(String::len).sum::<usize>() > MAX_SERVER_BYTES {
+        // The next request repeats them, so none may add a line.
+        let texts = || [tag, contact.uri].into_iter().chain(routes.iter().map(String::as_str));
+        if texts().map(str::len).sum::<usize>() > MAX_SERVER_BYTES
+            || texts().any(|text| text.contains(['\r', '\n']))
+        {
             return;
         }
         let server =

@@ -4,6 +4,7 @@ use sip::{Method, Name};
 
 use super::*;
 use crate::agent::testing::config;
+use crate::api::{ApiRequest, ApiTicket, SetDocument};
 use crate::driver::Input;
 use crate::jobs::JobInput;
 use crate::subscriber::testing::{Office, remote};
@@ -57,6 +58,24 @@ fn entries_of_lists_listed_names_and_mailboxes_are_subscribed_to() {
 }
 
 #[test]
+fn a_user_with_call_rules_is_subscribed_to_without_a_watcher() {
+    let mut office = beside(pbx());
+    let document = r#"{"forward": {"unreachable": {"always": "200"}}}"#.into();
+    let rules = SetDocument {
+        key: key(DESK),
+        fact: facts::Fact::CallRules,
+        document,
+        replaces: Position(0),
+        write: Default::default(),
+    };
+
+    office.input(Input::Api(ApiTicket(1), ApiRequest::SetDocument(rules)));
+    office.wait(100_000);
+
+    assert_eq!(office.subscribed(), ["101 dialog", "101 presence"]);
+}
+
+#[test]
 fn the_state_of_a_number_is_shown_for_its_present_owner() {
     let mut office = beside(pbx());
     office.billing = |subject, answer| {
@@ -65,7 +84,7 @@ fn the_state_of_a_number_is_shown_for_its_present_owner() {
     office.server.refusals.insert("alice", 404);
     let alice = office.watch(BOB, "alice@lab.test", "dialog");
     office.set_busy("101", true, 1);
-    assert!(office.is_lit(&alice));
+    assert!(office.is_lit(&alice) && office.health.failure.is_none(), "{:?}", office.health);
 
     office.billing = |_, _| {};
     office.input(Input::Invalidated(Invalidated::Accounts(vec![key("alice@lab.test"), key(DESK)])));

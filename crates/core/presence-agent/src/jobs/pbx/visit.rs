@@ -31,11 +31,16 @@ const COMMAND_TIME: Duration = Duration::from_secs(40);
 
 impl Job for PbxSources {
     fn found(&mut self, key: &PresentityKey, presentity: &Presentity, _: &Context<'_>) -> bool {
-        !presentity.watchers.is_empty() && self.pbxs.contains_key(key.domain()) || has_own_sources(presentity)
+        (!presentity.watchers.is_empty() || has_call_rules(presentity))
+            && self.pbxs.contains_key(key.domain())
+            || has_own_sources(presentity)
     }
 
     fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, _: &Context<'_>) -> bool {
-        let Some(known) = self.names.get_mut(key) else { return false };
+        let Some(known) = self.names.get_mut(key) else {
+            return document == Some(Fact::CallRules) && self.has_pbx(key.domain());
+        };
+        known.watched.status |= document == Some(Fact::CallRules);
         if document == Some(Fact::AddressOf) {
             known.ask_at = Instant(0);
         }
@@ -216,8 +221,14 @@ impl Known {
                 .filter_map(|id| cx.shard.subscription(*id))
                 .filter(|one| one.ended.is_none() && !one.dialog.is_list());
             live.for_each(|subscription| self.watched.add(subscription.dialog.package()));
+            self.watched.status |= cx.shard.presentity(key).is_some_and(has_call_rules);
         }
     }
+}
+
+/// Call rules read the status: without the PBX's state the user would get the forwards of `unreachable`.
+fn has_call_rules(presentity: &Presentity) -> bool {
+    presentity.documents.get(Fact::CallRules).is_some()
 }
 
 fn has_own_sources(presentity: &Presentity) -> bool {
