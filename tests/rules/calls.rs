@@ -1,9 +1,13 @@
 //! Calls: the decision, the one status, and the keys of phones.
 
 use presence_agent::Config;
+use sip::control::{Offer, Onward};
+use sip::digest::Algorithm;
 use sip::{Message, Method, Name};
 
-use crate::phone::{PHONE, body, header, publish, statuses, subscribe, text, to_tag};
+use crate::phone::{
+    PHONE, authorization, body, header, nonce, publish, statuses, subscribe, text, to_tag, watch,
+};
 use crate::policy::{one, rules};
 use crate::server::{SECRET, Server, config, udp};
 
@@ -12,6 +16,70 @@ const FORWARD_TO_201: &str = r#"{"forward": {"default": {"always": "201"}}}"#;
 const EVERYTHING: &str =
     "<pr:provide-persons><pr:all-persons/></pr:provide-persons><pr:provide-all-attributes/>";
 const DND: &str = r#"<presence xmlns="urn:ietf:params:xml:ns:pidf" xmlns:dm="urn:ietf:params:xml:ns:pidf:data-model" xmlns:rpid="urn:ietf:params:xml:ns:pidf:rpid" entity="sip:alice@lab.test"><tuple id="t"><status><basic>closed</basic></status></tuple><dm:person id="p"><rpid:activities><rpid:busy/></rpid:activities><dm:note>At the clinic</dm:note></dm:person></presence>"#;
+
+#[test]
+fn a_call_without_a_pbx_goes_to_the_last_phone_if_the_caller_may_watch() {
+    let mut server = Server::with_digest();
+    for (number, contact) in [(1, "desk"), (2, "mobile")] {
+        let register =
+            watch("alice", "alice", 10 * number, "", "").replace("alice@10.", &format!("{contact}@10."));
+        assert_eq!(logged_in(&mut server, "alice", "REGISTER", &register).status(), Some(200));
+    }
+    server.offer = Some(Offer::Phone);
+    server.store(
+        ALICE,
+        "pres-rules",
+        &rules(&[(&one("bob"), "allow", EVERYTHING), (&one("eve"), "block", "")]),
+    );
+    let mut call = |account: &str, from: &str, cseq| {
+        logged_in(&mut server, account, "INVITE", &watch(from, "alice", cseq, "", ""))
+    };
+
+    let phones = Onward::of(&call("bob", "bob", 10)).unwrap().phones;
+
+    assert!(phones.len() == 1 && phones[0].contact.starts_with("sip:mobile@"), "{phones:?}");
+    assert_eq!(call("eve", "eve", 20).status(), Some(403));
+    assert_eq!(call("carol", "bob", 30).status(), Some(403));
+}
+
+#[test]
+fn an_upgraded_cluster_connects_no_calls_by_itself() {
+    let mut server = Server::with(Config { level: 2, ..config(false) });
+    server.raise_level(3);
+    server.offer = Some(Offer::PhoneIfStrict);
+
+    let call = watch("bob", "alice", 1, "", "").replace("SUBSCRIBE", "INVITE");
+
+    assert_eq!(statuses(&server.receive(&udp(PHONE), &call)), [404]);
+}
+
+#[test]
+fn only_a_key_for_a_name_that_is_no_account_goes_to_the_upstream() {
+    let mut server = Server::with_digest();
+    server.offer = Some(Offer::Upstream);
+    let mut key = |name: &str, is_unknown: bool| {
+        server.billing = Box::new(move |_, answer| answer.unknown_presentity = is_unknown);
+        logged_in(&mut server, "bob", "SUBSCRIBE", &watch("bob", name, 1, "", "Event: dialog\n")).status()
+    };
+
+    assert_eq!([key("alice", false), key("701", true)], [Some(200), Some(305)]);
+}
+
+/// Sends a SUBSCRIBE with another method, and answers its challenge. Returns the final response.
+fn logged_in(server: &mut Server, user: &str, method: &str, request: &str) -> Message {
+    let request = request.replace("SUBSCRIBE", method);
+    let uri = request.split(' ').nth(1).unwrap();
+    let mut answer_to = |request: &str| {
+        server.receive(&udp(PHONE), request).into_iter().find(|sent| sent.status() >= Some(200)).unwrap()
+    };
+    let nonce = nonce(&answer_to(&request), Algorithm::Md5);
+    let login = authorization(&nonce, Algorithm::Md5, user, method, uri);
+    answer_to(
+        &request
+            .replace("z9hG4bK", "z9hG4bKagain")
+            .replace("Content-Length", &format!("{login}Content-Length")),
+    )
+}
 
 #[test]
 fn keys_and_programs_change_the_same_rules() {

@@ -18,6 +18,7 @@ use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Tick
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
+use sip::control::Offer;
 use sip::digest::{self, Algorithm};
 use sip::{Edit, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
@@ -67,6 +68,8 @@ pub struct Lab {
     pub unanswered: Option<Vec<(Ticket, AuthorisationRequest)>>,
     /// The failed log-ins that were reported to the operator.
     pub refused_logins: usize,
+    /// Where the dispatcher can send a request that the manager does not serve.
+    pub offer: Option<Offer>,
     /// The messages to phones, with their flows.
     sent: Vec<(Flow, Message)>,
 }
@@ -116,6 +119,7 @@ impl Server {
             passed: Vec::new(),
             unanswered: None,
             refused_logins: 0,
+            offer: None,
             sent: Vec::new(),
         };
         let mut server = Server { agent: Agent::new(config, now), lab };
@@ -327,7 +331,8 @@ impl Server {
             }
             return;
         }
-        match self.lab.forwarder.request(&message, flow, &self.lab.local_addresses) {
+        match self.lab.forwarder.request_with_offer(&message, flow, self.lab.offer, &self.lab.local_addresses)
+        {
             Ok(forwarded) => self.agent.handle_request(LinkId(1), parse(forwarded.bytes), self.lab.now),
             Err(refusal) => {
                 let noted = forward::with_source(&message, flow.remote, &Limits::default()).unwrap();
