@@ -66,6 +66,11 @@ fn a_rule_about_a_number_applies_in_another_group_while_billing_is_down() {
 }
 
 #[test]
+fn a_list_from_below_level_3_shows_the_lamp_of_a_number_whose_owner_is_in_another_group() {
+    assert!(world::run(231, Options { has_pbx: true, ..Options::default() }).violation.is_none());
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run() {
     let [one, other] = [0, 1].map(|_| world::run(11, Options::default()));
 

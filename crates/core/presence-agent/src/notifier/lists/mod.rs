@@ -30,7 +30,7 @@ use super::watchers::ListWatchers;
 use crate::config::Config;
 use crate::context::Context;
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Subscription, SubscriptionId};
+use crate::shard::{Capability, Subscription, SubscriptionId};
 
 /// The lists that this node notifies, and what it knows of all lists of all groups.
 #[derive(Debug)]
@@ -46,6 +46,8 @@ pub(crate) struct Lists {
     /// The subscriptions whose watchers may lack something, until [`Self::next_woken`].
     woken: BTreeSet<SubscriptionId>,
     generations: u64,
+    /// Whether the log took billing's decisions at the last tick.
+    is_recorded: bool,
 }
 
 /// The number of a watch in its list.
@@ -117,6 +119,7 @@ impl Lists {
             timers: BTreeSet::new(),
             woken: BTreeSet::new(),
             generations: 0,
+            is_recorded: false,
         }
     }
 
@@ -195,6 +198,11 @@ impl Lists {
     /// Runs the timers of the lists.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.answer_groups(cx);
+        // The group of an entry's main address learns of the watch only from the record.
+        if !self.is_recorded && cx.shard.level().has(Capability::Watches) {
+            self.is_recorded = true;
+            self.timers.extend(self.lists.keys().map(|id| (cx.now.monotonic, *id)));
+        }
         let later = self.timers.split_off(&(Instant(cx.now.monotonic.0 + 1), SubscriptionId(0)));
         for (_, id) in std::mem::replace(&mut self.timers, later) {
             self.continue_rights(cx, id);
