@@ -302,7 +302,7 @@ mod tests {
         let config = |own| {
             with(&[&required[..], &more, &["domains=lab.test", own]].concat()).unwrap().manager_config()
         };
-        let error = |own| format!("{:#}", config(own).err().expect("an error"));
+        let error = |own| format!("{:#}", config(own).expect_err("an error"));
 
         let lamps = config("manager.lamps=[{domains=LAB.test, show=[DND, offline]}]").unwrap().agent.lamps;
         let mailboxes =

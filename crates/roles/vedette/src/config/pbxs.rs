@@ -40,7 +40,7 @@ impl Settings {
         };
         let dns = NameServers {
             servers: self.dispatcher.dns.clone(),
-            limits: self.limits.dispatcher.clone(),
+            limits: self.limits.dispatcher,
             dns: OnceLock::new(),
         };
         let mut pbxs = Pbxs::new(domains, self.limits.pbx, Resolver::new(dns), tls);
