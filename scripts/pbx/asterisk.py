@@ -63,6 +63,7 @@ class Asterisk:
         folder.mkdir()
         modules = next(path for pattern in ("usr/lib*/asterisk/modules", "usr/lib/*/asterisk/modules") for path in root.glob(pattern))
         data = next(path for name in ("usr/share/asterisk", "var/lib/asterisk") if (path := root / name).joinpath("documentation").exists())
+        asks = way in ("beside", "publishes")
         own = "".join(f"ast{name}dir = {folder}\n" for name in ("etc", "varlib", "db", "key", "spool", "run", "log"))
         files = {
             "asterisk": f"[directories]\n{own}astmoddir = {modules}\nastdatadir = {data}\n[options]\nverbose = 3\n",
@@ -73,7 +74,7 @@ class Asterisk:
             "voicemail": "[general]\nformat = gsm\n[default]\n" + "".join(f"{user} = 0000,Phone {user}\n" for user in EXTENSIONS),
             "manager": manager_conf,
             "pjsip": "".join(f"[{name}]\ntype = transport\nprotocol = {name}\nbind = {PBX}:5060\n" for name in ("udp", "tcp")),
-            "extensions": DIALPLAN % ("" if way == "front" else snippet("asterisk-gosub")),
+            "extensions": DIALPLAN % (snippet("asterisk-gosub") if asks else ""),
         }
         aor = "qualify_frequency = 60" if is_freepbx else snippet("asterisk-front") if way == "front" else ""
         endpoint = "rewrite_contact = yes\nrtp_symmetric = yes\nforce_rport = yes\ntrust_id_inbound = yes" if is_freepbx else ""
@@ -81,7 +82,8 @@ class Asterisk:
             files["pjsip"] += EXTENSION.format(user=user, password=password(user), aor=aor, endpoint=endpoint)
             files["extensions"] += f"exten => {user},hint,PJSIP/{user}&Custom:DND{user},CustomPresence:{user}\n"
         if way != "front":
-            files["pjsip"] += snippet(f"asterisk-{way}")
+            files["pjsip"] += snippet("asterisk-publishes" if way == "publishes" else "asterisk-beside")
+        if asks:
             files["extensions"] += snippet("asterisk-decision")
         for name, text in files.items():
             (folder / f"{name}.conf").write_text(text)

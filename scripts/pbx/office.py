@@ -19,15 +19,15 @@ Phone = TypeVar("Phone", bound=Softphone)
 
 
 class Office:
-    """`product` is freepbx, asterisk or kamailio; `way` is front, beside or publishes.
+    """`product` is freepbx, asterisk or kamailio; `way` is front, beside, both (of these) or publishes.
 
     101 and 103 are baresip, the others linphonec; 102 and 103 use TCP. 103 and the lamps use the second dispatcher.
     """
 
     def __init__(self, product: str, way: str) -> None:
-        self.product, self.way = product, way
-        recipes = [snippet("front")] if way == "front" else [snippet("decision-token")]
-        if way == "beside":
+        self.product, self.way, self.is_in_front = product, way, way in ("front", "both")
+        recipes = [snippet("front")] if self.is_in_front else [snippet("decision-token")]
+        if way in ("beside", "both"):
             recipes.append(snippet("beside") + (snippet("beside-host") if product == "kamailio" else ""))
         if product == "kamailio":
             recipes.append(snippet("proxy-pickup"))
@@ -35,11 +35,11 @@ class Office:
             recipes.append(snippet("trusted"))
         self.cluster = Cluster(*recipes, accounts=snippet("publisher") if way == "publishes" else "")
         self.pbx = KamailioPbx(way) if product == "kamailio" else Asterisk(way, is_freepbx=product == "freepbx")
-        first, second = (VEDETTE, SECOND_DISPATCHER) if way == "front" else (PBX, PBX)
+        first, second = (VEDETTE, SECOND_DISPATCHER) if self.is_in_front else (PBX, PBX)
         # One after the other, because Kamailio's SQLite refuses simultaneous writes.
         self.p101 = registered(Baresip("101", first, "udp"))
         self.p102 = registered(Linphone("102", first, "tcp"))
-        self.p103 = registered(Baresip("103", second, "tcp", watches="102", lamps_at="" if way == "front" else SECOND_DISPATCHER))
+        self.p103 = registered(Baresip("103", second, "tcp", watches="102", lamps_at="" if self.is_in_front else SECOND_DISPATCHER))
         self.p104 = registered(Linphone("104", first, "udp"))
         self.p105 = registered(Linphone("105", first, "udp"))
         self.phones = [self.p101, self.p102, self.p103, self.p104, self.p105]
@@ -57,7 +57,7 @@ class Office:
         require("all lamps are dark after the calls", lambda: all(lamp.is_dark() for lamp in self.lamps.values()), self.lamps)
 
     def call(self) -> None:
-        if self.way == "front":
+        if self.is_in_front:
             run(os.environ["BIN"], *snippet("probe").split()[1:])
             report("ok", "ctl probe finds that calls pass")
         for caller, called in ((self.p101, self.p102), (self.p104, self.p103)):
@@ -81,7 +81,7 @@ class Office:
             return any(re.search(r'sip\.rendering"\s+pval(ue)?="no"', lamp.body) for lamp in lamps)
 
         # pua_dialoginfo does not publish a hold.
-        if self.product != "kamailio" or self.way == "front":
+        if self.product != "kamailio" or self.is_in_front:
             check("a lamp shows the hold", shows_hold, lamps)
         check_stays("both lamps stay lit during the hold", lambda: all(lamp.is_lit() for lamp in lamps), lamps)
         self.p102.command("resume")
@@ -117,7 +117,7 @@ class Office:
         self.p103.dial("**101")
         check("103 picks up the call for 101 by **101", lambda: self.p103.is_in("talking") and self.p101.is_in(), self.phones)
         self.expect_lit("the lamps of 103 and 104 are lit, that of 101 is dark", self.p103, self.p104)
-        if self.way == "front":  # Asterisk's own documents have no Call-ID.
+        if self.is_in_front:  # Asterisk's own documents have no Call-ID.
             self.reset()
             self.ring(self.p104, self.p101)
             require("the lamp of 101 blinks", self.lamps["101"].blinks, self.lamps["101"])
@@ -130,7 +130,7 @@ class Office:
         """A proxy leaves Replaces to the caller's phone. Neither softphone replaces an early dialog, so the caller does that by hand."""
         invite = sip.Message(self.p101.process.log.read_bytes().rpartition(b"\nINVITE ")[2])
         replaces = f"Replaces: {invite.value('Call-ID')};to-tag={invite.value('From').partition(';tag=')[2]};"
-        line, (first,) = self.reception if self.way == "front" else DeskPhone("100", PBX), self.p104.calls()
+        line, (first,) = self.reception if self.is_in_front else DeskPhone("100", PBX), self.p104.calls()
         with ThreadPoolExecutor() as background:
             picked_up = background.submit(line.pick_up, self.lamps["101"])
             check(
@@ -164,6 +164,8 @@ class Office:
     def forward(self) -> None:
         self.cluster.api("PUT", f"/v1/call-rules/103@{DOMAIN}", {"forward": {"default": {"always": "101"}}})
         self.await_decision("103", "forward")
+        if not self.is_in_front:
+            self.call_without_api()
         earlier = len(self.p101.process.output())
         self.p104.dial("103")
         check("a call for 103 is forwarded to 101", lambda: self.p101.is_in("incoming") and self.p103.is_in(), self.phones)
@@ -171,13 +173,23 @@ class Office:
         self.accept(self.p104, self.p101)
         self.expect_lit("the lamps of 101 and 104 are lit, that of 103 is dark", self.p101, self.p104)
 
+    def call_without_api(self) -> None:
+        self.cluster.processes["http"].kill()
+        try:
+            self.p104.dial("103")
+            check("without the API the PBX lets 103 ring", lambda: self.p103.is_in("incoming"), self.phones)
+        finally:
+            self.cluster.restart("http")
+        self.p104.hang_up()
+        require("the call ends", lambda: self.p103.is_in() and self.p104.is_in(), self.phones)
+
     def kill_leader(self) -> None:
         self.connect(self.p101, self.p104)
         leader = str(self.cluster.leader())
         self.cluster.processes[leader].kill()
         try:
             # Longer than a new leader keeps the sources of the old one.
-            self.expect_call_stays("kill -9 of the leader: the call and its lamps stay", 25 if self.way == "beside" else 5)
+            self.expect_call_stays("kill -9 of the leader: the call and its lamps stay", 25 if self.way in ("beside", "both") else 5)
             self.end_and_call_again()
         finally:
             self.cluster.restart(leader)

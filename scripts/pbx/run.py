@@ -29,7 +29,7 @@ network of its own with the manual's addresses; that needs Linux with user names
 
 {scenarios}
 
-The steps of the first nine: {steps}.
+The steps of the first ten: {steps}.
 
 From the environment:
   BIN=FILE              the vedette binary [built by cargo build --release]; `speed` needs an optimised one and an idle machine
@@ -87,6 +87,12 @@ SCENARIOS = {
     for way, summary in WAYS.items()
     for product, name in PRODUCTS.items()
 } | {
+    "freepbx-both": Scenario(
+        "Vedette in front of FreePBX's Asterisk, and subscribed there too",
+        ("asterisk", "baresip", "linphonec"),
+        partial(play_office, "freepbx", "both"),
+        tuple(office.STEPS),
+    ),
     "ami-reads": single("AMI alone: extensions, do not disturb, mailboxes, parking", links.ami_reads, "asterisk", "baresip"),
     "ami-writes": single("AMI's way back: the PBX's own lamps, call and pick up", links.ami_writes, "asterisk", "baresip"),
     "speed": single("the time from the PBX to 100 lamps; what 1,000 watchers cost the PBX", links.speed, "asterisk"),
