@@ -81,6 +81,8 @@ class Asterisk:
         for user in EXTENSIONS:
             files["pjsip"] += EXTENSION.format(user=user, password=password(user), aor=aor, endpoint=endpoint)
             files["extensions"] += f"exten => {user},hint,PJSIP/{user}&Custom:DND{user},CustomPresence:{user}\n"
+        if way == "front" and not is_freepbx:
+            files["pjsip"] += snippet("asterisk-realm")
         if way != "front":
             files["pjsip"] += snippet("asterisk-publishes" if way == "publishes" else "asterisk-beside")
         if asks:

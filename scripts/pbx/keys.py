@@ -94,14 +94,17 @@ class DeskPhone:
         return answer
 
     def ask(self, dialog: sip.Dialog, method: str, lines: Sequence[str] = (), body: str = "") -> sip.Message:
-        """Returns the final answer to a request, after one challenge."""
-        answer = self.transact(dialog, method, lines, body)
-        if answer.status not in (401, 407):
-            return answer
-        prefix, header = ("", "WWW-Authenticate") if answer.status == 401 else ("Proxy-", "Proxy-Authenticate")
-        challenge = dict(re.findall(r'(\w+)="([^"]*)"', answer.value(header)))
-        credentials = sip.authorization(self.user, challenge["realm"], password(self.user), challenge["nonce"], method, dialog.target)
-        return self.transact(dialog, method, [*lines, prefix + credentials], body)
+        """Returns the final answer to a request. Vedette and the PBX behind it may both challenge; a realm keeps its last challenge."""
+        credentials: dict[tuple[str, str], str] = {}
+        for _ in range(3):
+            answer = self.transact(dialog, method, [*lines, *credentials.values()], body)
+            if answer.status not in (401, 407):
+                break
+            prefix, header = ("", "WWW-Authenticate") if answer.status == 401 else ("Proxy-", "Proxy-Authenticate")
+            challenge = dict(re.findall(r'(\w+)="([^"]*)"', answer.value(header)))
+            realm, nonce = challenge["realm"], challenge["nonce"]
+            credentials[prefix, realm] = prefix + sip.authorization(self.user, realm, password(self.user), nonce, method, dialog.target)
+        return answer
 
     def transact(self, dialog: sip.Dialog, method: str, lines: Sequence[str], body: str) -> sip.Message:
         branch = sip.new_branch()

@@ -12,7 +12,7 @@ from asterisk import Asterisk
 from cluster import Cluster
 from kamailio import KamailioPbx
 from keys import DeskPhone
-from lab import DOMAIN, PBX, SECOND_DISPATCHER, VEDETTE, check, check_stays, report, require, run, snippet
+from lab import DOMAIN, PBX, SECOND_DISPATCHER, VEDETTE, check, check_stays, report, require, run, snippet, wait
 from softphones import Baresip, Linphone, Softphone
 
 Phone = TypeVar("Phone", bound=Softphone)
@@ -39,7 +39,7 @@ class Office:
         # One after the other, because Kamailio's SQLite refuses simultaneous writes.
         self.p101 = registered(Baresip("101", first, "udp"))
         self.p102 = registered(Linphone("102", first, "tcp"))
-        self.p103 = registered(Baresip("103", second, "tcp", watches="102", lamps_at="" if self.is_in_front else SECOND_DISPATCHER))
+        self.p103 = registered(Baresip("103", second, "tcp", ["102", "701"], lamps_at="" if self.is_in_front else SECOND_DISPATCHER))
         self.p104 = registered(Linphone("104", first, "udp"))
         self.p105 = registered(Linphone("105", first, "udp"))
         self.phones = [self.p101, self.p102, self.p103, self.p104, self.p105]
@@ -66,7 +66,7 @@ class Office:
             self.accept(caller, called)
             self.expect_lit(f"{called.user} answers, and both lamps are lit", caller, called)
             if called is self.p102:
-                check("baresip shows 102 as busy", lambda: self.p103.contact() == "Busy", self.p103.contact, 30)
+                check("baresip shows 102 as busy", lambda: self.p103.contact("102") == "Busy", lambda: self.p103.contact("102"))
             called.hang_up()
             check(f"{called.user} hangs up, and the call of {caller.user} ends", caller.is_in, caller)
             self.expect_lit("both lamps are dark")
@@ -120,7 +120,7 @@ class Office:
         if self.is_in_front:  # Asterisk's own documents have no Call-ID.
             self.reset()
             self.ring(self.p104, self.p101)
-            require("the lamp of 101 blinks", self.lamps["101"].blinks, self.lamps["101"])
+            require("the lamp of 101 has a Call-ID", lambda: self.lamps["101"].has("call-id="), self.lamps["101"])
             call = self.reception.pick_up(self.lamps["101"])
             check("the key of 101 picks up by Replaces", lambda: self.p104.is_in("talking") and self.p101.is_in(), self.phones)
             self.expect_lit("the lamp of 104 is lit, that of 101 is dark", self.p104)
@@ -146,10 +146,12 @@ class Office:
         line.succeed(picked_up.result(), "BYE")
 
     def parking(self) -> None:
-        key = self.reception.watch("701")
+        key, trace = self.reception.watch("701"), self.p103.process.output
         require("the parking key is dark", key.is_dark, key)
         self.pbx.park(self.p101)
         check("a call is parked, and the key 701 is lit", key.is_lit, key)
+        if self.product != "kamailio":  # Its slots have no presence.
+            check("baresip is notified of it too", lambda: re.search(r'entity="sip:701@((?!</presence).)*On the phone', trace(), re.S))
         self.pbx.unpark(self.p103)
         check("the call is fetched, and the key is dark", key.is_dark, key)
 
@@ -205,6 +207,16 @@ class Office:
             self.cluster.restart("dispatcher-1")
         if self.way != "beside":
             self.end_and_call_again()
+        if self.is_in_front:
+            self.reset()
+            check("102 has connected again over TCP, and is called", self.tries_102, [self.p101, self.p102], 90)
+            self.accept(self.p101, self.p102)
+            self.expect_lit("that call lights both lamps", self.p101, self.p102)
+
+    def tries_102(self) -> bool:
+        self.p101.hang_up()
+        self.p101.dial("102")
+        return wait(lambda: self.p102.is_in("incoming"), 5)
 
     def kill_pbx(self) -> None:
         self.connect(self.p101, self.p104)
@@ -254,7 +266,7 @@ class Office:
         require("both lamps are lit", lambda: self.are_lit(caller, called), self.lamps)
 
     def await_decision(self, user: str, action: str) -> None:
-        path = f"/v1/call-decision?called={user}@{DOMAIN}&caller=101"
+        path = f"/v1/call-decision?called={user}@{DOMAIN}&caller=104"
         require(f"the decision is {action}", lambda: self.cluster.api("GET", path)["action"] == action)
 
     def expect_lit(self, claim: str, *phones: Softphone, seconds: int = 15) -> None:

@@ -5,6 +5,7 @@ import re
 import socket
 import threading
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from pathlib import Path
 
 from lab import DOMAIN, PHONES, Process, password, program
@@ -39,9 +40,9 @@ class Softphone(ABC):
 
 
 class Baresip(Softphone):
-    """`lamps_at` is the address of a second account, which does not register and has the subscription to `watches`."""
+    """`lamps_at` is the address of a second account, which does not register and has the subscriptions to `watches`."""
 
-    def __init__(self, user: str, proxy: str, transport: str, watches: str = "", lamps_at: str = "") -> None:
+    def __init__(self, user: str, proxy: str, transport: str, watches: Sequence[str] = (), lamps_at: str = "") -> None:
         self.user, self.events, self.answers = user, list[dict[str, str]](), list[str]()
         folder, port = Path(f"baresip-{user}"), 4000 + int(user)
         folder.mkdir()
@@ -55,7 +56,7 @@ class Baresip(Softphone):
         accounts = [(lamps_at, 0)] * bool(lamps_at) + [(proxy, 600)]
         lines = [f'{account};outbound="sip:{address};transport={transport}";regint={interval}\n' for address, interval in accounts]
         (folder / "accounts").write_text("".join(lines))
-        (folder / "contacts").write_text(f"<sip:{watches}@{DOMAIN}>;presence=p2p\n" if watches else "")
+        (folder / "contacts").write_text("".join(f"<sip:{name}@{DOMAIN}>;presence=p2p\n" for name in watches))
         self.process = Process(folder.name, None, ["stdbuf", "-o0", str(program("baresip")), "-f", folder.resolve(), "-s"])
         self.process.await_start(lambda: self.connect(port))
         threading.Thread(target=self.read, daemon=True).start()
@@ -84,10 +85,10 @@ class Baresip(Softphone):
         """Returns why each call has ended, such as `480 Do not disturb`."""
         return [event["param"] for event in self.events if event["type"] == "CALL_CLOSED"]
 
-    def contact(self) -> str:
-        """Returns the state of the watched user as the phone last listed it, and asks for the next list."""
+    def contact(self, name: str) -> str:
+        """Returns the state of a watched name as the phone last listed it, and asks for the next list."""
         self.command("contacts")
-        return next((found[0] for answer in reversed(self.answers) if (found := re.search("Online|Busy|Offline|Unknown", answer))), "")
+        return ["", *re.findall(rf"(Online|Busy|Offline|Unknown).*<sip:{name}@", "".join(self.answers))][-1]
 
     def command(self, name: str, parameters: str = "") -> None:
         data = json.dumps({"command": name, "params": parameters}).encode()

@@ -10,6 +10,9 @@ from pathlib import Path
 
 from lab import START, blocks, check, program
 
+# In seconds: a reader's time for a step. baresip subscribes a moment after its start, and prints nothing then.
+READING = 3
+
 
 class Terminal:
     def __init__(self, name: str) -> None:
@@ -56,6 +59,7 @@ def follow() -> None:
     terminals = {name: Terminal(name) for name in {step[1] for step in steps}}
     for action, name, text in steps:
         if action == "type":
+            time.sleep(READING)
             terminals[name].type(text)
             continue
         for line in text.splitlines():
