@@ -135,7 +135,9 @@ class DeskPhone:
                 if key := self.keys.get(message.value("Call-ID")):
                     key.take(message)
                 self.socket.sendto(message.answer(), source)
-            elif message.status >= 200 and (branch := re.search(r"branch=([^;,]+)", message.value("Via"))):
+                continue
+            branch = re.search(r"branch=([^;,]+)", message.value("Via"))
+            if message.status >= 200 and branch and branch[1] in self.answers:
                 self.answers[branch[1]].put(message)
 
 

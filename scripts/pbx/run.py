@@ -40,7 +40,7 @@ From the environment:
   KEEP=1                keep the folder with configurations and logs also after success
   TRACE=1               capture the network into that folder; needs dumpcap
 
-Exit status: 0 all checks passed, 1 a check failed, 2 wrong usage or a program is missing. Then no scenario runs.
+Exit status: 0 all checks passed, 1 a check failed, 2 wrong usage or a program is missing, and nothing has run.
 """
 
 
@@ -76,7 +76,7 @@ def single(summary: str, action: Callable[[], None], *needs: str) -> Scenario:
 
 
 PRODUCTS = {"freepbx": "Asterisk as FreePBX sets it up", "asterisk": "plain Asterisk", "kamailio": "Kamailio"}
-WAYS = {"front": "Vedette in front of {}", "beside": "Vedette beside {}", "publishes": "{} publishes to Vedette"}
+WAYS = {"front": "Vedette in front of {}", "beside": "Vedette beside {}", "publishes": "Vedette gets the PUBLISHes of {}"}
 SCENARIOS = {
     f"{product}-{way}": Scenario(
         summary.format(name),
@@ -108,7 +108,7 @@ def main(arguments: list[str]) -> int:
         return play(arguments[1])
     if {"-h", "--help"} & set(arguments):
         lines = [f"  {name:21} {scenario.summary} [{', '.join(scenario.needs)}]" for name, scenario in SCENARIOS.items()]
-        print(USAGE.format(scenarios="\n".join(lines), steps=", ".join(office.STEPS)), end="")
+        print(USAGE.format(scenarios="\n".join(lines), steps=", ".join(office.STEPS)), end="", flush=True)
         return 0
     chosen = arguments or list(SCENARIOS)
     if problem := find_problem(chosen):
