@@ -154,6 +154,10 @@ class Office:
             check("baresip is notified of it too", lambda: re.search(r'entity="sip:701@((?!</presence).)*On the phone', trace(), re.S))
         self.pbx.unpark(self.p103)
         check("the call is fetched, and the key is dark", key.is_dark, key)
+        if isinstance(self.pbx, Asterisk) and self.way != "publishes":  # The recipe publishes no hints of from-internal.
+            night = self.reception.watch("*280")
+            self.pbx.cli("devstate change Custom:DAYNIGHT0 INUSE")
+            check("night mode lights the key *280", night.is_lit, night)
 
     def voicemail(self) -> None:
         # Asterisk publishes no mailboxes, so their keys stay with it.
