@@ -26,6 +26,7 @@ use sip::{Instant, Message, Method, Name};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
 use crate::settings::Settings;
+use crate::upstream::contact;
 
 /// Call [`Self::register`], [`Self::registered`], [`Self::request`] and [`Self::response`] for messages after they were handled.
 /// Send what [`Self::poll_report`] returns, and pass in the result: [`Self::confirmed`], [`Self::refuted`] or [`Self::failed`].
@@ -284,7 +285,12 @@ impl Observer {
             return;
         }
         let user = self.phones.user_within(phone, bye, by_phone);
-        let named = || bye.to().ok().and_then(|to| PresentityKey::of(to.uri));
+        // Asterisk writes the registered Contact into To.
+        let named = || {
+            bye.to().ok().and_then(|to| {
+                contact::restored(to.uri).map(|(user, _)| user).or_else(|| PresentityKey::of(to.uri))
+            })
+        };
         self.end(key, other, user.or_else(|| if by_phone { None } else { named() }), phone, now);
     }
 

@@ -447,6 +447,19 @@ fn a_call_that_began_before_a_restart_ends_with_the_response_to_its_bye() {
 }
 
 #[test]
+fn after_a_restart_the_token_in_to_says_whose_call_has_ended() {
+    let mut lab = Lab::restarted();
+    let bye = parse(
+        "BYE sip:104@192.0.2.30 SIP/2.0\nVia: SIP/2.0/UDP 192.0.2.9;branch=z9hG4bK1\nFrom: <sip:777@lab.test>;tag=theirs\n\
+         To: <sip:104@192.0.2.10;vedette=MTA0QGFjbWUuZXhhbXBsZSAxOTIuMC4yLjMwOjQzOTY5IHVkcA>;tag=ours\nCall-ID: c\nCSeq: 2 BYE\n\n",
+    );
+
+    lab.observer.request(OTHER, &bye, &phone(), false, lab.now);
+
+    assert_eq!(lab.observer.poll_report().unwrap().user.as_str(), "104@acme.example");
+}
+
+#[test]
 fn after_a_restart_only_the_upstream_says_whose_call_has_ended() {
     let mut lab = Lab::restarted();
     let to_phone = |start: &str| {
