@@ -110,6 +110,21 @@ impl<'a> DialogInfo<'a> {
         self.nodes().filter_map(dialog)
     }
 
+    /// Returns what identifies the dialogs of this document among those of its sender.
+    pub fn subject(&self) -> String {
+        let of_dialog = |node: Node<'_>| {
+            let [id, call_id, direction] =
+                ["id", "call-id", "direction"].map(|name| node.attribute(name).unwrap_or_default());
+            // Kamailio's ids differ after a restart, although its calls continue.
+            if id.starts_with("padi-") && !call_id.is_empty() {
+                format!("{call_id} {direction}")
+            } else {
+                id.into_owned()
+            }
+        };
+        self.nodes().map(of_dialog).collect::<Vec<_>>().join("\n")
+    }
+
     fn nodes(&self) -> impl Iterator<Item = Node<'_>> {
         self.markup.root().children().filter(|node| is(*node, "dialog"))
     }

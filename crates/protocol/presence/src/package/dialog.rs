@@ -23,7 +23,7 @@ fn check<'b>(body: &'b [u8], charset: Option<&str>) -> Result<Checked<'b>, BadDo
     let document = to_utf8(body, charset)?;
     let info = DialogInfo::parse(&document, &DocumentLimits::default())?;
     // Kamailio publishes a call twice within a few milliseconds, and forgets the first publication.
-    let subject = info.dialogs().map(|dialog| dialog.id.into_owned()).collect::<Vec<_>>().join("\n");
+    let subject = info.subject();
     Ok(Checked { document, subject, ..Checked::default() })
 }
 

@@ -155,6 +155,20 @@ mod tests {
     }
 
     #[test]
+    fn a_call_of_kamailio_has_the_same_subject_after_a_restart() {
+        let subject = |id: &str, call_id: &str| {
+            let dialog = format!(
+                "<dialog id='{id}' call-id='{call_id}' direction='initiator'><state>confirmed</state></dialog>"
+            );
+            DialogInfo::parse(&info(0, "full", &dialog), &DocumentLimits::default()).unwrap().subject()
+        };
+
+        assert_eq!(subject("padi-1-4e-a", "c"), subject("padi-2-ae-1", "c"));
+        assert_ne!(subject("padi-1-4e-a", "c"), subject("padi-1-4e-b", "d"));
+        assert_ne!(subject("fork-1", "c"), subject("fork-2", "c"));
+    }
+
+    #[test]
     fn a_late_document_does_not_revive_a_call() {
         let without_call_id = |state| format!("<dialog id='101'><state>{state}</state></dialog>");
         let without_tags = "<dialog id='a' call-id='a'><state>terminated</state></dialog>".to_owned();
