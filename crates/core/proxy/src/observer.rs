@@ -86,6 +86,9 @@ pub fn is_of_call(response: &Message) -> bool {
     }
 }
 
+/// How long after the start a call may still ring that began before it.
+const RANG_BEFORE_START: Duration = Duration::from_secs(180);
+
 impl Observer {
     /// `seed` is random, so that the reports of two dispatchers, and of two starts of one, are never taken for copies.
     pub fn new(settings: &Settings, seed: u64) -> Observer {
@@ -170,11 +173,27 @@ impl Observer {
         let is_new = status < 300
             && !self.calls.contains_key(&key)
             && (is_invite || offer.is_some() && response.header(Name::SessionExpires).is_some());
+        // The process before this one may have reported that the call rings.
+        let rang_before = is_invite
+            && offer.is_none()
+            && now < Instant(0) + RANG_BEFORE_START
+            && !self.calls.contains_key(&key)
+            && self.phones.invited_user(transaction).is_none();
+        let own = if by_phone { response.to() } else { response.from() };
+        if rang_before && (by_phone && status >= 300 || matches!(status, 408 | 480 | 486 | 487 | 600 | 603)) {
+            let user =
+                self.phones.user_within(phone, response, !by_phone).or_else(|| named_user(own.ok()?.uri));
+            return self.end(key, other, user, phone, now);
+        }
         if is_new {
             let known = self.participant(transaction, response, phone, by_phone);
             let is_unverified = known.is_none();
-            let own = if by_phone { response.to() } else { response.from() };
-            let named = || Some((PresentityKey::of(own.ok().filter(|_| offer.is_some())?.uri)?, None));
+            let named = || {
+                Some((
+                    named_user(own.ok().filter(|_| offer.is_some() || rang_before && status >= 200)?.uri)?,
+                    None,
+                ))
+            };
             if let Some((user, direction)) = known.or_else(named) {
                 let mut call = Call::new(user, Phone::of(phone), direction, other.clone(), now);
                 (call.invite, call.is_unverified) = (Some(transaction), is_unverified);
@@ -285,12 +304,7 @@ impl Observer {
             return;
         }
         let user = self.phones.user_within(phone, bye, by_phone);
-        // Asterisk writes the registered Contact into To.
-        let named = || {
-            bye.to().ok().and_then(|to| {
-                contact::restored(to.uri).map(|(user, _)| user).or_else(|| PresentityKey::of(to.uri))
-            })
-        };
+        let named = || named_user(bye.to().ok()?.uri);
         self.end(key, other, user.or_else(|| if by_phone { None } else { named() }), phone, now);
     }
 
@@ -427,6 +441,11 @@ impl Observer {
             self.reports.push_back(report);
         }
     }
+}
+
+/// Returns the user in From or To. Asterisk writes the registered Contact into To.
+fn named_user(uri: &str) -> Option<PresentityKey> {
+    contact::restored(uri).map(|(user, _)| user).or_else(|| PresentityKey::of(uri))
 }
 
 #[cfg(test)]

@@ -447,6 +447,20 @@ fn a_call_that_began_before_a_restart_ends_with_the_response_to_its_bye() {
 }
 
 #[test]
+fn a_call_that_rang_before_a_restart_follows_its_final_response() {
+    for (status, minutes, expected) in
+        [(200, 0, &["confirmed"][..]), (487, 0, &["ended"]), (401, 0, &[]), (487, 4, &[])]
+    {
+        let mut lab = Lab::restarted();
+        lab.now = lab.now + minutes * MINUTE;
+
+        lab.observer.response(INVITE, &response(status, ""), &phone(), false, lab.now);
+
+        assert_eq!(lab.states(), expected, "{status}");
+    }
+}
+
+#[test]
 fn after_a_restart_the_token_in_to_says_whose_call_has_ended() {
     let mut lab = Lab::restarted();
     let bye = parse(
