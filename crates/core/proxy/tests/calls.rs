@@ -45,6 +45,15 @@ fn a_request_for_a_contact_reaches_the_last_flow_with_or_without_the_token() {
 }
 
 #[test]
+fn an_emergency_call_to_a_service_urn_reaches_the_upstream() {
+    let mut lab = Lab::with_upstream(1);
+
+    lab.receive(&request("INVITE", "urn:service:sos", "alice@lab.test", ""), udp("198.51.100.7:40000"));
+
+    assert_eq!(lab.sent.to_servers.pop().unwrap().1.request_uri(), "urn:service:sos");
+}
+
+#[test]
 fn a_phone_cannot_use_the_contact_of_another_one() {
     let mut lab = Lab::with_upstream(1);
     let (register, _) = lab.register(udp("198.51.100.7:40000"));

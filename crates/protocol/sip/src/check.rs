@@ -167,7 +167,10 @@ impl Message {
             return Err(Fault::bad("CSeq Method Mismatch"));
         }
         let uri = Uri::parse(self.request_uri()).map_err(|_| Fault::bad("Bad Request-URI"))?;
-        if uri.scheme == Scheme::Other {
+        // An emergency call goes to a service URN (RFC 5031).
+        let is_service =
+            || self.request_uri().get(..12).is_some_and(|start| start.eq_ignore_ascii_case("urn:service:"));
+        if uri.scheme == Scheme::Other && !is_service() {
             return Err(Fault { status: 416, reason: "Unsupported URI Scheme" });
         }
         if !uri.headers.is_empty() {
