@@ -93,7 +93,12 @@ impl<K: Clone + Ord> Subscriber<K> {
                     Some(reason) => {
                         self.restart(tag.number, AFTER_REFUSAL, Some(RemoteEvent::Refused(reason)), now)
                     }
-                    None => self.restart(tag.number, AFTER_END, None, now),
+                    None => self.restart(
+                        tag.number,
+                        retry_after(&text).map_or(AFTER_END, |pause| pause.max(AFTER_END)),
+                        None,
+                        now,
+                    ),
                 }
                 return true;
             }
@@ -247,4 +252,13 @@ fn connection(response: &Message) -> Option<u64> {
 fn refresh_time(seconds: u32, now: Instant) -> Instant {
     let lifetime = Duration::from_secs(seconds.into());
     now + (lifetime - MARGIN.min(lifetime / 2)).max(Duration::from_secs(1))
+}
+
+/// Returns the parameter `retry-after` of a Subscription-State in lower case.
+fn retry_after(state: &str) -> Option<Duration> {
+    let (_, value) = state
+        .split(';')
+        .filter_map(|parameter| parameter.split_once('='))
+        .find(|(name, _)| name.trim() == "retry-after")?;
+    value.trim().parse().ok().map(Duration::from_secs)
 }

@@ -273,18 +273,27 @@ pub(crate) fn document(
     max_bytes: usize,
 ) -> Bytes {
     let (body, content_type) = (notify.body(), notify.text(Name::ContentType).unwrap_or_default());
+    let stored = |body: &[u8]| {
+        let checked = package.check_body(body, charset(content_type))?;
+        match package.name {
+            presence::package::DIALOG => presence::format::dialog_info::merge(previous, &checked.document),
+            _ => Ok(Bytes::copy_from_slice(&checked.document)),
+        }
+    };
     match body.len() {
         // The state is unchanged (RFC 5839 section 6.2).
         0 => Bytes::copy_from_slice(previous.unwrap_or_default()),
         length if length > max_bytes => Bytes::new(),
-        _ => package
-            .check_body(&body, charset(content_type))
-            .and_then(|checked| match package.name {
-                presence::package::DIALOG => {
-                    presence::format::dialog_info::merge(previous, &checked.document)
-                }
-                _ => Ok(Bytes::copy_from_slice(&checked.document)),
-            })
-            .unwrap_or_default(),
+        _ => stored(&body).or_else(|_| stored(without_names(&body).as_bytes())).unwrap_or_default(),
     }
+}
+
+/// Returns a document without its attributes `display`. FreeSWITCH does not escape the names of callers, nor convert them to UTF-8.
+fn without_names(document: &[u8]) -> String {
+    let text = String::from_utf8_lossy(document);
+    let mut parts = text.split(" display=\"");
+    let first = parts.next().unwrap_or_default();
+    std::iter::once(first)
+        .chain(parts.map(|part| part.find("\">").map_or(part, |end| &part[end + 1..])))
+        .collect()
 }

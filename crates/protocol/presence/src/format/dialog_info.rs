@@ -149,14 +149,11 @@ fn dialog(node: Node<'_>) -> Option<Dialog<'_>> {
         name: name.filter(is_given),
         target: target.and_then(|node| node.attribute("uri")).filter(is_given),
     };
-    Some(Dialog {
-        id: attribute("id").unwrap_or_default(),
-        identifiers,
-        direction,
-        state: state(node)?,
-        is_held: child(node, "local").and_then(|local| child(local, "target")).is_some_and(is_held),
-        remote,
-    })
+    let is_held = child(node, "local").and_then(|local| child(local, "target")).is_some_and(is_held);
+    // FreeSWITCH reports a held call as early, so that lamps blink.
+    let state = state(node)
+        .map(|state| if is_held && state == DialogState::Early { DialogState::Confirmed } else { state })?;
+    Some(Dialog { id: attribute("id").unwrap_or_default(), identifiers, direction, state, is_held, remote })
 }
 
 /// Returns the state of a dialog; `None` if it is missing or unknown.
@@ -338,7 +335,7 @@ mod tests {
                 remote_tag: Some("<theirs>".into()),
             }),
             direction: Some(Direction::Recipient),
-            state: DialogState::Early,
+            state: DialogState::Confirmed,
             is_held: true,
             remote: Remote {
                 identity: Some("sip:bob@lab.test;x=<1>".into()),

@@ -58,6 +58,31 @@ fn entries_of_lists_listed_names_and_mailboxes_are_subscribed_to() {
 }
 
 #[test]
+fn a_call_counts_although_the_name_of_the_caller_is_not_escaped() {
+    let body = "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='1' state='full' entity='sip:x@y'><dialog id='1'>\
+        <state>early</state><remote><identity display=\"AT&T <\"1\"\">sip:5@y</identity></remote></dialog></dialog-info>";
+    let notify = format!("NOTIFY sip:a@b SIP/2.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let notify = Message::parse(notify.into(), &sip::Limits::default()).unwrap();
+
+    let stored = subscriber::document(&notify, package::find(package::DIALOG).unwrap(), None, 1_000);
+
+    assert!(String::from_utf8_lossy(&stored).contains("early"), "{stored:?}");
+}
+
+#[test]
+fn a_dialog_that_ends_with_retry_after_begins_again_after_that_time() {
+    let (mut office, _) = with_lit_lamp();
+    let call = office.server.dialogs.keys().next().unwrap().clone();
+
+    office.notify(&call, 1, "terminated;reason=probation;retry-after=30");
+    office.wait(29_000);
+    assert_eq!(office.subscribed().len(), 1);
+
+    office.wait(2_000);
+    assert_eq!(office.subscribed().len(), 2);
+}
+
+#[test]
 fn a_user_with_call_rules_is_subscribed_to_without_a_watcher() {
     let mut office = beside(pbx());
     let document = r#"{"forward": {"unreachable": {"always": "200"}}}"#.into();

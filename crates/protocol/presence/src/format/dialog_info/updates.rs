@@ -169,6 +169,13 @@ mod tests {
     }
 
     #[test]
+    fn a_held_call_does_not_ring() {
+        let held = "<dialog id='a'><state>early</state><local><target uri='sip:a@b'><param pname='+sip.rendering' pvalue='no'/></target></local></dialog>";
+
+        assert_eq!(states(&info(1, "full", held)), "a:confirmed");
+    }
+
+    #[test]
     fn a_late_document_does_not_revive_a_call() {
         let without_call_id = |state| format!("<dialog id='101'><state>{state}</state></dialog>");
         let without_tags = "<dialog id='a' call-id='a'><state>terminated</state></dialog>".to_owned();
