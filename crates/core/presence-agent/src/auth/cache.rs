@@ -12,9 +12,16 @@ use sip::Instant;
 
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Digest, Proof, Subject};
 
-/// The answers, each with the end of its validity.
 #[derive(Debug)]
-pub(crate) struct AuthorisationCache(Cache<(Subject, Basis), (Instant, Authorisation)>);
+pub(crate) struct AuthorisationCache(Cache<(Subject, Basis), CachedAnswer>);
+
+#[derive(Debug)]
+struct CachedAnswer {
+    until: Instant,
+    /// The address in From, to which [`Authorisation::owns_watcher`] refers.
+    watcher: String,
+    authorisation: Authorisation,
+}
 
 /// The proof that an answer covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +40,15 @@ impl AuthorisationCache {
     }
 
     pub fn get(&self, question: &AuthorisationRequest, now: Instant) -> Option<&Authorisation> {
-        let find = |basis| self.find((question.subject.clone(), basis), now);
+        let AuthorisationRequest { subject, watcher, .. } = question;
+        let is_for_watcher = |cached: &CachedAnswer| [&cached.watcher, &subject.account].contains(&watcher);
+        let find = |basis| {
+            let cached = self
+                .0
+                .peek(&(subject.clone(), basis))
+                .filter(|cached| now < cached.until && is_for_watcher(cached));
+            cached.map(|cached| &cached.authorisation)
+        };
         match &question.proof {
             Proof::Dialog | Proof::Asserted(_) => find(Basis::Account),
             Proof::Digest(digest) => find(secret(digest)).or_else(|| find(Basis::Digest(digest.clone()))),
@@ -44,17 +59,16 @@ impl AuthorisationCache {
         if authorisation.cache.is_zero() {
             return;
         }
-        let subject = &question.subject;
         let Proof::Digest(digest) = &question.proof else {
-            return self.keep(subject, Basis::Account, authorisation, now);
+            return self.keep(question, Basis::Account, authorisation, now);
         };
         let says_who = authorisation.has_secret()
             || matches!(authorisation.decision, Decision::Allow | Decision::Pending);
         if says_who {
-            self.keep(subject, Basis::Account, authorisation, now);
+            self.keep(question, Basis::Account, authorisation, now);
         }
         let basis = if authorisation.has_secret() { secret(digest) } else { Basis::Digest(digest.clone()) };
-        self.keep(subject, basis, authorisation, now);
+        self.keep(question, basis, authorisation, now);
     }
 
     pub fn forget(&mut self, account: &str) {
@@ -64,7 +78,7 @@ impl AuthorisationCache {
 
     /// Limits the remaining validity of all entries to `life`.
     pub fn shorten(&mut self, life: Duration, now: Instant) {
-        for (until, _) in self.0.values_mut() {
+        for CachedAnswer { until, .. } in self.0.values_mut() {
             *until = (*until).min(now + life);
         }
     }
@@ -77,12 +91,18 @@ impl AuthorisationCache {
         self.0.take_evictions() > 0
     }
 
-    fn find(&self, key: (Subject, Basis), now: Instant) -> Option<&Authorisation> {
-        self.0.peek(&key).filter(|(until, _)| now < *until).map(|(_, authorisation)| authorisation)
-    }
-
-    fn keep(&mut self, subject: &Subject, basis: Basis, authorisation: &Authorisation, now: Instant) {
-        self.0.insert((subject.clone(), basis), (now + authorisation.cache, authorisation.clone()));
+    fn keep(
+        &mut self,
+        question: &AuthorisationRequest,
+        basis: Basis,
+        authorisation: &Authorisation,
+        now: Instant,
+    ) {
+        let (until, watcher) = (now + authorisation.cache, question.watcher.clone());
+        self.0.insert(
+            (question.subject.clone(), basis),
+            CachedAnswer { until, watcher, authorisation: authorisation.clone() },
+        );
     }
 }
 
@@ -116,6 +136,22 @@ mod tests {
         let mut cache = AuthorisationCache::new(10);
         cache.put(&bob(digest("1")), authorisation, Instant(0));
         [digest("2"), digest("1"), Proof::Dialog].map(|proof| cache.get(&bob(proof), Instant(1)).is_some())
+    }
+
+    #[test]
+    fn an_answer_about_one_address_in_from_is_not_valid_for_another() {
+        let from = |watcher: &str| AuthorisationRequest { watcher: watcher.into(), ..bob(digest("1")) };
+        let mut cache = AuthorisationCache::new(10);
+
+        cache.put(
+            &from("102@lab.test"),
+            &Authorisation { owns_watcher: true, ..authorisation(Decision::Verify, "aa") },
+            Instant(0),
+        );
+
+        let found = ["102@lab.test", "bob@lab.test", "boss@lab.test"]
+            .map(|watcher| cache.get(&from(watcher), Instant(1)).is_some());
+        assert_eq!(found, [true, true, false]);
     }
 
     #[test]
