@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use super::{Checked, Facts, PLAIN, Package};
-use crate::compositor::{Composed, View};
+use crate::compositor::{Composed, Contribution, Origin, View};
 use crate::format::message_summary::MessageSummary;
 use crate::format::pidf::BadDocument;
 
@@ -23,10 +23,19 @@ fn check<'b>(body: &'b [u8], _: Option<&str>) -> Result<Checked<'b>, BadDocument
     Ok(Checked { document: Cow::Borrowed(body), ..Checked::default() })
 }
 
-/// The mailbox has one state, so the newest document counts. Phones need a body even if nothing was published.
+/// The mailbox has one state, so the newest document counts. A PBX reports a mailbox for each extension of the user; of those the
+/// fullest counts. Phones need a body even if nothing was published.
 fn compose(_: View, facts: &Facts<'_>) -> Composed {
     let published = facts.of("message-summary");
+    let is_of_pbx = |one: &&Contribution<'_>| Origin::of_source(one.scope) == Origin::Pbx;
+    let fullness = |one: &&Contribution<'_>| {
+        MessageSummary::parse(one.document).ok().map(|summary| (summary.is_waiting, summary.voice))
+    };
     let newest = published.iter().max_by_key(|one| (one.newest, one.scope));
+    let newest = newest
+        .filter(is_of_pbx)
+        .and_then(|_| published.iter().filter(is_of_pbx).max_by_key(fullness))
+        .or(newest);
     Composed::of(match newest {
         Some(newest) => Bytes::copy_from_slice(newest.document),
         None => MessageSummary::default().document().into(),
@@ -36,7 +45,18 @@ fn compose(_: View, facts: &Facts<'_>) -> Composed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compositor::Contribution;
+
+    #[test]
+    fn an_empty_mailbox_of_another_extension_does_not_turn_the_lamp_off() {
+        let full: &[u8] = b"Messages-Waiting: yes\r\nVoice-Message: 3/0\r\n";
+        let of = |scope, newest, document| {
+            ("message-summary", Contribution { scope, newest, document, ..Contribution::default() })
+        };
+        let contributions =
+            vec![of("vedette-pbx:101", 1, full), of("vedette-pbx:102", 2, b"Messages-Waiting: no\r\n")];
+
+        assert_eq!(compose(View::Watcher, &Facts { contributions, ..Facts::default() }).document, full);
+    }
 
     #[test]
     fn the_newest_document_counts_and_a_mailbox_without_one_is_empty() {
