@@ -118,6 +118,19 @@ impl Pbxs for ApiLink {
             return Err(refused(Code::PermissionDenied, error, "only the users of accounts start calls"));
         }
         let (group, domain) = (api.demux.group_of(&owner.main), owner.main.domain().to_owned());
+        let picked = codec::presentity(&format!("sip:{}@{domain}", number.trim()), &api.domains)
+            .ok()
+            .filter(|_| is_pickup);
+        if let Some(picked) = picked
+            && self.view_of(&owner.main, picked.uri()).await?.subscription_state != "active"
+        {
+            let error = format!("{} may not watch {}", owner.main.uri(), picked.uri());
+            return Err(refused(
+                Code::PermissionDenied,
+                error,
+                "users pick up only the calls of those whom they may watch",
+            ));
+        }
         let names = names_in(&domain, &[&[owner.main], &*owner.addresses].concat());
         let (kind, (reply, answer)) =
             (if is_pickup { CallKind::PickUp } else { CallKind::Dial }, oneshot::channel());

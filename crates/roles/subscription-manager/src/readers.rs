@@ -56,7 +56,11 @@ impl ApiLink {
         self.call(group, ApiRequest::LogIn(request)).await
     }
 
-    async fn view_of(&self, watcher: &PresentityKey, presentity: String) -> Result<v1::View, Status> {
+    pub(crate) async fn view_of(
+        &self,
+        watcher: &PresentityKey,
+        presentity: String,
+    ) -> Result<v1::View, Status> {
         let Ok(key) = codec::presentity(&presentity, &self.api()?.domains) else {
             return Ok(view(SubscriptionState::Rejected, None));
         };

@@ -70,6 +70,9 @@ fn a_call_needs_the_right_and_is_started_once() {
     );
     assert_eq!([call(ALICE, "alice", "202"), call(OPERATOR, "202", "201")], [202; 2]);
     assert_eq!(send(&server, ALICE, "POST", "/v1/calls/201@vedette.test/pickup", r#"{"of": 202}"#).0, 202);
+    let block = r#"{"watchers": ["alice@vedette.test"], "handling": "block"}"#;
+    assert_eq!(send(&server, OPERATOR, "PUT", "/v1/rules/202@vedette.test/no", block).0 / 100, 2);
+    assert_eq!(send(&server, ALICE, "POST", "/v1/calls/201@vedette.test/pickup", r#"{"of": 202}"#).0, 403);
     asterisk.state().crashes_at_calls = true;
     assert_eq!(call(ALICE, "alice", "203"), 504);
     until("AMI is up again", || call(ALICE, "alice", "204") == 429);
