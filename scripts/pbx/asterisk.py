@@ -109,6 +109,11 @@ class Asterisk:
     def cli(self, line: str) -> str:
         return run(*self.command, "-rx", line)
 
+    def reaches(self, *users: str) -> bool:
+        """A phone that has missed an OPTIONS gets no calls until the next one."""
+        lines = [line for line in self.cli("pjsip show contacts").splitlines() if "Unavail" in line]
+        return not any(f" {user}/sip:" in line for line in lines for user in users)
+
     def park(self, phone: Softphone) -> None:
         phone.dial("700")
 

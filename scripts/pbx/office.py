@@ -5,6 +5,7 @@ import re
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import TypeVar
 
 import sip
@@ -209,6 +210,8 @@ class Office:
                 self.end_and_call_again()
         finally:
             self.cluster.restart("dispatcher-1")
+        if isinstance(self.pbx, Asterisk):
+            require("Asterisk counts 101 and 104 as reachable", partial(self.pbx.reaches, "101", "104"), seconds=90)
         if self.way != "beside":
             self.end_and_call_again()
         if self.is_in_front:
