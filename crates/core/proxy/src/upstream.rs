@@ -51,12 +51,14 @@ pub struct Upstream {
     way: Option<Way>,
     /// When to report the registrations with an unconfirmed way, and their number.
     unconfirmed: Option<(Instant, u64)>,
+    /// Whether such registrations were reported.
+    is_bypassed: bool,
 }
 
 /// Begins the branches of the OPTIONS of dispatchers.
 pub(crate) const PROBE: &str = "z9hG4bKoptions";
-/// An upstream that checks its phones sends the first OPTIONS within this time after a registration.
-const FIRST_REQUEST: Duration = Duration::from_secs(2);
+/// An upstream that checks its phones sends OPTIONS within this time. A refresh causes none, and Asterisk's interval is 60 s.
+const FIRST_REQUEST: Duration = Duration::from_secs(65);
 
 impl Upstream {
     /// `probe_key` is random.
@@ -72,6 +74,7 @@ impl Upstream {
             uses_contacts: false,
             way: None,
             unconfirmed: None,
+            is_bypassed: false,
         }
     }
 
@@ -90,7 +93,14 @@ impl Upstream {
 
     /// Returns the number of registrations whose calls seem to bypass the dispatchers, each once.
     pub(crate) fn take_bypassing(&mut self, now: Instant) -> Option<u64> {
-        self.unconfirmed.take_if(|(due, _)| *due <= now).map(|(_, registrations)| registrations)
+        let (_, registrations) = self.unconfirmed.take_if(|(due, _)| *due <= now)?;
+        self.is_bypassed = true;
+        Some(registrations)
+    }
+
+    /// Returns whether the upstream has had the time to send a request for a Contact.
+    pub(crate) fn is_bypassed(&self) -> bool {
+        self.is_bypassed
     }
 
     /// Returns how calls come after a registration with the way `shown`, or else after the last one.

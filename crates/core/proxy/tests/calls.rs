@@ -149,6 +149,8 @@ fn a_registration_without_a_way_for_calls_is_reported() {
     let mut lab = Lab::with_upstream(1);
 
     lab.register(udp("198.51.100.7:40000"));
+    lab.proxy.handle_timeout(Instant(60_000), &mut lab.sent);
+    assert_eq!(lab.sent.bypassing, 0, "the next OPTIONS of the upstream may still come");
     lab.proxy.handle_timeout(Instant(600_000), &mut lab.sent);
 
     assert_eq!(lab.sent.bypassing, 1);

@@ -153,6 +153,9 @@ fn way_of_calls(way: Option<&str>, has_phones: bool) -> Result<&'static str, &'s
         Some("path") => Ok("from the upstream, by Path"),
         Some("contact") => Ok("from the upstream, by the Contact"),
         Some("direct") => Ok("between phones, without a PBX"),
+        Some("awaited") => Err(
+            "not known yet: the upstream has confirmed no Path and has sent no request for a phone so far; call the phone, or probe again in a minute",
+        ),
         Some("unconfirmed") => Err(
             "calls seem to bypass the dispatcher: the upstream has confirmed no Path and has sent no request for a phone; \
              turn Path on there (Asterisk: support_path, Kamailio: use_path), or set `dispatcher.upstream_contact` to \"address\"",

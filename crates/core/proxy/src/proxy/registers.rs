@@ -75,7 +75,8 @@ impl Proxy {
         match self.upstreams[upstream].way(self.registrations.way(&asked.user)) {
             Some(Way::Path) => "path",
             Some(Way::Contact) => "contact",
-            Some(Way::Unconfirmed) => "unconfirmed",
+            Some(Way::Unconfirmed) if self.upstreams[upstream].is_bypassed() => "unconfirmed",
+            Some(Way::Unconfirmed) => "awaited",
             None => "unknown",
         }
     }
