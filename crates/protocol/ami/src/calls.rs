@@ -87,8 +87,14 @@ impl Numbers {
     /// Adds a number, or a pattern that begins with `_`. The error is the reason and the remedy.
     pub fn add(&mut self, text: &str) -> Result<(), &'static str> {
         let text = text.trim();
-        if text.starts_with('_') {
+        let is_pair =
+            |(first, last): (&str, &str)| first.len() == last.len() && first.len() > 1 && first < last;
+        if text.contains([',', ';']) || text.split_once(' ').is_some_and(is_pair) {
+            return Err("looks like several entries; write each in its own quotes");
+        } else if text.starts_with('_') {
             self.patterns.push(Pattern::parse(text)?);
+        } else if text.split_once('-').is_some_and(is_pair) || text.ends_with('*') {
+            return Err("looks like a range or a prefix; write a pattern such as _1XX or _030.");
         } else if text.contains(['X', 'Z', 'N']) && !text.contains(char::is_lowercase)
             || text.ends_with(['.', '!'])
         {

@@ -14,7 +14,7 @@ use presence::status::{DialogState, Status};
 
 use crate::lamps::{LIT, OWN_SUBTYPE};
 use crate::message::AmiMessage;
-use crate::{SessionSettings, is_name, shortened};
+use crate::{NameTemplate, SessionSettings, is_name, shortened};
 
 #[derive(Debug, Default)]
 pub(crate) struct Extensions {
@@ -176,6 +176,12 @@ impl Extensions {
 
     pub fn device(&self, name: &str) -> Option<&Device> {
         self.devices.get(&name.to_ascii_lowercase())
+    }
+
+    /// Returns whether any hint has this device of any extension.
+    pub fn is_in_a_hint(&self, device: &NameTemplate) -> bool {
+        let devices: BTreeSet<&String> = self.hints.values().flat_map(|hint| &hint.devices).collect();
+        self.hints.keys().any(|name| devices.contains(&device.of(name).to_ascii_lowercase()))
     }
 
     /// Returns the presence provider in the hint of an extension.

@@ -13,6 +13,7 @@ use placement::{PresentityKey, Slot};
 use presence_agent::Agent;
 use presence_agent::jobs::{JobInput, JobOutput, Pbx, Remote, RemoteHealth, Room};
 use proto::v1;
+use tls::LogLimit;
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
@@ -367,5 +368,11 @@ fn log_change(group: &Group, domain: &str, link: &str, before: &v1::PbxLink, aft
         warn!(group = %group.id(), domain, link, reason = after.error, "A PBX is not reached; its lamps are dark");
     } else if after.up > before.up {
         info!(group = %group.id(), domain, link, "A PBX is reached");
+    }
+    if after.down == 0 && !after.error.is_empty() && after.error != before.error {
+        static LOGGED: LogLimit<String> = LogLimit::new();
+        if LOGGED.admits(domain.to_owned()) {
+            warn!(group = %group.id(), domain, link, reason = after.error, "A PBX is reached, but not everything works");
+        }
     }
 }

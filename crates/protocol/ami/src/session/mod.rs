@@ -42,7 +42,7 @@ pub enum SessionOutput {
         package: &'static str,
         document: Bytes,
     },
-    /// All states are known. `warning` is an action that the PBX has refused since the previous list.
+    /// All states are known. `warning` is an action that has failed since the previous list, or a setting that has no effect.
     Listed {
         extensions: usize,
         warning: Option<String>,
@@ -65,7 +65,9 @@ pub enum Loss {
     NotAmi,
     #[error("the PBX refuses the login ({0}); check user and password, and `permit` in manager.conf")]
     WrongAccount(String),
-    #[error("the PBX refuses ExtensionStateList ({0}); give the user `write = reporting` in manager.conf")]
+    #[error(
+        "the PBX refuses ExtensionStateList ({0}); add `reporting` to `write` of the user in manager.conf"
+    )]
     NoList(String),
     #[error("the PBX has not answered for {} s", ANSWER_TIME.as_secs())]
     Silent,
@@ -87,6 +89,10 @@ struct Connection {
     lists: u32,
     mailbox_lists: u32,
     warning: Option<String>,
+    /// Whether an event has arrived outside a list.
+    has_events: bool,
+    /// Whether a list has shown a change that no event had reported.
+    has_missed_change: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -150,6 +156,8 @@ impl Session {
             lists: 0,
             mailbox_lists: 0,
             warning: None,
+            has_events: false,
+            has_missed_change: false,
         });
     }
 
@@ -267,6 +275,9 @@ impl Session {
     fn handle_message(&mut self, message: &AmiMessage, now: Instant) -> Result<(), Loss> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
         let (is_event, list) = (!message.get("Event").is_empty(), message.get("EventList"));
+        if is_event && let Some(warning) = connection.inspect_event(message) {
+            self.outputs.extend(connection.warn(warning));
+        }
         if is_event && connection.extensions.handle_event(message, &self.settings).is_err() {
             self.outputs.push_back(SessionOutput::TooManyNames);
         }
@@ -302,19 +313,15 @@ impl Session {
                 connection.lists += 1;
                 connection.list_at =
                     Some(now + if connection.lists < EARLY_LISTS { LIST_SOON } else { LIST_EVERY });
-                let warning = connection.warning.take().or(refusal);
+                let warning =
+                    connection.warning.take().or(refusal).or_else(|| connection.diagnose(&self.settings));
                 self.outputs
                     .push_back(SessionOutput::Listed { extensions: connection.extensions.count(), warning });
                 self.lamps.check_all();
             }
             (Purpose::Lamp, Some(reason)) => {
-                let warning = format!(
-                    "the PBX refuses Setvar ({reason}); give the user `write = call` in manager.conf"
-                );
-                if connection.warning.replace(warning.clone()).is_none() {
-                    let extensions = connection.extensions.count();
-                    self.outputs.push_back(SessionOutput::Listed { extensions, warning: Some(warning) });
-                }
+                let remedy = "add `call` to `write` of the user in manager.conf";
+                self.outputs.extend(connection.warn(format!("the PBX refuses Setvar ({reason}); {remedy}")));
             }
             (Purpose::Call, refusal) => {
                 self.outputs.push_back(SessionOutput::Called(
@@ -374,6 +381,54 @@ impl Session {
 impl Connection {
     fn is_waiting(&self) -> bool {
         !self.open.is_empty() || self.greeted < GREETING.len()
+    }
+
+    /// Keeps a warning for the next list, and returns the first one for immediate display.
+    fn warn(&mut self, warning: String) -> Option<SessionOutput> {
+        let is_first = self.warning.replace(warning.clone()).is_none();
+        is_first
+            .then(|| SessionOutput::Listed { extensions: self.extensions.count(), warning: Some(warning) })
+    }
+
+    /// Records whether events arrive. Returns a warning if the event reports a call that could not ring.
+    fn inspect_event(&mut self, event: &AmiMessage) -> Option<String> {
+        self.has_events |= event.get("ActionID").is_empty();
+        match event.get("Event") {
+            "DeviceStateChange" => {
+                let known =
+                    self.extensions.device(event.get("Device")).filter(|device| !device.state.is_empty());
+                self.has_missed_change |=
+                    known.is_some_and(|device| !device.state.eq_ignore_ascii_case(event.get("State")));
+                None
+            }
+            // The other reasons are a phone that is busy or not answered.
+            "OriginateResponse"
+                if event.get("Response") == "Failure" && ["0", "8"].contains(&event.get("Reason")) =>
+            {
+                let channel = shortened(event.get("Channel"), MAX_REASON);
+                Some(format!(
+                    "the PBX cannot ring {channel}; check that the phone is registered, and `ami.calls.channel`"
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns why the connection has no effect, if the lists show a cause.
+    fn diagnose(&self, settings: &SessionSettings) -> Option<String> {
+        let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
+        let warning = if self.has_missed_change && !self.has_events {
+            "the PBX sends no events, so changes take up to a minute; add `call` to `read` of the user in manager.conf"
+        } else if self.lists < EARLY_LISTS {
+            return None;
+        } else if self.extensions.count() == 0 {
+            "the PBX has no hints; check `ami.contexts` against `core show hints`"
+        } else if lamp.is_some_and(|device| !self.extensions.is_in_a_hint(device)) {
+            "no hint has the device of `ami.lamps.device`, so it lights no lamp; check it against `core show hints`"
+        } else {
+            return None;
+        };
+        Some(warning.to_owned())
     }
 
     /// A hint with a pattern exists for a number only after `ExtensionState` has asked for that number. Asterisk performs actions in

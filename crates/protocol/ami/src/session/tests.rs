@@ -29,13 +29,73 @@ fn another_kind_of_server_gets_no_bytes() {
 #[test]
 fn a_refusal_names_its_remedy() {
     for (action, remedy) in
-        [("Login", "check user and password"), ("ExtensionStateList", "write = reporting")]
+        [("Login", "check user and password"), ("ExtensionStateList", "`reporting` to `write`")]
     {
         let mut pbx = Pbx { refuses: action, ..Pbx::new(settings()) };
 
         pbx.connect();
 
         assert!(pbx.loss.unwrap().to_string().contains(remedy), "{action}");
+    }
+}
+
+#[test]
+fn a_user_who_gets_no_events_is_reported() {
+    let mut pbx = Pbx::connected(settings());
+
+    pbx.devices.insert("PJSIP/101".into(), "INUSE".into());
+    pbx.pass(4);
+    assert!(pbx.warning().contains("`call` to `read`"));
+    pbx.set_device("PJSIP/101", "NOT_INUSE");
+    pbx.pass(4);
+
+    assert_eq!(pbx.warning(), "");
+}
+
+#[test]
+fn a_name_that_matches_no_hint_is_reported() {
+    let device = NameTemplate::parse("Custom:Lamp{user}");
+    let lamps = with_lamps().lamps.map(|lamps| LampSettings { device, ..lamps });
+    for (settings, named) in [
+        (SessionSettings { contexts: vec!["phone".into()], ..settings() }, Some("`ami.contexts`")),
+        (SessionSettings { lamps, ..settings() }, Some("`ami.lamps.device`")),
+        (with_lamps(), None),
+    ] {
+        let mut pbx = Pbx::connected(settings);
+
+        pbx.pass(7);
+
+        assert!(
+            named.map_or(pbx.warning().is_empty(), |named| pbx.warning().contains(named)),
+            "{}",
+            pbx.warning()
+        );
+    }
+}
+
+#[test]
+fn a_call_that_cannot_ring_is_reported_but_an_unanswered_one_is_not() {
+    let mut pbx = Pbx::connected(with_calls());
+    let failure = |reason| {
+        format!(
+            "Event: OriginateResponse\nActionID: 9\nResponse: Failure\nChannel: SIP/101\nReason: {reason}"
+        )
+    };
+
+    pbx.event(&failure(3));
+    assert_eq!(pbx.warning(), "");
+    pbx.event(&failure(0));
+
+    assert!(pbx.warning().contains("cannot ring SIP/101"));
+}
+
+#[test]
+fn an_allowed_number_that_was_meant_as_several_is_refused() {
+    for text in ["100-199", "_1XX,_2XX", "1*", "1XX", "101 102"] {
+        assert!(Numbers::default().add(text).is_err(), "{text}");
+    }
+    for text in ["030 1234-56", "*97", "_1[0-5]X"] {
+        assert_eq!(Numbers::default().add(text), Ok(()), "{text}");
     }
 }
 
@@ -229,7 +289,7 @@ fn a_refused_write_is_shown_and_not_repeated_at_once() {
     pbx.set_device("PJSIP/101", "INUSE");
 
     assert_eq!(pbx.actions("Setvar", "Value").len(), 1);
-    assert!(format!("{:?}", pbx.others.last()).contains("write = call"));
+    assert!(format!("{:?}", pbx.others.last()).contains("`call` to `write`"));
 }
 
 #[test]
@@ -378,6 +438,14 @@ impl Pbx {
 
     fn last(&self, name: &str, package: &str) -> &str {
         self.states.iter().rfind(|state| state.0 == name && state.1 == package).map_or("", |state| &state.2)
+    }
+
+    /// Returns the warning of the last list.
+    fn warning(&self) -> &str {
+        match self.others.iter().rfind(|output| matches!(output, SessionOutput::Listed { .. })) {
+            Some(SessionOutput::Listed { warning: Some(warning), .. }) => warning,
+            _ => "",
+        }
     }
 
     /// Returns one value of each action with this name.
