@@ -223,7 +223,13 @@ fn loss(response: &Message, status: u16, link: &Link, is_test: bool) -> Option<L
     let (answer, has_account) = (|| answer(response, status), link.remote.account.is_some());
     Some(match status {
         // The dispatcher answers 430 if it cannot connect.
-        430 => Loss::Unreachable("the dispatcher cannot connect to it; see the dispatcher's log".into()),
+        430 => {
+            let server = link.server().map(|server| format!("{} over {}", server.address, server.transport));
+            Loss::Unreachable(format!(
+                "the dispatcher cannot connect to {}; a refusal is in its log",
+                server.unwrap_or_default()
+            ))
+        }
         408 | 503 if is_test => Loss::Unreachable(format!("it answers {}", answer())),
         401 | 407 if has_account => {
             Loss::WrongAccount(format!("it refuses the account ({}); check user and password", answer()))

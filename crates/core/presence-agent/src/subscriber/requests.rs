@@ -18,6 +18,7 @@ impl<K: Clone + Ord> Subscriber<K> {
     /// Sends the requests that are due. Without the lease another node may have the same subscriptions, so the requests wait.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         let now = cx.now.monotonic;
+        let started_at = *self.started_at.get_or_insert(now);
         self.clients.handle_timeout(now);
         while let Some(output) = self.clients.poll_output() {
             match output {
@@ -34,7 +35,9 @@ impl<K: Clone + Ord> Subscriber<K> {
         for name in self.links.keys().cloned().collect::<Vec<_>>() {
             self.pass(&name, now);
             self.check(&name, now);
-            while cx.now.has_lease()
+            // After a start the dispatchers need a moment to connect.
+            while (!self.dispatchers.is_empty() || now - started_at >= CHECK)
+                && cx.now.has_lease()
                 && self.clients.has_room()
                 && let Some(number) = self.links.get_mut(&name).and_then(|link| link.take_due(now))
             {

@@ -15,9 +15,11 @@ use proxy::local_addresses::Flow;
 use proxy::upstream::servers::Target;
 use sip::Transport;
 use socket2::SockRef;
+use tls::LogLimit;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
 use super::bind::keep_alive;
 use super::connections::{Connection, Connections};
@@ -98,7 +100,10 @@ impl ConnectRequest {
             let flow = Flow { transport, listener, remote, connection: number };
             let phone = Phone::new(flow, connection, receiver.clone(), closing);
             reached = match transport {
-                Transport::Tls => match phone.handshake(secure(remote, host.as_deref(), &receiver)).await {
+                Transport::Tls => match phone
+                    .handshake(logged(target, secure(remote, host.as_deref(), &receiver)))
+                    .await
+                {
                     Some(stream) => {
                         // A peer may send its own SUBSCRIBEs over this connection.
                         let peer =
@@ -110,7 +115,7 @@ impl ConnectRequest {
                     }
                     None => false,
                 },
-                _ => match phone.handshake(TcpStream::connect(remote)).await {
+                _ => match phone.handshake(logged(target, TcpStream::connect(remote))).await {
                     Some(socket) => {
                         let _ = socket.set_nodelay(true);
                         let _ = keep_alive(&SockRef::from(&socket));
@@ -124,6 +129,16 @@ impl ConnectRequest {
         receiver.connections.close(number);
         receiver.connection_ended(target, number, (!reached).then(|| outbox.unsent()));
     }
+}
+
+/// Logs why a connection cannot be opened.
+async fn logged<T>(target: Target, opening: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    static LOGGED: LogLimit<SocketAddr> = LogLimit::new();
+    opening.await.inspect_err(|error| {
+if LOGGED.admits(target.address) {
+warn!(to = %target.address, transport = %target.transport, %error, "A connection cannot be opened");
+}
+})
 }
 
 async fn secure(remote: SocketAddr, host: Option<&str>, receiver: &Receiver) -> io::Result<tls::Stream> {
