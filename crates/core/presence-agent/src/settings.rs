@@ -119,6 +119,15 @@ impl Settings {
                 None => PresentityKey::read(text),
             };
             let key = key.map_err(|bad| format!("`manager.mailboxes`: {bad}"))?;
+            let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+            let is_range = |(first, last): (&str, &str)| {
+                is_number(first) && is_number(last) && first.len() == last.len()
+            };
+            if text.contains([',', ';']) || key.user().split_once('-').is_some_and(is_range) {
+                return Err(format!(
+                    "`manager.mailboxes`: {text:?} looks like several users; write each in its own quotes"
+                ));
+            }
             check("mailboxes", key.domain()).map(|()| key)
         };
         let only = served.first().filter(|_| served.len() == 1).map(String::as_str);

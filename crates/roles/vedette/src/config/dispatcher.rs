@@ -283,10 +283,13 @@ impl Dispatcher {
 /// Adds the usual port to a collector without one.
 fn checked_hep(mut hep: HepSettings) -> anyhow::Result<HepSettings> {
     let typed = hep.collector.trim().trim_start_matches("udp://").trim_start_matches("udp:");
-    let with_port = [typed.to_owned(), format!("{typed}:9060")]
-        .into_iter()
-        .filter(|_| !typed.starts_with("tcp:") && !typed.contains('/'));
-    hep.collector = { with_port }.find(|address| placement::host_port::is_valid(address)).with_context(|| {
+    let with_port = Some(if typed.ends_with(']') || !typed.contains(':') {
+        format!("{typed}:9060")
+    } else {
+        typed.to_owned()
+    })
+    .filter(|_| !typed.contains('/') && (typed.starts_with('[') || typed.matches(':').count() < 2));
+    hep.collector = with_port.filter(|address| placement::host_port::is_valid(address)).with_context(|| {
         format!("`dispatcher.hep.collector` is {typed:?}: write the host and the UDP port of the collector, such as homer.example.com:9060")
     })?;
     Ok(hep)
@@ -295,6 +298,21 @@ fn checked_hep(mut hep: HepSettings) -> anyhow::Result<HepSettings> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_collector_is_a_host_with_or_without_a_port() {
+        let read = |typed: &str| {
+            let hep = serde_json::from_value(serde_json::json!({ "collector": typed })).unwrap();
+            checked_hep(hep).ok().map(|hep| hep.collector)
+        };
+
+        assert_eq!(read("udp://homer.test").as_deref(), Some("homer.test:9060"));
+        assert_eq!(read("[::1]:9061").as_deref(), Some("[::1]:9061"));
+        assert_eq!(
+            [read("sip:127.0.0.1:9060"), read("tcp:homer.test"), read("homer.test:x")],
+            [None, None, None]
+        );
+    }
 
     #[test]
     fn a_served_domain_has_at_most_one_upstream_of_its_own() {
