@@ -38,6 +38,7 @@
 +    - ports: [{port: 7000, protocol: TCP}]
 +      from:
 +        - podSelector: {matchLabels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
++        - podSelector: {matchLabels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
 +    - ports: [{port: 8080, protocol: TCP}]
 +---
 +# Source: vedette/templates/networkpolicy.yaml
