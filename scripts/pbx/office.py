@@ -201,19 +201,19 @@ class Office:
         finally:
             self.cluster.restart(leader)
 
-    def kill_dispatcher(self) -> None:
+    def kill_dispatcher(self, called_hangs_up: bool = False) -> None:
         self.connect(self.p101, self.p104)
         self.cluster.processes["dispatcher-1"].kill()
         try:
             self.expect_call_stays("kill -9 of a dispatcher: the call and its lamps stay", 5)
             if self.way == "beside":  # The other dispatcher is enough.
-                self.end_and_call_again()
+                self.end_and_call_again(called_hangs_up)
         finally:
             self.cluster.restart("dispatcher-1")
         if isinstance(self.pbx, Asterisk):
             require("Asterisk counts 101 and 104 as reachable", partial(self.pbx.reaches, "101", "104"), seconds=90)
         if self.way != "beside":
-            self.end_and_call_again()
+            self.end_and_call_again(called_hangs_up)
         if self.is_in_front:
             self.reset()
             check("102 has connected again over TCP, and is called", self.tries_102, [self.p101, self.p102], 90)
@@ -248,9 +248,10 @@ class Office:
         phones = (self.p101, self.p104)
         check_stays(claim, lambda: all(phone.is_in("talking") for phone in phones) and self.are_lit(*phones), [phones, self.lamps], seconds)
 
-    def end_and_call_again(self) -> None:
-        self.p101.hang_up()
-        check("101 hangs up, and the call of 104 ends", self.p104.is_in, self.p104)
+    def end_and_call_again(self, called_hangs_up: bool = False) -> None:
+        first, second = (self.p104, self.p101) if called_hangs_up else (self.p101, self.p104)
+        first.hang_up()
+        check(f"{first.user} hangs up, and the call of {second.user} ends", second.is_in, second)
         self.expect_lit("the lamps are dark", seconds=30)
         self.call_again()
 
@@ -299,5 +300,6 @@ STEPS: dict[str, Callable[[Office], None]] = {
     "forward": Office.forward,
     "kill-leader": Office.kill_leader,
     "kill-dispatcher": Office.kill_dispatcher,
+    "kill-dispatcher-2": partial(Office.kill_dispatcher, called_hangs_up=True),
     "kill-pbx": Office.kill_pbx,
 }

@@ -29,7 +29,8 @@ network of its own with the manual's addresses; that needs Linux with user names
 
 {scenarios}
 
-The steps of the first ten: {steps}.
+The steps of the first ten (in kill-dispatcher the caller hangs up, in kill-dispatcher-2 the called phone):
+  {steps}
 
 From the environment:
   BIN=FILE              the vedette binary [built by cargo build --release]; `speed` needs an optimised one and an idle machine

@@ -129,6 +129,8 @@ class Linphone(Softphone):
         route = f"sip:{proxy};transport={transport}"
         (home / "rc").write_text(
             f"[sip]\nsip_port=-1\nsip_tcp_port=-1\nsip_tls_port=0\nuse_ipv6=0\ndefault_proxy=0\n[rtp]\naudio_rtp_port=-1\n"
+            # baresip has no microphone here, and linphone would end a call after 30 s without audio.
+            "nortp_timeout=600\n"
             f"[sound]\nechocancellation=0\n[auth_info_0]\nusername={user}\npasswd={password(user)}\n"
             f"[proxy_0]\nreg_proxy=<{route}>\nreg_route=<{route};lr>\nreg_identity=<sip:{user}@{DOMAIN}>\nreg_sendregister=1\n"
         )
