@@ -312,7 +312,7 @@ impl Observer {
     /// call began, or because the phone sends from another port than before. But the other side has confirmed the end.
     fn hung_up(&mut self, key: CallKey, other: OtherParty, response: &Message, phone: &Flow, now: Instant) {
         if response.status().is_some_and(|status| (200..300).contains(&status)) {
-            let user = response.from().ok().and_then(|party| PresentityKey::of(party.uri));
+            let user = response.from().ok().and_then(|party| named_user(party.uri));
             self.end(key, other, user, phone, now);
         }
     }

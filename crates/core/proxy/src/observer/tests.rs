@@ -474,6 +474,19 @@ fn after_a_restart_the_token_in_to_says_whose_call_has_ended() {
 }
 
 #[test]
+fn after_a_restart_the_token_in_from_says_whose_bye_was_confirmed() {
+    let mut lab = Lab::restarted();
+    let confirmation = parse(
+        "SIP/2.0 200 OK\nVia: SIP/2.0/UDP 192.0.2.30;branch=z9hG4bK1\nTo: <sip:777@lab.test>;tag=theirs\n\
+         From: <sip:104@192.0.2.10;vedette=MTA0QGFjbWUuZXhhbXBsZSAxOTIuMC4yLjMwOjQzOTY5IHVkcA>;tag=ours\nCall-ID: c\nCSeq: 2 BYE\n\n",
+    );
+
+    lab.observer.response(OTHER, &confirmation, &phone(), false, lab.now);
+
+    assert_eq!(lab.observer.poll_report().unwrap().user.as_str(), "104@acme.example");
+}
+
+#[test]
 fn after_a_restart_only_the_upstream_says_whose_call_has_ended() {
     let mut lab = Lab::restarted();
     let to_phone = |start: &str| {
