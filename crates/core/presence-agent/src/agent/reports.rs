@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::format::DocumentLimits;
-use presence::format::dialog_info::DialogInfo;
+use presence::format::dialog_info::{self, DialogInfo};
 use presence::package;
 use presence::registration::LOG_OUT;
 use presence::status::MAX_EXPIRES;
@@ -46,15 +46,19 @@ impl ObservedCall {
         })
     }
 
-    /// A dispatcher that does not know the phone sends a partial document, which only prolongs a stored call. Returns whether there
+    /// A dispatcher that does not know the phone sends a partial document, which only continues a stored call. Returns whether there
     /// is a state to store.
     fn complete(&mut self, shard: &Shard) -> bool {
-        if !DialogInfo::parse(&self.document, &DocumentLimits::default()).is_ok_and(|info| info.is_partial())
-        {
+        let reported = self.document.clone();
+        let Some(partial) =
+            DialogInfo::parse(&reported, &DocumentLimits::default()).ok().filter(DialogInfo::is_partial)
+        else {
             return true;
-        }
+        };
         let stored = shard.presentity(&self.presentity).and_then(|state| state.sources.get(&self.source));
-        stored.map(|stored| self.document = stored.document.clone()).is_some()
+        let continued = stored
+            .and_then(|stored| dialog_info::continued(&self.presentity.uri(), &stored.document, &partial));
+        continued.map(|document| self.document = document).is_some()
     }
 
     pub fn command(&self, repeat_key: Bytes) -> v1::SetSource {

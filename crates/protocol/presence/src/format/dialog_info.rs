@@ -251,6 +251,20 @@ pub fn partial_publication(entity: &str, dialogs: &[Dialog<'_>]) -> Bytes {
     String::from_utf8_lossy(&full).replacen("state=\"full\"", "state=\"partial\"", 1).into()
 }
 
+/// Returns a stored publication after a [`partial_publication`] about its call. A call that rang may have been answered; the
+/// sender knows nothing else about it.
+pub fn continued(entity: &str, stored: &[u8], partial: &DialogInfo<'_>) -> Option<Bytes> {
+    let stored = DialogInfo::parse(stored, &DocumentLimits::default()).ok()?;
+    let answer = partial.dialogs().find(|dialog| dialog.state == DialogState::Confirmed);
+    let mut dialogs: Vec<_> = stored.dialogs().collect();
+    if let Some((ringing, answer)) =
+        dialogs.iter_mut().find(|dialog| dialog.state == DialogState::Early).zip(answer)
+    {
+        (ringing.state, ringing.identifiers) = (answer.state, answer.identifiers);
+    }
+    Some(publication(entity, &dialogs))
+}
+
 fn with_version((document, version_at): (Bytes, usize), version: u64) -> Bytes {
     let (before, behind) = document.split_at(version_at);
     [before, version.to_string().as_bytes(), behind].concat().into()

@@ -134,6 +134,22 @@ mod tests {
     }
 
     #[test]
+    fn a_continued_call_keeps_its_dialog_and_may_be_answered() {
+        let continued = |stored: &str, reported: &str| {
+            let partial = info(1, "partial", &call("b", reported));
+            let partial = DialogInfo::parse(&partial, &DocumentLimits::default()).unwrap();
+            states(
+                &super::super::continued("sip:a@lab.test", &info(0, "full", &call("a", stored)), &partial)
+                    .unwrap(),
+            )
+        };
+
+        assert_eq!(continued("early", "confirmed"), "a:confirmed");
+        assert_eq!(continued("confirmed", "early"), "a:confirmed");
+        assert_eq!(continued("early", "early"), "a:early");
+    }
+
+    #[test]
     fn states_that_differ_only_in_their_versions_are_equal() {
         let [one, other] = [7, 8].map(|version| merge(None, &info(version, "full", &call("a", "early"))));
 
