@@ -129,15 +129,24 @@ impl Office {
     }
 
     pub fn subscribe(&mut self, watcher: &str, user: &str, headers: &str, body: &str) -> String {
+        self.request("SUBSCRIBE", watcher, user, headers, body)
+    }
+
+    pub fn register(&mut self, user: &str) {
+        self.request("REGISTER", user, user, "Expires: 600\r\n", "");
+        self.wait(1_000);
+    }
+
+    fn request(&mut self, method: &str, watcher: &str, user: &str, headers: &str, body: &str) -> String {
         self.requests += 1;
         let (call, address) =
             (format!("c{}", self.requests), "192.0.2.7:5060".parse::<SocketAddr>().unwrap());
         let flow = FlowToken { transport: Transport::Tcp, listener: address, remote: address, connection: 1 };
         let token = flow.seal(&Config::for_tests(SECRET).secret.derive("flow"));
         self.receive(format!(
-            "SUBSCRIBE sip:{user} SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKd{call}\r\nVia: SIP/2.0/TCP {address};branch=z9hG4bK{call}\r\n\
+            "{method} sip:{user} SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKd{call}\r\nVia: SIP/2.0/TCP {address};branch=z9hG4bK{call}\r\n\
              Record-Route: <sip:{token}@{DISPATCHER};transport=tcp;lr>\r\nFrom: <sip:{watcher}>;tag=w\r\nTo: <sip:{user}>\r\nCall-ID: {call}\r\n\
-             CSeq: 1 SUBSCRIBE\r\nContact: <sip:phone@{address}>\r\nP-Asserted-Identity: <sip:{watcher}>\r\n{headers}Content-Length: {}\r\n\r\n{body}",
+             CSeq: 1 {method}\r\nContact: <sip:phone@{address}>\r\nP-Asserted-Identity: <sip:{watcher}>\r\n{headers}Content-Length: {}\r\n\r\n{body}",
             body.len()
         ));
         call

@@ -292,6 +292,38 @@ fn a_reported_state_is_stored_for_the_owner_of_the_number_until_ami_is_lost() {
 }
 
 #[test]
+fn beside_ami_only_the_dialog_of_a_real_call_counts_from_sip() {
+    use presence::status::Status;
+    for (status, sources, is_lit) in [(Status::DoNotDisturb, 1, false), (Status::OnThePhone, 2, true)] {
+        let (mut office, lamp) = with_lit_lamp();
+        let document = Status::document(Some(status), "sip:101@lab.test", None, &[]).into();
+
+        office.input(Input::Job(JobInput::PbxReported {
+            address: key(DESK),
+            package: package::PRESENCE,
+            document,
+        }));
+        assert_eq!((office.sources(DESK), office.is_lit(&lamp)), (sources, is_lit));
+
+        office.input(Input::Job(JobInput::PbxUnreported("lab.test".into())));
+        assert_eq!((office.sources(DESK), office.is_lit(&lamp)), (2, true));
+    }
+}
+
+#[test]
+fn a_phone_that_gets_voicemail_without_a_subscription_counts_as_a_watcher() {
+    let mut config = config(false);
+    config.settings.voicemail_without_subscribe = true;
+    let mut office = Office::start(config);
+    office.server.password = Some("pw");
+    set(&mut office, Some(pbx()));
+
+    office.register(DESK);
+
+    assert_eq!(office.subscribed(), ["101 message-summary"]);
+}
+
+#[test]
 fn a_pbx_cannot_be_a_peer_and_so_never_gets_the_certificate_for_peers() {
     let peer = crate::config::Peer {
         name: "p".into(),

@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
+use presence::document_summary::summarize;
 use presence::package;
+use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
@@ -30,16 +32,18 @@ const ASK_AGAIN: Duration = Duration::from_secs(3);
 const COMMAND_TIME: Duration = Duration::from_secs(40);
 
 impl Job for PbxSources {
-    fn found(&mut self, key: &PresentityKey, presentity: &Presentity, _: &Context<'_>) -> bool {
-        (!presentity.watchers.is_empty() || has_call_rules(presentity))
+    fn found(&mut self, key: &PresentityKey, presentity: &Presentity, cx: &Context<'_>) -> bool {
+        (!presentity.watchers.is_empty() || has_call_rules(presentity) || gets_voicemail(key, cx))
             && self.pbxs.contains_key(key.domain())
             || has_own_sources(presentity)
     }
 
-    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, _: &Context<'_>) -> bool {
+    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) -> bool {
         let Some(known) = self.names.get_mut(key) else {
-            return document == Some(Fact::CallRules) && self.has_pbx(key.domain());
+            return (document == Some(Fact::CallRules) || gets_voicemail(key, cx))
+                && self.has_pbx(key.domain());
         };
+        known.watched.mailbox |= gets_voicemail(key, cx);
         known.watched.status |= document == Some(Fact::CallRules);
         if document == Some(Fact::AddressOf) {
             known.ask_at = Instant(0);
@@ -160,6 +164,9 @@ impl PbxSources {
         let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
         for (address, of_address) in aliases.chain([(key, known)]).filter(|_| has_pbx && known.main.is_some())
         {
+            for event in of_address.superseded() {
+                wanted.remove(&format!("{BY_SIP}{}:{event}", user_of(address)));
+            }
             for (event, document) in &of_address.reported {
                 wanted.insert(format!("{BY_AMI}{}:{event}", user_of(address)), (*event, Some(document)));
             }
@@ -212,6 +219,21 @@ impl Known {
         self.addresses.union(&self.aliases).chain([key])
     }
 
+    /// Returns the packages whose state from SIP does not count beside that from AMI. Over SIP the PBX describes do not disturb, and a
+    /// lamp that Vedette has lit, as a call. The dialog of a real call counts, because it names the other party.
+    fn superseded(&self) -> &'static [&'static str] {
+        let Some(status) = self.reported.get(package::PRESENCE).map(|document| summarize(document).status)
+        else {
+            return &[];
+        };
+        match matches!(status, Some(Status::Ringing | Status::OnThePhone))
+            || self.reported.contains_key(package::DIALOG)
+        {
+            true => &[package::PRESENCE],
+            false => &[package::PRESENCE, package::DIALOG],
+        }
+    }
+
     /// Reads all watchers of the user, at most once in [`LINGER`].
     fn count_watchers(&mut self, key: &PresentityKey, cx: &Context<'_>) {
         if self.count_watchers_at <= cx.now.monotonic {
@@ -222,6 +244,7 @@ impl Known {
                 .filter(|one| one.ended.is_none() && !one.dialog.is_list());
             live.for_each(|subscription| self.watched.add(subscription.dialog.package()));
             self.watched.status |= cx.shard.presentity(key).is_some_and(has_call_rules);
+            self.watched.mailbox |= gets_voicemail(key, cx);
         }
     }
 }
@@ -229,6 +252,12 @@ impl Known {
 /// Call rules read the status: without the PBX's state the user would get the forwards of `unreachable`.
 fn has_call_rules(presentity: &Presentity) -> bool {
     presentity.documents.get(Fact::CallRules).is_some()
+}
+
+/// Returns whether a phone of the user gets the state of its mailbox without a subscription.
+fn gets_voicemail(user: &PresentityKey, cx: &Context<'_>) -> bool {
+    cx.config.settings.voicemail_without_subscribe
+        && cx.shard.presentity(user).is_some_and(Presentity::is_reachable)
 }
 
 fn has_own_sources(presentity: &Presentity) -> bool {
