@@ -1,7 +1,8 @@
 //! The voicemail lamp as PBXs and phones use it beyond RFC 3842.
 
-use presence_agent::auth::Decision;
+use presence_agent::auth::{Decision, Invalidated};
 use presence_agent::config::SharedMailbox;
+use presence_agent::driver::Input;
 use sip::{Message, Name};
 
 use crate::lamps::{rules, signed};
@@ -124,6 +125,30 @@ fn a_lamp_without_a_subscription_ends_with_the_last_state_after_a_failure_and_a_
     server.term += 1;
     let sent = server.advance(200);
     assert_eq!(counts(&server.accept(sent)), ["2/0"]);
+}
+
+#[test]
+fn the_phones_of_a_blocked_account_get_no_counts() {
+    let mut server = Server::with_settings(false, |settings| settings.voicemail_without_subscribe = true);
+    signed(&mut server, PHONE, "alice", &register(1, "sip:alice@10.0.0.8", 600));
+    let counts_after = |server: &mut Server, new| {
+        let mut sent = signed(server, SERVER, "pbx", &report("alice", new, new));
+        sent.extend(server.advance(10));
+        counts(&server.accept(sent)).len()
+    };
+    assert_eq!(counts_after(&mut server, 1), 1);
+
+    server.billing = Box::new(|subject, answer| {
+        if subject.account == "alice@lab.test" {
+            answer.decision = Decision::Deny
+        }
+    });
+    server.handle(Input::Invalidated(Invalidated::Accounts(vec![placement::PresentityKey::restored(
+        "alice@lab.test",
+    )])));
+    server.advance(500);
+
+    assert_eq!(counts_after(&mut server, 2), 0);
 }
 
 /// The NOTIFY of a voicemail server about so many new messages.

@@ -94,8 +94,12 @@ impl Addresses {
             return self.verify(cx, [address]);
         }
         let is_gone = resolve(cx, &address, answer) != address || answer.is_unknown;
-        // The phones of a removed account would get the messages of the next holder.
-        if self.registered.remove(&address) && is_gone && cx.shard.level().has(Capability::RequestBranches) {
+        let is_blocked = answer.decision == Decision::Deny && cx.config.settings.voicemail_without_subscribe;
+        // The phones of a removed account would get the messages of the next holder, and those of a blocked one its voicemail counts.
+        if self.registered.remove(&address)
+            && (is_gone || is_blocked)
+            && cx.shard.level().has(Capability::RequestBranches)
+        {
             let call_id = cx.outbox.next_branch().to_string();
             let repeat_key = RequestId::new(cx.keys.tags.own_key(&call_id), 0).asking().into();
             let remove = v1::Register {
