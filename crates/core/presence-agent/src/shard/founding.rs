@@ -14,6 +14,8 @@
 //!   of each other. So an epoch is at least a clock with a period of 12 days: the later cluster has the later
 //!   epochs, whichever backups were used, unless the clock restarted between them.
 //!
+//! The calls that dispatchers observed are dropped: their ends were reported to the lost cluster.
+//!
 //! Lifetimes are kept: records that have expired by the log time of the new cluster are removed once it has a
 //! leader.
 
@@ -41,6 +43,8 @@ pub struct Founding {
     pub since_backup: Duration,
 }
 
+/// Begins the name of the source of a call.
+const OBSERVED_CALL: &str = "call:";
 /// The shortest duration of an epoch, except for [`AT_ONCE`].
 const TICK: Duration = Duration::from_secs(4);
 /// Epochs that may have been shorter, for example if a manager was killed every 4 s for an hour.
@@ -61,6 +65,7 @@ impl Founding {
             }
             Kind::Slot(slot) => {
                 for presentity in &mut slot.presentities {
+                    presentity.sources.retain(|source| !source.name.starts_with(OBSERVED_CALL));
                     presentity.position = Position::last_of(self.index).0;
                     for package in &mut presentity.positions {
                         package.position = presentity.position;

@@ -41,6 +41,21 @@ fn a_dialog_keeps_most_of_its_epochs_and_an_exhausted_one_does_not_restart() {
 }
 
 #[test]
+fn a_call_that_ran_during_the_backup_is_not_restored() {
+    let chunk = |names: &[&str]| {
+        let sources =
+            names.iter().map(|name| v1::SourceRecord { name: name.to_string(), ..Default::default() });
+        let presentities = vec![v1::PresentityRecord { sources: sources.collect(), ..Default::default() }];
+        let slot = v1::SlotState { presentities, ..Default::default() };
+        let chunk = v1::SnapshotChunk { kind: Some(Kind::Slot(slot)) };
+        founding(0, NOW).carry_over(chunk.encode_to_vec().into()).unwrap()
+    };
+
+    assert_eq!(chunk(&["call:0123456789abcdef", "portal"]), chunk(&["portal"]));
+    assert_ne!(chunk(&["portal"]), chunk(&[]));
+}
+
+#[test]
 fn an_invalid_chunk_is_refused() {
     assert!(matches!(founding(0, NOW).carry_over(Bytes::from_static(&[0xff])), Err(BadSnapshot::Chunk(_))));
     assert!(matches!(founding(0, NOW).carry_over(Bytes::new()), Err(BadSnapshot::UnknownKind)));
