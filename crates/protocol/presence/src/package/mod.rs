@@ -232,17 +232,18 @@ impl Package {
 
     /// Returns the document for a watcher who subscribed to another address of the presentity: phones find their key by `entity`.
     pub fn renamed(&self, composed: &Composed, entity: &str) -> Option<Composed> {
+        let with_attribute = |start: &str| {
+            let (before, rest) = std::str::from_utf8(&composed.document).ok()?.split_once(start)?;
+            let mut text = [before, start].concat();
+            escape_attribute(entity, &mut text);
+            Some(Bytes::from(text + &rest[rest.find('"')?..]))
+        };
         let (document, version_at) = match self.name {
             DIALOG => {
                 dialog_info::renamed(&composed.document, entity).map(|(document, at)| (document, Some(at)))?
             }
-            PRESENCE if composed.content_type.is_none() => {
-                let (before, rest) =
-                    std::str::from_utf8(&composed.document).ok()?.split_once(" entity=\"")?;
-                let mut text = [before, " entity=\""].concat();
-                escape_attribute(entity, &mut text);
-                ((text + &rest[rest.find('"')?..]).into(), None)
-            }
+            PRESENCE if composed.content_type.is_none() => (with_attribute(" entity=\"")?, None),
+            name if name == reg::PACKAGE.name => (with_attribute(" aor=\"")?, composed.version_at),
             _ => return None,
         };
         Some(Composed { document, version_at, hash: 0, ..composed.clone() })

@@ -64,6 +64,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_watcher_finds_the_address_that_it_subscribed_to() {
+        let document = "<reginfo version=\"\"><registration aor=\"sip:alice@lab.test\" id=\"r\"/></reginfo>";
+        let composed = Composed { version_at: Some(18), ..Composed::of(document.into()) };
+
+        let renamed = PACKAGE.renamed(&composed, "sip:101@lab.test").unwrap();
+
+        assert_eq!(
+            (renamed.document, renamed.version_at),
+            (document.replace("alice", "101").into(), Some(18))
+        );
+    }
+
+    #[test]
     fn push_parameters_are_removed_in_any_spelling() {
         for (contact, shown) in [
             ("sip:a@h;pn-provider=apns;transport=tls;PN-PRID=x;pn-param=y", "sip:a@h;transport=tls"),
