@@ -37,7 +37,7 @@ fn a_call_without_a_pbx_goes_to_the_last_phone_if_the_caller_may_watch() {
 
     let phones = Onward::of(&call("bob", "bob", 10)).unwrap().phones;
 
-    assert!(phones.len() == 1 && phones[0].contact.starts_with("sip:mobile@"), "{phones:?}");
+    assert!(phones.len() == 2 && phones[0].contact.starts_with("sip:mobile@"), "{phones:?}");
     assert_eq!(call("eve", "eve", 20).status(), Some(403));
     assert_eq!(call("carol", "bob", 30).status(), Some(403));
 }

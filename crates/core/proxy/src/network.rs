@@ -20,6 +20,11 @@ pub trait Network {
     /// Sends a request over the flow of a phone.
     fn request_phone(&mut self, to: &Flow, request: Bytes) -> Result<(), Unsent>;
 
+    /// Returns whether a connection of a phone can take requests.
+    fn is_open(&self, _connection: u64) -> bool {
+        true
+    }
+
     /// Sends a request over TCP to a phone that uses UDP; opens the connection if there is none.
     fn request_phone_over_tcp(&mut self, to: SocketAddr, request: Bytes) -> Result<(), Unsent>;
 

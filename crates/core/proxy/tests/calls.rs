@@ -14,6 +14,8 @@ use sip::{Instant, Limits, Message, Method, Name, ResponseWriter, Secret, Transp
 
 const PBX: &str = "203.0.113.1:5060";
 const OTHER_PBX: &str = "203.0.113.2:5060";
+/// The number of a connection that is not open.
+const CLOSED: u64 = 13;
 const CONTACT: &str = "sip:alice@192.168.1.7:5060";
 const NOW: Instant = Instant(1_000);
 
@@ -145,6 +147,27 @@ fn a_call_without_an_upstream_goes_only_where_a_manager_sends_it() {
 }
 
 #[test]
+fn a_call_without_an_upstream_skips_a_phone_whose_connection_is_closed() {
+    let mut lab = Lab::new(1, Settings { call_rules: false, ..Settings::default() });
+    let desk = udp("198.51.100.7:40000");
+    let softphone = Flow { transport: Transport::Tcp, connection: CLOSED, ..udp("198.51.100.9:40000") };
+    let phones = [softphone, desk].map(|flow| {
+        lab.receive(&request("REGISTER", "sip:lab.test", "alice@lab.test", ""), flow);
+        let register = lab.sent.to_managers.pop().unwrap();
+        let route = register.text(Name::Path).or(register.text(Name::RecordRoute)).unwrap().to_owned();
+        Location { contact: CONTACT.into(), route }
+    });
+
+    lab.receive(&request("INVITE", "sip:alice@lab.test", "bob@lab.test", ""), udp("198.51.100.8:5060"));
+    let asked = lab.sent.to_managers.pop().unwrap();
+    lab.answer_as_manager(
+        Onward { user: "alice@lab.test".into(), phones: phones.into() }.response(&asked, "m"),
+    );
+
+    assert_eq!(lab.sent.to_phones.pop().unwrap().0, desk);
+}
+
+#[test]
 fn a_registration_without_a_way_for_calls_is_reported() {
     let mut lab = Lab::with_upstream(1);
 
@@ -218,6 +241,10 @@ impl Network for Sent {
     fn request_phone(&mut self, to: &Flow, request: Bytes) -> Result<(), Unsent> {
         self.to_phones.push((*to, parse(request)));
         Ok(())
+    }
+
+    fn is_open(&self, connection: u64) -> bool {
+        connection != CLOSED
     }
 
     fn request_phone_over_tcp(&mut self, _: SocketAddr, _: Bytes) -> Result<(), Unsent> {

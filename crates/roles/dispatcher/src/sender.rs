@@ -26,6 +26,10 @@ impl Network for Sender<'_> {
         self.counted_to_phone(sent)
     }
 
+    fn is_open(&self, connection: u64) -> bool {
+        self.0.connections.is_open(connection)
+    }
+
     fn request_phone_over_tcp(&mut self, to: SocketAddr, request: Bytes) -> Result<(), Unsent> {
         self.copy(None, Transport::Tcp, to, &request);
         let target = Target { transport: Transport::Tcp, address: to };

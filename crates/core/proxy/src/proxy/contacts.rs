@@ -153,18 +153,13 @@ impl Proxy {
         }
         let mut edit =
             Edit::new(message).strip(Name::Route).insert(Name::Route, relay::route_of_user(&located.user));
-        let mut phone = None;
+        let phone = located.phone.as_ref().and_then(|phone| self.flow_of(phone));
         if let Some(Location { contact, route }) = &located.phone {
-            let (first, further) = route.split_once(',').unwrap_or((route, ""));
+            let further = route.split_once(',').map_or("", |(_, further)| further);
             edit = edit.request_uri(&uri::in_request(contact));
             if !further.is_empty() {
                 edit = edit.insert(Name::Route, further.trim());
             }
-            // A manager has verified the token, perhaps with a secret that was replaced since.
-            phone = route_uri(first.as_bytes()).and_then(|uri| {
-                let dispatcher = uri.socket_addr().filter(|address| *address != self.local.inner());
-                Some(PhoneFlow { token: FlowToken::read(uri.user?)?, dispatcher })
-            });
         }
         let Some(message) = self.parse(edit.finish()) else {
             return self.refuse(message, from, Refusal::TooLarge, network);
@@ -175,6 +170,13 @@ impl Proxy {
             now,
             network,
         );
+    }
+
+    /// Reads the flow of a registered phone. A manager has verified the token, perhaps with a secret that was replaced since.
+    pub(super) fn flow_of(&self, phone: &Location) -> Option<PhoneFlow> {
+        let uri = route_uri(phone.route.split(',').next()?.as_bytes())?;
+        let dispatcher = uri.socket_addr().filter(|address| *address != self.local.inner());
+        Some(PhoneFlow { token: FlowToken::read(uri.user?)?, dispatcher })
     }
 
     /// Returns the phone that registered this Contact through this dispatcher, and when it did.

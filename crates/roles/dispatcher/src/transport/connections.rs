@@ -112,6 +112,15 @@ impl Connections {
         open.ok_or(Unsent::Gone)?.push(request)
     }
 
+    /// Returns whether [`Self::send_request`] finds the connection.
+    pub fn is_open(&self, number: u64) -> bool {
+        self.table
+            .read()
+            .open
+            .get(&number)
+            .is_some_and(|connection| !connection.pending_responses.has_ended())
+    }
+
     /// Sends a response. If the queue is full, the connection is closed.
     pub fn send_response(&self, number: u64, answer: Bytes) -> Result<(), Unsent> {
         self.table.read().open.get(&number).ok_or(Unsent::Gone)?.push(answer)

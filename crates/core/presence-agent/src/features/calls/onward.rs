@@ -24,6 +24,9 @@ pub(crate) struct CallRequest {
     pub presentity: PresentityKey,
 }
 
+/// The phones among which the dispatcher takes the first whose connection is not closed.
+const MAX_CANDIDATES: usize = 4;
+
 impl CallRequest {
     pub fn parse(request: &Message, shard: &Shard, config: &Config) -> Result<CallRequest, Refusal> {
         let presentity = presentity(request.request_uri(), config)?;
@@ -62,14 +65,14 @@ impl CallRequest {
         }
     }
 
-    /// Returns the phone that registered last, except the one that calls.
+    /// Returns the phones that registered last, except the one that calls.
     pub fn onward(&self, cx: &Context<'_>, request: &Message) -> Onward {
         let caller = request.text(Name::RecordRoute).and_then(route_flow);
         let mut onward = phones(cx, &self.presentity);
         let is_own_user = request.from().ok().and_then(|from| PresentityKey::of(from.uri)).as_ref()
             == Some(&self.presentity);
         onward.phones.retain(|phone| !is_own_user || route_flow(&phone.route) != caller);
-        onward.phones.truncate(1);
+        onward.phones.truncate(MAX_CANDIDATES);
         onward
     }
 }
