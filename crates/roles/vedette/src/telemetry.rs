@@ -124,7 +124,9 @@ fn filter(chosen: &str) -> Result<Option<EnvFilter>, String> {
     if NO_LEVELS.contains(&word.as_str()) {
         return Err(format!("{chosen:?} is no level: write error, warn, info, debug, trace or off"));
     }
-    let filter = (!chosen.is_empty()).then(|| chosen.parse::<EnvFilter>()).transpose();
+    // At `info` openraft logs each heartbeat.
+    let quiet = if chosen.contains("openraft") { "" } else { "openraft=off," };
+    let filter = (!chosen.is_empty()).then(|| format!("{quiet}{chosen}").parse::<EnvFilter>()).transpose();
     filter.map_err(|error| format!("{chosen:?} cannot be read ({error}): write it as info,dispatcher=debug"))
 }
 
@@ -176,6 +178,14 @@ mod tests {
         let without: Vec<_> =
             names.into_iter().filter(|name| !shown.contains(&format!("# HELP {name} "))).collect();
         assert!(without.is_empty(), "add them to `describe` in their metrics.rs: {without:?}");
+    }
+
+    #[test]
+    fn openraft_logs_only_if_the_filter_names_it() {
+        let shown = |chosen| filter(chosen).unwrap().unwrap().to_string();
+
+        assert!(shown("info,dispatcher=debug").contains("openraft=off"));
+        assert!(!shown("info,openraft=debug").contains("openraft=off"));
     }
 
     #[test]
