@@ -337,12 +337,13 @@ impl Used {
     }
 
     fn sip_health(&self) -> v1::PbxLink {
-        let RemoteHealth { is_up, failure, wanted, active } = &self.sip;
+        let RemoteHealth { is_up, failure, wanted, active, absent } = &self.sip;
+
         v1::PbxLink {
             up: (*is_up == Some(true)).into(),
             down: (*is_up == Some(false)).into(),
             error: self.resolved.problem.as_ref().or(failure.as_ref()).cloned().unwrap_or_default(),
-            wanted: *wanted as u64,
+            wanted: (wanted - absent) as u64,
             active: *active as u64,
             extensions: 0,
         }

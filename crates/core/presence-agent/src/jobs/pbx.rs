@@ -222,7 +222,7 @@ impl PbxSources {
         let known = self.names.entry(address.clone()).or_default();
         match document.is_empty() {
             true => known.reported.remove(package),
-            false => known.reported.insert(package, document),
+            false => known.reported.insert(package, without_idle_notes(document)),
         };
         *count = *count + usize::from(is_new) - usize::from(known.reported.is_empty());
         self.woken.extend(known.main.clone().into_iter().chain([address]));
@@ -333,7 +333,7 @@ impl PbxSources {
             let document = match news {
                 RemoteEvent::Active { notify, is_first } => {
                     let previous = state.as_deref().filter(|_| !is_first);
-                    subscriber::document(&notify, package, previous, max_bytes)
+                    without_idle_notes(subscriber::document(&notify, package, previous, max_bytes))
                 }
                 RemoteEvent::Pending | RemoteEvent::Refused(_) | RemoteEvent::Lost => Bytes::new(),
             };
@@ -349,6 +349,15 @@ impl Watched {
         self.status |= [package::PRESENCE, package::DIALOG].contains(&package.name);
         self.mailbox |= package.name == package::MAILBOX;
     }
+}
+
+/// Removes the words with which a PBX describes an idle phone. They are no notes of the person, whose status may be another.
+fn without_idle_notes(document: Bytes) -> Bytes {
+    let Ok(text) = str::from_utf8(&document) else { return document };
+    let notes = ["Ready", "Available"]
+        .into_iter()
+        .flat_map(|word| ["note", "dm:note"].map(|name| format!("<{name}>{word}</{name}>")));
+    notes.fold(text.to_owned(), |text, note| text.replace(&note, "")).into()
 }
 
 pub(crate) fn is_own(source: &str) -> bool {

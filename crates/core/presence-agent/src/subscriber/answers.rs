@@ -110,6 +110,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             link.health.failure = None;
         }
         link.health.active += usize::from(wanted.active_since.is_none());
+        link.health.absent -= usize::from(std::mem::take(&mut wanted.is_absent));
         wanted.active_since.get_or_insert(now);
         if let Some(expires) = state.and_then(|state| state.expires) {
             wanted.refresh_at = wanted.refresh_at.min(refresh_time(expires, now));
@@ -152,6 +153,9 @@ impl<K: Clone + Ord> Subscriber<K> {
     pub(super) fn restart(&mut self, number: u64, pause: Duration, event: Option<RemoteEvent>, now: Instant) {
         let Some((wanted, link)) = self.parts(number) else { return };
         let Purpose::Watch(key) = &wanted.purpose else { return self.remove(number) };
+        let is_absent = matches!(event, Some(RemoteEvent::Refused("noresource")));
+        link.health.absent += usize::from(is_absent);
+        link.health.absent -= usize::from(std::mem::replace(&mut wanted.is_absent, is_absent));
         let active_since = wanted.active_since.take();
         if active_since.is_some_and(|since| since + CHECK <= now) {
             wanted.failures = 0;

@@ -78,6 +78,8 @@ struct Wanted<K> {
     awaits_notify: bool,
     /// When the first NOTIFY of the dialog arrived.
     active_since: Option<Instant>,
+    /// The last attempt was refused with `noresource`.
+    is_absent: bool,
     /// Attempts since the last dialog that lasted for [`CHECK`].
     failures: u32,
 }
@@ -200,6 +202,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             refresh_at: now,
             awaits_notify: false,
             active_since: None,
+            is_absent: false,
             failures: 0,
         };
         self.subscriptions.insert(self.count, wanted);
@@ -213,6 +216,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         let is_established = wanted.is_established();
         if let Purpose::Watch(key) = std::mem::replace(&mut wanted.purpose, Purpose::Unsubscribe) {
             link.health.wanted -= 1;
+            link.health.absent -= usize::from(std::mem::take(&mut wanted.is_absent));
             link.health.active -= usize::from(wanted.active_since.take().is_some());
             self.numbers.remove(&key);
         }

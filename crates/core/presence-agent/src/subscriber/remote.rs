@@ -33,6 +33,8 @@ pub struct RemoteHealth {
     /// The wanted subscriptions, and those among them for which the server has sent a NOTIFY.
     pub wanted: usize,
     pub active: usize,
+    /// The wanted subscriptions whose name the server does not know, such as the mailbox of a parking slot.
+    pub absent: usize,
 }
 
 /// Why all subscriptions at a server have ended.

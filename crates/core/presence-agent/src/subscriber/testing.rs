@@ -186,7 +186,7 @@ impl Office {
                  <dialog id='x'><state>{}</state></dialog></dialog-info>",
                 if is_busy { "confirmed" } else { "terminated" }
             ),
-            "presence" => "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:x@pbx.test'><tuple id='x'><status><basic>open</basic></status></tuple></presence>".into(),
+            "presence" => "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:x@pbx.test'><note>Ready</note><tuple id='x'><status><basic>open</basic></status></tuple></presence>".into(),
             _ => "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n".into(),
         };
         let (cseq, tag) = (*cseq, if self.server.retagged.contains(call) { "new" } else { "pbx" });

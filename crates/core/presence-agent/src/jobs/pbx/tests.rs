@@ -22,7 +22,10 @@ fn any_number_of_watchers_costs_the_pbx_one_subscription_for_each_package() {
 
     assert_eq!(office.subscribed(), ["101 dialog", "101 presence"]);
     assert!(calls.iter().chain([&list]).all(|call| office.is_lit(call)));
-    assert_eq!(office.health, RemoteHealth { is_up: Some(true), failure: None, wanted: 2, active: 2 });
+    assert_eq!(
+        office.health,
+        RemoteHealth { is_up: Some(true), failure: None, wanted: 2, active: 2, absent: 0 }
+    );
 }
 
 #[test]
@@ -110,6 +113,8 @@ fn the_state_of_a_number_is_shown_for_its_present_owner() {
     let alice = office.watch(BOB, "alice@lab.test", "dialog");
     office.set_busy("101", true, 1);
     assert!(office.is_lit(&alice) && office.health.failure.is_none(), "{:?}", office.health);
+    office.wait(1_000);
+    assert_eq!((office.health.wanted, office.health.active, office.health.absent), (4, 2, 2));
 
     office.billing = |_, _| {};
     office.input(Input::Invalidated(Invalidated::Accounts(vec![key("alice@lab.test"), key(DESK)])));
@@ -321,6 +326,16 @@ fn a_phone_that_gets_voicemail_without_a_subscription_counts_as_a_watcher() {
     office.register(DESK);
 
     assert_eq!(office.subscribed(), ["101 message-summary"]);
+}
+
+#[test]
+fn the_word_of_a_pbx_for_an_idle_phone_is_no_note() {
+    let mut office = beside(pbx());
+
+    let watch = office.watch(BOB, DESK, "presence");
+
+    let shown = office.shown(&watch);
+    assert!(shown.contains("open") && !shown.contains("Ready"), "{shown}");
 }
 
 #[test]
