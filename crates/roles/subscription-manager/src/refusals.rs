@@ -4,7 +4,7 @@
 //! one, with the sender's URI.
 
 use bytes::Bytes;
-use sip::{Limits, Message};
+use sip::{Limits, Message, Method};
 use tls::LogLimit;
 use tracing::{Level, debug, enabled, info};
 
@@ -17,7 +17,19 @@ pub fn log(response: &Bytes) {
     let Some(refusal) = refused(response) else { return };
     let (method, status, reason) = (&*refusal.method, refusal.status, &*refusal.reason);
     let (from, source, call_id) = (&*refusal.from, &*refusal.source, &*refusal.call_id);
-    if enabled!(Level::DEBUG) {
+    if refusal.is_of_rules {
+        if enabled!(Level::DEBUG) {
+            debug!(
+                status,
+                reason,
+                called = refusal.to,
+                call_id,
+                "The status or the rules of a user refuse a call or a message"
+            );
+        } else if LOGGED.admits((refusal.to.clone(), method.to_owned(), status)) {
+            info!(status, call_id, "The status or the rules of a user refuse a call or a message");
+        }
+    } else if enabled!(Level::DEBUG) {
         debug!(method, status, reason, from, source, call_id, "Refused a request");
     } else if LOGGED.admits((from.to_owned(), method.to_owned(), status)) {
         // The reason of a 480 to a call or a message has the status and the note of a user.
@@ -37,6 +49,9 @@ struct Refusal {
     /// The phone's address as seen by the dispatcher.
     source: String,
     call_id: String,
+    to: String,
+    /// It answers the question of a dispatcher about a call or a message.
+    is_of_rules: bool,
 }
 
 fn refused(response: &Bytes) -> Option<Refusal> {
@@ -56,6 +71,8 @@ fn refused(response: &Bytes) -> Option<Refusal> {
         from: message.from().map(|from| from.uri.to_owned()).unwrap_or_default(),
         source: source.unwrap_or_default(),
         call_id: message.call_id().to_owned(),
+        to: message.to().map(|to| to.uri.to_owned()).unwrap_or_default(),
+        is_of_rules: message.method() == Method::Options && message.vias().count() == 1,
     })
 }
 
@@ -82,7 +99,15 @@ mod tests {
             ("REGISTER", 403, "Wrong Credentials")
         );
         assert_eq!((&*refusal.from, &*refusal.source), ("sip:alice@lab.test", "192.0.2.7:40000"));
-        assert_eq!(refusal.call_id, "c1");
+        assert_eq!((&*refusal.call_id, refusal.is_of_rules), ("c1", false));
+    }
+
+    #[test]
+    fn the_answer_to_the_question_of_a_dispatcher_is_no_refused_options() {
+        let answer =
+            "SIP/2.0 480 Away\r\nVia: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKd\r\nCSeq: 1 OPTIONS\r\n\r\n";
+
+        assert!(refused(&answer.into()).unwrap().is_of_rules);
     }
 
     #[test]
