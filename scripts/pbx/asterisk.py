@@ -12,7 +12,7 @@ MODULES = [
     *("res_manager_devicestate", "res_manager_presencestate", "codec_ulaw", "codec_gsm", "format_gsm", "format_pcm"),
     *(f"res_pjsip_{name}" for name in ("session", "sdp_rtp", "registrar", "path", "nat", "caller_id", "diversion", "refer", "pubsub")),
     *(f"res_pjsip_{name}" for name in ("authenticator_digest", "outbound_authenticator_digest", "endpoint_identifier_user")),
-    *(f"res_pjsip_{name}" for name in ("outbound_publish", "exten_state", "mwi")),
+    *(f"res_pjsip_{name}" for name in ("outbound_publish", "exten_state", "mwi", "header_funcs")),
     *(f"res_pjsip_{name}_body_generator" for name in ("dialog_info", "pidf", "mwi")),
     *(f"app_{name}" for name in ("dial", "stack", "exec", "voicemail", "directed_pickup")),
     *(f"func_{name}" for name in ("callerid", "devstate", "presencestate", "logic", "curl", "json", "uri", "strings", "cut")),

@@ -304,7 +304,7 @@ impl Request {
     }
 
     /// Returns whether no rule applies to a call: it replaces a call of the phone (RFC 3891 section 3), or the upstream says that an
-    /// emergency service calls back (RFC 7090 section 4).
+    /// emergency service calls back (RFC 7090 section 4), or that the user has asked for the call.
     fn is_exempt(&self) -> bool {
         let is_callback = self
             .message
@@ -312,7 +312,8 @@ impl Request {
             .is_some_and(|priority| priority.eq_ignore_ascii_case(b"psap-callback"));
         let replaces =
             self.message.method() == Method::Invite && self.message.extension("Replaces").is_some();
-        replaces || is_callback && self.caller != Caller::Phone
+        let is_own = self.message.extension(sip::control::OWN_CALL).is_some();
+        replaces || (is_callback || is_own) && self.caller != Caller::Phone
     }
 }
 

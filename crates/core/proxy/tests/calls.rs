@@ -168,6 +168,20 @@ fn a_call_without_an_upstream_skips_a_phone_whose_connection_is_closed() {
 }
 
 #[test]
+fn no_rules_are_asked_for_an_emergency_callback_or_a_call_that_the_user_has_started() {
+    for (header, rings_at_once) in
+        [("", false), ("Priority: psap-callback\r\n", true), ("Vedette-Own-Call: yes\r\n", true)]
+    {
+        let mut lab = Lab::with_upstream(1);
+        let (register, _) = lab.register(udp("198.51.100.7:40000"));
+
+        lab.receive(&request("INVITE", contact(&register), "100@lab.test", header), udp(PBX));
+
+        assert_eq!(lab.sent.to_phones.len(), usize::from(rings_at_once), "{header}");
+    }
+}
+
+#[test]
 fn a_registration_without_a_way_for_calls_is_reported() {
     let mut lab = Lab::with_upstream(1);
 

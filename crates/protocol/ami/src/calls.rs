@@ -1,6 +1,7 @@
 //! The calls that a user starts through the API. The user's own phone rings first; when it is answered, the PBX dials the number.
 
 use call_rules::{Pattern, is_separator};
+use sip::control::OWN_CALL;
 
 use crate::message::Action;
 use crate::{MAX_NAME, NameTemplate};
@@ -78,6 +79,8 @@ impl CallSettings {
             .with("Priority", "1")
             // The called party sees it too, and dialplans derive the rights of a caller from it.
             .with("CallerID", &format!("<{extension}>"))
+            // A dispatcher in front of the PBX would apply the user's forwards to this call.
+            .with("Variable", &format!("PJSIP_HEADER(add,{OWN_CALL})=yes"))
             .with("Timeout", RING_MILLISECONDS)
             .with("Async", "true")
     }

@@ -108,6 +108,8 @@ pub struct OwnRequests(Secret);
 const SIGNATURE: &str = "Vedette-Signature";
 /// The header of [`Pong::Leads`].
 pub const LEADS: &str = "Vedette-Leads";
+/// In an INVITE of the upstream: the called user has asked for this call, so no call rule applies.
+pub const OWN_CALL: &str = "Vedette-Own-Call";
 /// In the question about a call or a message: its method.
 pub const ASKED_METHOD: &str = "Vedette-Method";
 /// The value of [`ASKED_METHOD`] in the question about phones.

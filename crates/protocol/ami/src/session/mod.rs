@@ -93,6 +93,8 @@ struct Connection {
     has_events: bool,
     /// Whether a list has shown a change that no event had reported.
     has_missed_change: bool,
+    /// The last call that the PBX has accepted, and when.
+    last_call: Option<(ActionId, Instant)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -123,6 +125,10 @@ const MAX_OPEN: usize = 32;
 const MAX_OPEN_CALLS: usize = 32;
 /// The contexts in which a hint with a pattern is searched.
 const MAX_ASKED_CONTEXTS: usize = 8;
+/// `Reason` of a call to a busy phone.
+const BUSY: &str = "5";
+/// A call that fails later was declined by a person, for which Asterisk gives the same reason as for a missing phone.
+const DECLINED_AFTER: Duration = Duration::from_millis(500);
 /// The characters of a PBX's message that operators see.
 const MAX_REASON: usize = 80;
 
@@ -158,6 +164,7 @@ impl Session {
             warning: None,
             has_events: false,
             has_missed_change: false,
+            last_call: None,
         });
     }
 
@@ -275,7 +282,7 @@ impl Session {
     fn handle_message(&mut self, message: &AmiMessage, now: Instant) -> Result<(), Loss> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
         let (is_event, list) = (!message.get("Event").is_empty(), message.get("EventList"));
-        if is_event && let Some(warning) = connection.inspect_event(message) {
+        if is_event && let Some(warning) = connection.inspect_event(message, now) {
             self.outputs.extend(connection.warn(warning));
         }
         if is_event && connection.extensions.handle_event(message, &self.settings).is_err() {
@@ -324,6 +331,7 @@ impl Session {
                 self.outputs.extend(connection.warn(format!("the PBX refuses Setvar ({reason}); {remedy}")));
             }
             (Purpose::Call, refusal) => {
+                connection.last_call = Some((id, now));
                 self.outputs.push_back(SessionOutput::Called(
                     id,
                     refusal.map(CallRefusal::Refused).map_or(Ok(()), Err),
@@ -391,7 +399,7 @@ impl Connection {
     }
 
     /// Records whether events arrive. Returns a warning if the event reports a call that could not ring.
-    fn inspect_event(&mut self, event: &AmiMessage) -> Option<String> {
+    fn inspect_event(&mut self, event: &AmiMessage, now: Instant) -> Option<String> {
         self.has_events |= event.get("ActionID").is_empty();
         match event.get("Event") {
             "DeviceStateChange" => {
@@ -401,10 +409,9 @@ impl Connection {
                     known.is_some_and(|device| !device.state.eq_ignore_ascii_case(event.get("State")));
                 None
             }
-            // The other reasons are a phone that is busy or not answered.
-            "OriginateResponse"
-                if event.get("Response") == "Failure" && ["0", "8"].contains(&event.get("Reason")) =>
-            {
+            "OriginateResponse" if event.get("Response") == "Failure" && event.get("Reason") != BUSY => {
+                let id = ActionId(event.get("ActionID").parse().ok()?);
+                self.last_call.filter(|(call, at)| *call == id && now < *at + DECLINED_AFTER)?;
                 let channel = shortened(event.get("Channel"), MAX_REASON);
                 Some(format!(
                     "the PBX cannot ring {channel}; check that the phone is registered, and `ami.calls.channel`"

@@ -74,19 +74,18 @@ fn a_name_that_matches_no_hint_is_reported() {
 }
 
 #[test]
-fn a_call_that_cannot_ring_is_reported_but_an_unanswered_one_is_not() {
-    let mut pbx = Pbx::connected(with_calls());
-    let failure = |reason| {
-        format!(
-            "Event: OriginateResponse\nActionID: 9\nResponse: Failure\nChannel: SIP/101\nReason: {reason}"
-        )
-    };
+fn a_call_that_cannot_ring_is_reported_but_a_busy_or_declined_one_is_not() {
+    for (seconds, reason, is_reported) in [(0, 0, true), (0, 5, false), (1, 0, false)] {
+        let mut pbx = Pbx::connected(with_calls());
+        let ActionId(id) = pbx.call(CallKind::Dial, "600").unwrap();
 
-    pbx.event(&failure(3));
-    assert_eq!(pbx.warning(), "");
-    pbx.event(&failure(0));
+        pbx.pass(seconds);
+        pbx.event(&format!(
+            "Event: OriginateResponse\nActionID: {id}\nResponse: Failure\nChannel: SIP/101\nReason: {reason}"
+        ));
 
-    assert!(pbx.warning().contains("cannot ring SIP/101"));
+        assert_eq!(pbx.warning().contains("cannot ring SIP/101"), is_reported, "{seconds} {reason}");
+    }
 }
 
 #[test]
