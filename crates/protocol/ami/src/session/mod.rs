@@ -87,6 +87,8 @@ struct Connection {
     /// `None` before the login and during a list.
     list_at: Option<Instant>,
     lists: u32,
+    /// The lists in a row that had hints and devices.
+    complete_lists: u32,
     mailbox_lists: u32,
     warning: Option<String>,
     /// Whether an event has arrived outside a list.
@@ -117,6 +119,8 @@ const PING_EVERY: Duration = Duration::from_secs(10);
 const ANSWER_TIME: Duration = Duration::from_secs(20);
 /// Asterisk accepts logins before it has loaded its dialplan, and no event reports a new hint. So the list is repeated.
 const EARLY_LISTS: u32 = 3;
+/// Among so many first lists, one without hints or devices counts as a sign that the PBX is still loading its modules.
+const BOOT_LISTS: u32 = 40;
 const LIST_SOON: Duration = Duration::from_secs(3);
 const LIST_EVERY: Duration = Duration::from_secs(60);
 /// Open actions. Their bytes fit into the buffers of a socket, so the two sides never both wait for room.
@@ -160,6 +164,7 @@ impl Session {
             ping_at: now + ANSWER_TIME,
             list_at: None,
             lists: 0,
+            complete_lists: 0,
             mailbox_lists: 0,
             warning: None,
             has_events: false,
@@ -314,12 +319,17 @@ impl Session {
             (Purpose::Hints, None) => connection.extensions.remove_unlisted(&self.settings),
             (Purpose::Mailboxes, None) => connection.mailbox_lists += 1,
             (Purpose::Devices, refusal) => {
-                let remedy = "load res_manager_devicestate, or do not disturb looks like a call";
+                let remedy = "unless it is still starting, load res_manager_devicestate, or do not disturb looks like a call";
                 let refusal =
                     refusal.map(|reason| format!("the PBX refuses DeviceStateList ({reason}); {remedy}"));
                 connection.lists += 1;
+                connection.complete_lists += 1;
+                if connection.lists < BOOT_LISTS && (refusal.is_some() || connection.extensions.count() == 0)
+                {
+                    (connection.complete_lists, connection.mailbox_lists) = (0, 0);
+                }
                 connection.list_at =
-                    Some(now + if connection.lists < EARLY_LISTS { LIST_SOON } else { LIST_EVERY });
+                    Some(now + if connection.complete_lists < EARLY_LISTS { LIST_SOON } else { LIST_EVERY });
                 let warning =
                     connection.warning.take().or(refusal).or_else(|| connection.diagnose(&self.settings));
                 self.outputs

@@ -153,6 +153,19 @@ fn each_login_lists_all_states_anew() {
 }
 
 #[test]
+fn a_pbx_that_starts_slowly_is_listed_as_soon_as_it_has_loaded() {
+    let mut pbx = Pbx { hints: Vec::new(), refuses: "DeviceStateList", ..Pbx::new(settings()) };
+    pbx.devices.insert("Custom:DND101".into(), "BUSY".into());
+    pbx.connect();
+    pbx.pass(20);
+
+    (pbx.hints, pbx.refuses) = (vec!["101".into()], "");
+    pbx.pass(3);
+
+    assert_eq!((pbx.statuses("101").last(), pbx.warning()), (Some(&Some(Status::DoNotDisturb)), ""));
+}
+
+#[test]
 fn hints_that_come_and_go_without_an_event_are_found_by_the_next_list() {
     let mut pbx = Pbx::connected(settings());
 
