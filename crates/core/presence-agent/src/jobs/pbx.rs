@@ -351,10 +351,10 @@ impl Watched {
     }
 }
 
-/// Removes the words with which a PBX describes an idle phone. They are no notes of the person, whose status may be another.
+/// Removes the words with which a PBX describes a phone that is idle or off. They are no notes of the person, whose status may be another.
 fn without_idle_notes(document: Bytes) -> Bytes {
     let Ok(text) = str::from_utf8(&document) else { return document };
-    let notes = ["Ready", "Available"]
+    let notes = ["Ready", "Available", "Unavailable", "Not online"]
         .into_iter()
         .flat_map(|word| ["note", "dm:note"].map(|name| format!("<{name}>{word}</{name}>")));
     notes.fold(text.to_owned(), |text, note| text.replace(&note, "")).into()
