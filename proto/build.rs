@@ -1,6 +1,6 @@
 //! Compiles the .proto files with a compiler written in Rust, so that the build needs no protoc.
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "auth",
     "presence",
     "call_policy",
@@ -9,6 +9,7 @@ const FILES: [&str; 13] = [
     "connectors",
     "pbxs",
     "admin",
+    "health",
     "replica",
     "raft",
     "directory",

@@ -3,6 +3,7 @@
 //! the .proto files.
 
 mod failure;
+mod health;
 mod pbx_link;
 
 pub use failure::reason;

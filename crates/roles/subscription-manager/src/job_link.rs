@@ -1,26 +1,21 @@
-//! The I/O of the agent's jobs: the tasks that deliver reports to connectors (crate `connectors`), and the reading of calendars.
+//! The I/O of the agent's jobs: the tasks that deliver reports to connectors (crate `connectors`).
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use calendar::{Meeting, UserCalendar};
 use cluster::Group;
-use connectors::guard::{Client, RequestLimits};
 use connectors::{Description, State};
 use facts::Fact;
-use metrics::counter;
-use placement::{PresentityKey, Slot};
+use placement::Slot;
 use presence::time::Timestamp;
 use presence_agent::Agent;
 use presence_agent::jobs::{JobInput, JobOutput, Report, Room};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tracing::warn;
 
+use crate::calendar_link::read_calendar;
 use crate::driver::Input;
 use crate::known_connectors::{Known, KnownConnectors, Runnable};
-use crate::metrics::CALENDARS_FAILED;
 
 /// The link of one group. Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct JobLink {
@@ -59,8 +54,6 @@ pub struct Delivered {
 
 /// States on their way to a connector. The others wait in the agent.
 const QUEUE: usize = 256;
-const CALENDAR_LIMITS: RequestLimits =
-    RequestLimits { timeout: Duration::from_secs(30), body: calendar::MAX_BYTES };
 
 impl JobLink {
     pub fn new(group: Group, known: KnownConnectors) -> JobLink {
@@ -197,28 +190,4 @@ impl Running {
 
 fn state(Report { presentity, status, note, position, at, origin }: Report) -> State {
     State { presentity: presentity.uri(), status, note, position: position.to_string(), at, origin }
-}
-
-async fn read_calendar(
-    client: Option<Client>,
-    user: PresentityKey,
-    calendar: Box<UserCalendar>,
-    driver: mpsc::Sender<Input>,
-) {
-    let url = calendar.url.clone();
-    let meetings = fetch(client, calendar).await.inspect_err(|reason| {
-        counter!(CALENDARS_FAILED).increment(1);
-        warn!(%user, reason, "The calendar of a user cannot be read; its known meetings count");
-    });
-    let read = JobInput::CalendarRead { user, url, meetings: meetings.ok() };
-    let _ = driver.send(Input::Agent(presence_agent::driver::Input::Job(read))).await;
-}
-
-async fn fetch(client: Option<Client>, calendar: Box<UserCalendar>) -> Result<Vec<Meeting>, String> {
-    let client = client.ok_or("this system trusts no CA")?;
-    let file = client.get(&calendar.url, CALENDAR_LIMITS).await.map_err(|failure| failure.to_string())?;
-    let now = Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64);
-    let parsed = tokio::task::spawn_blocking(move || calendar.meetings(&file, now)).await;
-    let (meetings, _) = parsed.map_err(|panic| panic.to_string())?.map_err(|bad| bad.to_string())?;
-    Ok(meetings)
 }

@@ -7,6 +7,7 @@ mod admin_link;
 mod api_link;
 mod auth_link;
 mod billing_codec;
+mod calendar_link;
 mod codec;
 pub mod config;
 mod connector_api;

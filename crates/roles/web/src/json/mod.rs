@@ -19,6 +19,7 @@ macro_rules! from_message {
 
 mod cluster;
 mod connectors;
+mod health;
 mod pbxs;
 mod policy;
 mod presence;
@@ -26,6 +27,7 @@ mod typed;
 
 pub use cluster::*;
 pub use connectors::*;
+pub use health::*;
 pub use pbxs::*;
 pub use policy::*;
 pub use presence::*;

@@ -1,0 +1,97 @@
+//! The one form of health of all work in the background.
+
+use crate::v1::Health;
+
+impl Health {
+    /// The most characters of a reason and of each entry of `passed_over`, and the most such entries.
+    pub const MAX_TEXT: usize = 300;
+    pub const MAX_PASSED_OVER: usize = 20;
+
+    /// Records a success. `now` is in milliseconds since 1970.
+    pub fn succeeded(&mut self, now: u64, passed_over: impl IntoIterator<Item = String>) {
+        // The order of the events decides, whatever the clock did between them.
+        self.last_success = now.max(self.last_failure + 1);
+        self.passed_over = passed_over.into_iter().take(Self::MAX_PASSED_OVER).map(shortened).collect();
+    }
+
+    pub fn failed(&mut self, now: u64, reason: impl Into<String>) {
+        (self.last_failure, self.last_error) = (now.max(self.last_success + 1), shortened(reason.into()));
+    }
+
+    /// Returns whether the last attempt failed.
+    pub fn is_failing(&self) -> bool {
+        self.last_failure > self.last_success
+    }
+
+    /// Returns `failing`, `ok`, or `unknown` before the first attempt.
+    pub fn status(&self) -> &'static str {
+        match self.last_success {
+            _ if self.is_failing() => "failing",
+            0 => "unknown",
+            _ => "ok",
+        }
+    }
+
+    /// Adds another part of the same work, such as that of another group. The whole fails while any part does.
+    pub fn add(&mut self, other: &Health) {
+        let rank = |health: &Health| (health.is_failing(), health.last_failure);
+        let is_failing = self.is_failing() || other.is_failing();
+        let last_success = [&*self, other]
+            .into_iter()
+            .filter(|part| part.is_failing() == is_failing)
+            .map(|part| part.last_success)
+            .max();
+        if rank(other) > rank(self) {
+            (self.last_failure, self.last_error) = (other.last_failure, other.last_error.clone());
+        }
+        self.last_success = last_success.unwrap_or_default();
+        for entry in &other.passed_over {
+            if self.passed_over.len() < Self::MAX_PASSED_OVER && !self.passed_over.contains(entry) {
+                self.passed_over.push(entry.clone());
+            }
+        }
+    }
+}
+
+fn shortened(mut text: String) -> String {
+    if let Some((end, _)) = text.char_indices().nth(Health::MAX_TEXT) {
+        text.truncate(end);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_attempt_decides_although_the_clock_goes_back() {
+        let mut health = Health::default();
+        assert_eq!(health.status(), "unknown");
+
+        health.failed(900, "404");
+        assert_eq!(health.status(), "failing");
+        health.succeeded(500, []);
+        assert_eq!((health.status(), &*health.last_error), ("ok", "404"));
+        health.failed(100, "x".repeat(1_000));
+
+        assert_eq!((health.status(), health.last_error.len()), ("failing", Health::MAX_TEXT));
+    }
+
+    #[test]
+    fn the_whole_fails_while_any_part_does() {
+        let part = |last_success, last_failure, last_error: &str| Health {
+            last_success,
+            last_failure,
+            last_error: last_error.into(),
+            passed_over: Vec::new(),
+        };
+        let (failing, recovered) = (part(1, 2, "present"), part(9, 8, "past"));
+
+        for (mut whole, other) in [(failing.clone(), &recovered), (recovered.clone(), &failing)] {
+            whole.add(other);
+
+            assert_eq!(whole, failing);
+        }
+    }
+}
