@@ -308,11 +308,20 @@ impl Extensions {
             (Phone::Ringing, _) => Some((Status::Ringing, String::new())),
             (Phone::Talking | Phone::Held, _) => Some((Status::OnThePhone, String::new())),
             (Phone::Idle, chosen) => chosen.or(Some((Status::Available, String::new()))),
+            // Without a state the lamp that Vedette has lit would count as it arrives over SIP: as a call.
+            (Phone::Unregistered, _) if self.has_lit_lamp(name, settings) => {
+                Some((Status::Unreachable, String::new()))
+            }
             (Phone::Unregistered, _) => None,
         };
         // A lamp follows the status. A dialog would hide the one from a subscription, which names the caller.
         let is_hidden = phone > Phone::Idle && matches!(status, Some((Status::DoNotDisturb, _)));
         State { status, dialog: (is_hidden || phone == Phone::Held).then_some(phone), mailbox: None }
+    }
+
+    fn has_lit_lamp(&self, name: &str, settings: &SessionSettings) -> bool {
+        let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
+        lamp.and_then(|lamp| self.device(&lamp.of(name))).is_some_and(|device| device.state == LIT)
     }
 
     fn phone(&self, name: &str, hint: &Hint, settings: &SessionSettings) -> Phone {

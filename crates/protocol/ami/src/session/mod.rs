@@ -66,7 +66,7 @@ pub enum Loss {
     #[error("the PBX refuses the login ({0}); check user and password, and `permit` in manager.conf")]
     WrongAccount(String),
     #[error(
-        "the PBX refuses ExtensionStateList ({0}); add `reporting` to `write` of the user in manager.conf"
+        "the PBX refuses ExtensionStateList ({0}); unless it is shutting down, add `reporting` to `write` of the user in manager.conf"
     )]
     NoList(String),
     #[error("the PBX has not answered for {} s", ANSWER_TIME.as_secs())]

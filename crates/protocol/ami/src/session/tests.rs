@@ -166,6 +166,16 @@ fn a_pbx_that_starts_slowly_is_listed_as_soon_as_it_has_loaded() {
 }
 
 #[test]
+fn a_phone_that_is_off_has_a_state_while_its_lamp_is_lit() {
+    let mut pbx = Pbx::connected(with_lamps());
+    pbx.set_device("PJSIP/101", "UNAVAILABLE");
+
+    pbx.wish(Status::InConference, "");
+
+    assert_eq!(pbx.statuses("101").last(), Some(&Some(Status::Unreachable)));
+}
+
+#[test]
 fn hints_that_come_and_go_without_an_event_are_found_by_the_next_list() {
     let mut pbx = Pbx::connected(settings());
 
