@@ -284,7 +284,7 @@ fn view_explanation(found: &Explanation) -> String {
         found.handling,
     );
     if found.subscriptions.is_empty() {
-        text += "\nThere is no subscription. If the phone has sent one, it was refused: see the log of the managers.\n";
+        text += "\nThere is no subscription to this package; that of a BLF key is shown with --event dialog.\nA refused one is in the log of the managers.\n";
     } else {
         let head = [
             ("SUBSCRIPTION", Left),

@@ -10,6 +10,8 @@ const GAP: u16 = 2;
 pub enum Align {
     /// Text; continued below if the table would be too wide.
     Left,
+    /// Text that is always on one line, such as a time.
+    Whole,
     /// A number, always on one line.
     Right,
 }
@@ -29,6 +31,8 @@ impl Table {
             column.set_padding((0, GAP));
             if align == Align::Right {
                 column.set_cell_alignment(CellAlignment::Right);
+            }
+            if align != Align::Left {
                 column.set_constraint(ColumnConstraint::ContentWidth);
             }
         }

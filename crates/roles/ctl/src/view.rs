@@ -8,7 +8,7 @@ use web::json::{
     SetSource, Source, SourceChanged, Sources, UpgradeStatus, Watchers,
 };
 
-use super::table::Align::{Left, Right};
+use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, WIDTH, cut, printable, printable_lines};
 
 /// Formats the members, the state of each group at each node, and the counts of each node.
@@ -136,7 +136,7 @@ pub fn history(history: &History) -> String {
         return format!("{} has no recorded changes", printable(&history.presentity));
     }
     let head = [
-        ("AT", Left),
+        ("AT", Whole),
         ("SOURCE", Left),
         ("WHAT", Left),
         ("STATUS", Left),

@@ -8,6 +8,7 @@ use cluster::{
 use history::{Change, ChangeKind, Gap, Query, Span};
 use placement::directory::Member;
 use placement::{Directory, NodeId, PresentityKey};
+use presence::compositor::Origin;
 use presence::document_summary::summarize;
 use presence::format::pidf::{Document, DocumentLimits};
 use presence::position::Position;
@@ -220,6 +221,9 @@ fn basic(open: bool) -> &'static str {
 
 pub fn live_source(live: LiveSource) -> v1::Source {
     let summary = summarize(&live.document);
+    // Asterisk writes the address of the subscriber as the contact.
+    let contacts =
+        if Origin::of_source(&live.source) == Origin::Pbx { Vec::new() } else { contacts(&live.document) };
     v1::Source {
         source: live.source,
         event: live.event,
@@ -227,7 +231,7 @@ pub fn live_source(live: LiveSource) -> v1::Source {
         basic: summary.basic.map_or("", |basic| basic.as_str()).to_owned(),
         activities: summary.activities,
         note: summary.note.unwrap_or_default(),
-        contacts: contacts(&live.document),
+        contacts,
         expires: live.seconds_left.unwrap_or(0),
         position: live.documented_at.to_string(),
     }
