@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use tls::{BadFiles, ExternalTls, ExternalTlsFiles};
+use tls::{BadFiles, ExternalTls};
 
 use crate::connector::Connector;
 use crate::guard::{Client, Guard, SystemLookup};
@@ -46,7 +46,7 @@ pub enum BadConnectors {
 
 impl Connectors {
     /// `permitted` are networks that are not public and to which connectors may connect, `calendars` those with calendars of users.
-    /// `ca` is a PEM file, by default the system's CAs.
+    /// `ca` is a PEM file of CAs that are trusted beside the system's.
     pub fn new(
         settings: Vec<Settings>,
         permitted: Vec<IpNet>,
@@ -58,7 +58,7 @@ impl Connectors {
             return Err(BadConnectors::SameName(twice.name.clone()));
         }
         let has_ca = ca.is_some();
-        let tls = match ExternalTls::new("connectors", ExternalTlsFiles { ca, own: None }) {
+        let tls = match ExternalTls::adding_to_system("connectors", ca) {
             // A system without CAs can run everything else.
             Err(_) if settings.is_empty() && !has_ca => return Ok(Connectors::default()),
             tls => tls?,

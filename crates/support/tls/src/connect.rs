@@ -66,9 +66,7 @@ impl Connector {
     }
 
     pub async fn connect(self, uri: Uri) -> io::Result<Stream> {
-        let secure = uri.scheme_str() == Some("https");
-        let host = uri.host().unwrap_or_default();
-        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        let (host, secure) = server_of(&uri);
         let port = uri.port_u16().unwrap_or(if secure { 443 } else { 80 });
         if let Some(address) = self.address {
             return self.open(address, host, secure).await;
@@ -80,6 +78,12 @@ impl Connector {
         }
     }
 
+    /// As [`Self::connect`], over a connection that leads to the server already, such as a tunnel through a proxy.
+    pub async fn connect_over(&self, socket: TcpStream, uri: &Uri) -> io::Result<Stream> {
+        let (host, secure) = server_of(uri);
+        self.open_over(socket, host, secure).await
+    }
+
     fn advertised(&self, uri: &Uri) -> Option<String> {
         match &self.to {
             To::Roles(internal_tls) => internal_tls.advertised().of(uri.authority()?.as_str()),
@@ -89,7 +93,10 @@ impl Connector {
 
     /// Connects to `address`; with TLS the certificate must be valid for `host`.
     async fn open(&self, address: impl ToSocketAddrs, host: &str, secure: bool) -> io::Result<Stream> {
-        let socket = dial(address, self.silence).await?;
+        self.open_over(dial(address, self.silence).await?, host, secure).await
+    }
+
+    async fn open_over(&self, socket: TcpStream, host: &str, secure: bool) -> io::Result<Stream> {
         match &self.to {
             To::Roles(internal_tls) => internal_tls.open(socket, host, Protocol::Grpc, self.silence).await,
             To::Others(outside, protocol) if secure => outside.open(socket, host, *protocol).await,
@@ -114,6 +121,13 @@ impl Service<Uri> for Connector {
         let connector = self.clone();
         Box::pin(async move { connector.connect(uri).await.map(TokioIo::new) })
     }
+}
+
+/// Returns the host without brackets, and whether the scheme is `https`.
+fn server_of(uri: &Uri) -> (&str, bool) {
+    let host = uri.host().unwrap_or_default();
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    (host, uri.scheme_str() == Some("https"))
 }
 
 /// Parses the URL of a gRPC server. Returns `None` unless it has the scheme http or https, in lower case, and a host.

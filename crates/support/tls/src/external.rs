@@ -44,6 +44,28 @@ impl ExternalTls {
         ExternalTls::with(what, files, false)
     }
 
+    /// Trusts the system's CAs and those in the file `ca`, for a client of many servers. Has no client certificate.
+    pub fn adding_to_system(what: &'static str, ca: Option<PathBuf>) -> Result<Arc<ExternalTls>, BadFiles> {
+        let Some(ca) = ca else { return ExternalTls::new(what, ExternalTlsFiles::default()) };
+        // A system without CAs has the private ones.
+        ExternalTls::adding_to(what, system_roots().unwrap_or_else(|_| RootCertStore::empty().into()), ca)
+    }
+
+    pub(crate) fn adding_to(
+        what: &'static str,
+        system: Arc<RootCertStore>,
+        ca: PathBuf,
+    ) -> Result<Arc<ExternalTls>, BadFiles> {
+        let watched = Watched::new(what, vec![ca], move |files| {
+            let mut roots = RootCertStore::clone(&system);
+            for file in files {
+                roots.extend(trust(file)?.roots.iter().cloned());
+            }
+            build(&[], Some(&Arc::new(roots)), false)
+        })?;
+        Ok(Arc::new(ExternalTls { what, is_for_pbx: false, watched }))
+    }
+
     /// As [`Self::new`], for a PBX that the operator runs. It also accepts a certificate that is itself in the CA file, one of version 1,
     /// and one with its name only in the subject or in a SIP URI.
     pub fn for_pbx(what: &'static str, files: ExternalTlsFiles) -> Result<Arc<ExternalTls>, BadFiles> {
@@ -65,6 +87,11 @@ impl ExternalTls {
     /// Reloads the files when they change. Never returns.
     pub async fn keep_fresh(self: Arc<Self>) {
         self.watched.clone().keep_fresh().await;
+    }
+
+    /// Checks the files once, and blocks meanwhile. New content is used when two consecutive checks find the same.
+    pub fn check_files(&self) {
+        self.watched.check_files();
     }
 
     /// Returns a connector for an `Endpoint` of tonic or an HTTP client. The scheme of the URI decides between TLS

@@ -228,6 +228,24 @@ async fn an_external_server_is_verified_by_the_host_of_the_url() {
 }
 
 #[tokio::test]
+async fn a_private_ca_is_trusted_beside_those_of_the_system() {
+    let (public, private, another) = (Authority::new(), Authority::new(), Authority::new());
+    let folder = tempfile::tempdir().unwrap();
+    let ca = folder.path().join("private.crt");
+    fs::write(&ca, &private.pem).unwrap();
+    let system = crate::watched::File { path: "system".into(), text: public.pem.clone().into() };
+    let client = ExternalTls::adding_to("test", crate::identity::trust(&system).unwrap(), ca).unwrap();
+
+    for (authority, is_trusted) in [(&public, true), (&private, true), (&another, false)] {
+        let server = authority.party(HERE, None);
+        let listener = TestServer::of(&server.internal_tls).await;
+        let url = format!("https://{}", listener.address).parse().unwrap();
+
+        assert_eq!(client.connector(Protocol::Sip).reach(url).await.is_ok(), is_trusted);
+    }
+}
+
+#[tokio::test]
 async fn new_connections_use_a_new_certificate_and_existing_ones_stay_open() {
     let ca = Authority::new();
     let (server, client) = (ca.party(HERE, None), ca.party(HERE, None));
