@@ -1,9 +1,14 @@
 //! The HTTP/1.1 client of billing, connectors, calendars, Kubernetes and `ctl`.
 //!
+//! Each request names its sender and accepts gzip; bodies are returned decompressed.
+//!
 //! The caller opens the connections, so it decides on TLS and on the addresses that may be reached. Redirects are returned, not
 //! followed, and proxies from the environment are not used.
 //!
 //! No type here is generic and the futures are boxed, so that hyper's client is compiled once for all callers.
+
+mod coding;
+mod validators;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -13,13 +18,22 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
 use http_body_util::{BodyExt, Full};
 pub use hyper::body::Bytes;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
+use hyper::header::{ACCEPT_ENCODING, HeaderValue, USER_AGENT};
 pub use hyper::{HeaderMap, Method, StatusCode, Uri, header, http};
 use hyper_util::client::legacy;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tls::{Connector, Stream};
 use tokio::time::{Instant, timeout_at};
 use tower_service::Service;
+
+use crate::coding::Decoder;
+pub use crate::validators::Validators;
+
+/// RFC 9110 section 10.1.5. Web firewalls refuse requests without it.
+const PRODUCT: &str = concat!("Vedette/", env!("CARGO_PKG_VERSION"));
+/// A body of unknown length grows by doubling up to this size, in bytes.
+const SMALL_BODY: usize = 1 << 20;
 
 /// Cheap to clone; clones share their connections.
 #[derive(Clone)]
@@ -35,6 +49,7 @@ pub struct HttpResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     body: Incoming,
+    decoder: Option<Decoder>,
     deadlines: Deadlines,
 }
 
@@ -67,6 +82,10 @@ pub enum HttpError {
     TimedOut,
     #[error("the answer is longer than {0} bytes")]
     TooLong(usize),
+    #[error("the answer is compressed {0}; only gzip and deflate are supported")]
+    Compressed(&'static str),
+    #[error("the compressed answer is damaged or incomplete")]
+    Damaged,
 }
 
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -94,47 +113,78 @@ impl HttpClient {
         Connect(Arc::new(connect)).into_client(limits)
     }
 
-    /// Returns the response as soon as its head has arrived.
+    /// Returns the response as soon as its head has arrived. A User-Agent or Accept-Encoding of the request is kept.
     pub fn send(
         &self,
-        request: HttpRequest,
+        mut request: HttpRequest,
         timeouts: Timeouts,
     ) -> BoxFuture<'static, Result<HttpResponse, HttpError>> {
+        for (name, value) in [(USER_AGENT, PRODUCT), (ACCEPT_ENCODING, "gzip")] {
+            request.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+        }
         let end = timeouts.total.map(|total| Instant::now() + total);
         let deadlines = Deadlines { end, silence: timeouts.silence };
         let response = self.pool.request(request.map(Full::new));
         Box::pin(async move {
             let response = deadlines.wait(response).await?;
             let (head, body) = response.map_err(|error| HttpError::Connection(error.into()))?.into_parts();
-            Ok(HttpResponse { status: head.status, headers: head.headers, body, deadlines })
+            let decoder = Decoder::of(&head.headers);
+            Ok(HttpResponse { status: head.status, headers: head.headers, body, decoder, deadlines })
         })
     }
 }
 
 impl HttpResponse {
-    /// Returns the next part of the body, or `None` at its end.
+    /// Returns the next part of the decompressed body, or `None` at its end.
     pub fn chunk(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, HttpError>> {
         Box::pin(async move {
-            while let Some(frame) = self.deadlines.wait(self.body.frame()).await? {
-                // Other frames are trailers.
-                if let Ok(bytes) = frame.map_err(|error| HttpError::Connection(error.into()))?.into_data() {
-                    return Ok(Some(bytes));
+            loop {
+                if let Some(decoder) = &mut self.decoder {
+                    // Other tasks run while a long body is decompressed.
+                    tokio::task::yield_now().await;
+                    if let Some(part) = decoder.next_part()? {
+                        return Ok(Some(part));
+                    }
+                }
+                match (self.receive().await?, &mut self.decoder) {
+                    (received, None) => return Ok(received),
+                    (Some(received), Some(decoder)) => decoder.push(received),
+                    (None, Some(decoder)) => return decoder.finish().map(|()| None),
                 }
             }
-            Ok(None)
         })
     }
 
-    /// Returns the rest of the body, unless it is longer than `max` bytes.
+    /// Returns the rest of the body. Fails as soon as it is known to be longer than `max` bytes, compressed or not.
     pub async fn read(&mut self, max: usize) -> Result<Bytes, HttpError> {
+        let announced = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
+        if announced > max {
+            return Err(HttpError::TooLong(max));
+        }
         let mut body = Vec::new();
+        // If a reservation fails, the body grows step by step.
+        let _ = body.try_reserve_exact(if self.decoder.is_none() { announced } else { 0 });
         while let Some(chunk) = self.chunk().await? {
             if chunk.len() > max - body.len() {
                 return Err(HttpError::TooLong(max));
             }
+            if body.len() + chunk.len() > body.capacity().max(SMALL_BODY) {
+                // Growing holds the body twice while it is copied, but pages that are only reserved take no memory.
+                let _ = body.try_reserve_exact(max - body.len());
+            }
             body.extend_from_slice(&chunk);
         }
         Ok(body.into())
+    }
+
+    async fn receive(&mut self) -> Result<Option<Bytes>, HttpError> {
+        while let Some(frame) = self.deadlines.wait(self.body.frame()).await? {
+            // Other frames are trailers.
+            if let Ok(bytes) = frame.map_err(|error| HttpError::Connection(error.into()))?.into_data() {
+                return Ok(Some(bytes));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -209,6 +259,32 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_body_above_the_limit_is_refused_before_its_end_arrives() {
+        let announced = b"HTTP/1.1 200 OK\r\nContent-Length: 2000001\r\n\r\n".to_vec();
+        let mut inflating = compressed(3_000_000);
+        inflating.truncate(inflating.len() - 8);
+
+        for answer in [announced, inflating] {
+            let body =
+                response_to(answer, Timeouts::total(Duration::from_secs(20))).await.read(2_000_000).await;
+
+            assert!(matches!(body, Err(HttpError::TooLong(2_000_000))), "{:?}", body.err());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_long_body_does_not_grow_by_doubling() {
+        let length = 2 * SMALL_BODY + 1;
+        let plain = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{}", "x".repeat(length));
+
+        for (answer, max) in [(plain.into_bytes(), 64 << 20), (compressed(length), length)] {
+            let body = response_to(answer, Timeouts::default()).await.read(max).await.unwrap();
+
+            assert_eq!((body.len(), Vec::from(body).capacity()), (length, length));
+        }
+    }
+
+    #[tokio::test]
     async fn each_time_out_ends_a_body_that_stops() {
         let minute = Duration::from_secs(60);
         for timeouts in [Timeouts::total(minute), Timeouts { total: None, silence: Some(minute) }] {
@@ -232,18 +308,26 @@ mod tests {
         assert_eq!(error.to_string(), "the address is forbidden");
     }
 
+    /// Returns a response whose body has `length` bytes after decompression.
+    fn compressed(length: usize) -> Vec<u8> {
+        let body = coding::tests::gzip(&vec![b'x'; length]);
+        let head =
+            format!("HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\nContent-Length: {}\r\n\r\n", body.len());
+        [head.into_bytes(), body].concat()
+    }
+
     fn get(host: &str) -> HttpRequest {
         http::Request::get(format!("http://{host}/secret")).body(Bytes::new()).unwrap()
     }
 
     /// Starts a server that sends `answer` and keeps the connection open.
-    async fn response_to(answer: &str, timeouts: Timeouts) -> HttpResponse {
+    async fn response_to(answer: impl AsRef<[u8]>, timeouts: Timeouts) -> HttpResponse {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (request, answer) = (get(&listener.local_addr().unwrap().to_string()), answer.to_owned());
+        let (request, answer) = (get(&listener.local_addr().unwrap().to_string()), answer.as_ref().to_vec());
         tokio::spawn(async move {
             let (mut socket, _) = listener.accept().await.unwrap();
             socket.read_u8().await.unwrap();
-            socket.write_all(answer.as_bytes()).await.unwrap();
+            socket.write_all(&answer).await.unwrap();
             let _ = socket.read_to_end(&mut Vec::new()).await;
         });
         HttpClient::new(InternalTls::plain().connector()).send(request, timeouts).await.unwrap()

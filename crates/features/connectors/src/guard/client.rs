@@ -11,10 +11,11 @@ use futures_util::{FutureExt, TryFutureExt};
 use http_client::header::LOCATION;
 use http_client::http::Request;
 use http_client::{
-    Bytes, ConnectionLimits, HeaderMap, HttpClient, HttpError, HttpRequest, StatusCode, Timeouts, Uri,
+    Bytes, ConnectionLimits, HeaderMap, HttpClient, HttpError, HttpRequest, HttpResponse, StatusCode,
+    Timeouts, Uri, Validators,
 };
 use tls::{ExternalTls, Protocol, Stream};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use url::Url;
 
 use super::{Forbidden, Guard, Host};
@@ -42,7 +43,7 @@ pub struct Client {
 pub struct RequestLimits {
     /// For the whole exchange, from the DNS query to the end of the body.
     pub timeout: Duration,
-    /// The longest body that is read, in bytes.
+    /// The longest body that is read, in bytes after decompression.
     pub body: usize,
 }
 
@@ -53,6 +54,13 @@ pub struct Reply {
     pub headers: HeaderMap,
     /// An error if the body was too long or incomplete.
     pub body: Result<Bytes, Failure>,
+}
+
+/// The result of a conditional request.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Fetched {
+    Unchanged,
+    Changed { body: Bytes, validators: Validators },
 }
 
 /// Why there is no response. Contains neither the path nor the query of the URL.
@@ -66,6 +74,8 @@ pub enum Failure {
     TimedOut(Duration),
     #[error("the answer is longer than {0} bytes")]
     TooLong(usize),
+    #[error("{0}")]
+    Undecodable(String),
     #[error("the server answers {0}")]
     Status(u16),
     #[error("the server redirects too often")]
@@ -105,31 +115,61 @@ impl Client {
 
     /// Reads a document, also through redirects, whose targets are checked too.
     pub async fn get(&self, url: &str, limits: RequestLimits) -> Result<Bytes, Failure> {
-        let mut uri = self.guard.check_url(url)?;
+        match self.get_changed(url, limits, &Validators::default()).await? {
+            Fetched::Changed { body, .. } => Ok(body),
+            Fetched::Unchanged => Err(Failure::Status(StatusCode::NOT_MODIFIED.as_u16())),
+        }
+    }
+
+    /// As [`Self::get`], unless the document still has the version `known`. The time-out includes all redirects.
+    pub async fn get_changed(
+        &self,
+        url: &str,
+        limits: RequestLimits,
+        known: &Validators,
+    ) -> Result<Fetched, Failure> {
+        let (mut uri, conditions, start) = (self.guard.check_url(url)?, known.conditions(), Instant::now());
         for _ in 0..=MAX_REDIRECTS {
-            let request = Request::get(uri.clone()).body(Bytes::new());
-            let reply = self.send(request.map_err(|_| Forbidden::NotHttp)?, limits).await?;
-            let location = reply.headers.get(LOCATION).filter(|_| reply.status.is_redirection());
-            match location.and_then(|location| location.to_str().ok()) {
+            let mut request = Request::get(uri.clone()).body(Bytes::new()).map_err(|_| Forbidden::NotHttp)?;
+            *request.headers_mut() = conditions.clone();
+            let mut response = self.begin(request, limits, start).await?;
+            let location = response.headers.get(LOCATION).filter(|_| response.status.is_redirection());
+            match location.and_then(|location| str::from_utf8(location.as_bytes()).ok()) {
+                _ if response.status == StatusCode::NOT_MODIFIED && !conditions.is_empty() => {
+                    return Ok(Fetched::Unchanged);
+                }
                 Some(location) => {
                     // It may be relative (RFC 9110 section 10.2.2).
                     let url = Url::parse(&uri.to_string()).and_then(|base| base.join(location));
                     uri = self.guard.check_url(url.map_err(|_| Forbidden::NotHttp)?.as_str())?;
                 }
-                None if reply.status.is_success() => return reply.body,
-                None => return Err(Failure::Status(reply.status.as_u16())),
+                None if response.status.is_success() => {
+                    let body = response.read(limits.body).await.map_err(|error| failure(error, limits))?;
+                    return Ok(Fetched::Changed { body, validators: Validators::of(&response.headers) });
+                }
+                None => return Err(Failure::Status(response.status.as_u16())),
             }
         }
         Err(Failure::Redirects)
     }
 
     pub async fn send(&self, request: HttpRequest, limits: RequestLimits) -> Result<Reply, Failure> {
-        // Before the pool, so that a host name is never compared in an unusual form.
-        self.guard.check_uri(request.uri())?;
-        let response = self.http.send(request, Timeouts::total(limits.timeout)).await;
-        let mut response = response.map_err(|error| failure(error, limits))?;
+        let mut response = self.begin(request, limits, Instant::now()).await?;
         let body = response.read(limits.body).await.map_err(|error| failure(error, limits));
         Ok(Reply { status: response.status, headers: response.headers, body })
+    }
+
+    /// Returns a response whose body is not read yet. The time-out counts from `start`.
+    async fn begin(
+        &self,
+        request: HttpRequest,
+        limits: RequestLimits,
+        start: Instant,
+    ) -> Result<HttpResponse, Failure> {
+        // Before the pool, so that a host name is never compared in an unusual form.
+        self.guard.check_uri(request.uri())?;
+        let timeouts = Timeouts::total(limits.timeout.saturating_sub(start.elapsed()));
+        self.http.send(request, timeouts).await.map_err(|error| failure(error, limits))
     }
 }
 
@@ -205,6 +245,7 @@ fn failure(error: HttpError, limits: RequestLimits) -> Failure {
         HttpError::Connection(_) => Failure::Unanswered(error.to_string()),
         HttpError::TimedOut => Failure::TimedOut(limits.timeout),
         HttpError::TooLong(max) => Failure::TooLong(max),
+        HttpError::Compressed(_) | HttpError::Damaged => Failure::Undecodable(error.to_string()),
     }
 }
 

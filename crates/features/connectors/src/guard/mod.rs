@@ -9,8 +9,9 @@ mod client;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub use client::{Client, Failure, HostLookup, Lookup, Reply, RequestLimits, SystemLookup};
+pub use client::{Client, Failure, Fetched, HostLookup, Lookup, Reply, RequestLimits, SystemLookup};
 use http_client::Uri;
+pub use http_client::Validators;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 /// The rules for addresses. Public addresses are permitted, all others are not.

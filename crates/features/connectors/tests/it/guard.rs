@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use connectors::guard::{Client, Failure, Forbidden, Guard, RequestLimits};
+use connectors::guard::{Client, Failure, Fetched, Forbidden, Guard, RequestLimits, Validators};
 use http_client::Bytes;
 use http_client::http::{Request, StatusCode};
 use rustls::ServerConfig;
@@ -133,6 +133,32 @@ async fn a_document_is_read_through_redirects_but_not_from_inner_servers() {
         assert_eq!(document.is_ok(), read, "{document:?}");
     }
     assert!(inner.is_quiet());
+}
+
+#[tokio::test]
+async fn a_document_is_read_again_only_if_it_has_changed() {
+    const DATE: &str = "Thu, 01 Jan 2026 00:00:00 GMT";
+    let mut server = Server::start().await;
+    let url = format!("http://{}/calendar", server.address);
+    let (client, none) = (client(&Authority::new(), Hosts::default()), Validators::default());
+
+    let (first, ()) = tokio::join!(client.get_changed(&url, LIMITS, &none), async {
+        let request = server.next().await;
+        assert!(request.header("user-agent").starts_with("Vedette/"));
+        assert_eq!(request.header("accept-encoding"), "gzip");
+        request.answer_with(200, &[("etag", "W/\"1\""), ("last-modified", DATE)], "BEGIN:VCALENDAR");
+    });
+    let Ok(Fetched::Changed { validators, .. }) = first else { panic!("{first:?}") };
+    let (second, ()) = tokio::join!(client.get_changed(&url, LIMITS, &validators), async {
+        server.next().await.answer_with(302, &[("location", "/moved")], "");
+        let request = server.next().await;
+        assert_eq!((request.header("if-none-match"), request.header("if-modified-since")), ("W/\"1\"", DATE));
+        request.answer(304);
+    });
+    let (unasked, ()) =
+        tokio::join!(client.get_changed(&url, LIMITS, &none), async { server.next().await.answer(304) });
+
+    assert_eq!((second, unasked), (Ok(Fetched::Unchanged), Err(Failure::Status(304))));
 }
 
 #[tokio::test]
