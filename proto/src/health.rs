@@ -1,6 +1,8 @@
 //! The one form of health of all work in the background.
 
-use crate::v1::Health;
+use std::collections::BTreeMap;
+
+use crate::v1::{Health, Work};
 
 impl Health {
     /// The most characters of a reason and of each entry of `passed_over`, and the most such entries.
@@ -32,6 +34,16 @@ impl Health {
         }
     }
 
+    /// Adds the attempts of another manager at work that any one of them may do. The last attempt decides.
+    fn follow(&mut self, other: &Health) {
+        if other.last_success > self.last_success {
+            (self.last_success, self.passed_over) = (other.last_success, other.passed_over.clone());
+        }
+        if other.last_failure > self.last_failure {
+            (self.last_failure, self.last_error) = (other.last_failure, other.last_error.clone());
+        }
+    }
+
     /// Adds another part of the same work, such as that of another group. The whole fails while any part does.
     pub fn add(&mut self, other: &Health) {
         let rank = |health: &Health| (health.is_failing(), health.last_failure);
@@ -50,6 +62,30 @@ impl Health {
                 self.passed_over.push(entry.clone());
             }
         }
+    }
+}
+
+impl Work {
+    /// Joins the parts that several groups or managers report, in the order of kind and name.
+    pub fn merged(parts: impl IntoIterator<Item = Work>) -> Vec<Work> {
+        let mut all = BTreeMap::<_, Work>::new();
+        for part in parts {
+            let Some(whole) = all.get_mut(&(part.kind.clone(), part.name.clone())) else {
+                all.insert((part.kind.clone(), part.name.clone()), part);
+                continue;
+            };
+            (whole.count, whole.failing) = (whole.count + part.count, whole.failing + part.failing);
+            let (health, other) = (whole.health.get_or_insert_default(), part.health.unwrap_or_default());
+            match &*part.kind {
+                "backup" => health.follow(&other),
+                _ => health.add(&other),
+            }
+        }
+        all.into_values().collect()
+    }
+
+    pub fn is_failing(&self) -> bool {
+        self.health.as_ref().is_some_and(Health::is_failing)
     }
 }
 
@@ -76,6 +112,22 @@ mod tests {
         health.failed(100, "x".repeat(1_000));
 
         assert_eq!((health.status(), health.last_error.len()), ("failing", Health::MAX_TEXT));
+    }
+
+    #[test]
+    fn a_backup_from_any_manager_ends_the_failure_at_another_one() {
+        let parts = |kind: &str| {
+            [(0, 5), (9, 0)].map(|(last_success, last_failure)| Work {
+                kind: kind.into(),
+                health: Some(Health { last_success, last_failure, ..Health::default() }),
+                ..Work::default()
+            })
+        };
+
+        let all = Work::merged([parts("connector"), parts("backup")].concat());
+
+        let failing: Vec<_> = all.iter().map(|work| (&*work.kind, work.is_failing())).collect();
+        assert_eq!(failing, [("backup", false), ("connector", true)]);
     }
 
     #[test]

@@ -8,6 +8,7 @@ impl PbxLink {
         if self.error.is_empty() || self.down == 0 && other.down > 0 {
             self.error.clone_from(&other.error);
         }
+        other.health.iter().for_each(|other| self.health.get_or_insert_default().add(other));
         self.up += other.up;
         self.down += other.down;
         self.wanted += other.wanted;

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use placement::PresentityKey;
-use proto::v1::{AuthoriseRequest, AuthoriseResponse, Decision, InvalidatedAccounts, Proof};
+use proto::v1::{AuthoriseRequest, AuthoriseResponse, Decision, Health, InvalidatedAccounts, Proof};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
-use crate::backend::{AccountChange, Backend, Failure};
+use crate::backend::{AccountChange, Backend, Failure, unix_millis};
 use crate::breaker::{Breaker, Permit};
 use crate::cache::{Answers, Found};
 use crate::config::{Fallback, Rules};
@@ -34,6 +34,9 @@ const RECHECK_INTERVAL: std::time::Duration = std::time::Duration::from_millis(5
 
 /// The timeout of the first connection to billing, and the pause before the next attempt.
 const REACH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// Without a call in this time, the question about the health of billing opens a connection as a test.
+const TEST_INTERVAL: std::time::Duration = std::time::Duration::from_secs(15);
 
 /// Authorises requests by one back end.
 ///
@@ -55,6 +58,11 @@ struct State {
     next_recheck: sip::Instant,
     /// Whether billing was down after the last call.
     is_down: bool,
+    health: Health,
+    /// When billing was last called or tested.
+    tried_at: Option<sip::Instant>,
+    /// Whether the last test could not connect.
+    is_unreached: bool,
 }
 
 /// A call in progress.
@@ -93,6 +101,9 @@ impl Authoriser {
             next_warning: sip::Instant(0),
             next_recheck: sip::Instant(0),
             is_down: false,
+            health: Health::default(),
+            tried_at: None,
+            is_unreached: false,
         };
         let (invalidations, _) = broadcast::channel(INVALIDATION_QUEUE);
         Authoriser { backend, rules, state: Mutex::new(state), invalidations, started: Instant::now() }
@@ -130,15 +141,23 @@ impl Authoriser {
     /// is the reason for readiness probes.
     pub async fn reach(&self, waiting: &watch::Sender<Option<String>>) {
         while self.rules.when_down.open().is_empty() {
-            let reason = match timeout(REACH_TIMEOUT, self.backend.reach()).await {
-                Ok(Ok(())) => break,
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "no answer in time".to_owned(),
-            };
+            let Err(reason) = self.connect().await else { break };
             waiting.send_replace(Some(format!("billing was not reached yet: {reason}")));
             sleep(REACH_TIMEOUT).await;
         }
         waiting.send_replace(None);
+    }
+
+    /// Returns the health of billing. Answers from the cache say nothing about it.
+    pub async fn health(&self) -> Health {
+        if let Some(of_file) = self.backend.health() {
+            return of_file;
+        }
+        if self.state.lock().begins_test(self.now()) {
+            let reached = self.connect().await;
+            self.state.lock().report_test(reached);
+        }
+        self.state.lock().health.clone()
     }
 
     /// Applies the back end's changes. Never returns.
@@ -151,6 +170,11 @@ impl Authoriser {
         };
         tokio::join!(self.backend.follow(tell), apply_change);
         std::future::pending().await
+    }
+
+    async fn connect(&self) -> Result<(), String> {
+        let reached = timeout(REACH_TIMEOUT, self.backend.reach()).await.map_err(|_| "no answer in time")?;
+        reached.map_err(|error| error.to_string())
     }
 
     /// Updates the cache before it notifies managers, because they may send requests at once.
@@ -320,6 +344,26 @@ impl Drop for CallGuard {
 }
 
 impl State {
+    fn begins_test(&mut self, now: sip::Instant) -> bool {
+        let is_due = self.tried_at.is_none_or(|at| at + TEST_INTERVAL <= now);
+        if is_due {
+            self.tried_at = Some(now);
+        }
+        is_due
+    }
+
+    /// A connection disproves only that billing cannot be reached, not that its calls fail.
+    fn report_test(&mut self, reached: Result<(), String>) {
+        let was_unreached = std::mem::replace(&mut self.is_unreached, reached.is_err());
+        match reached {
+            Err(reason) => self.health.failed(unix_millis(), format!("billing is not reached: {reason}")),
+            Ok(()) if was_unreached || self.health.status() == "unknown" => {
+                self.health.succeeded(unix_millis(), [])
+            }
+            Ok(()) => {}
+        }
+    }
+
     fn may_recheck(&mut self, now: sip::Instant) -> bool {
         let may = now >= self.next_recheck;
         if may {
@@ -368,6 +412,17 @@ impl State {
             warn!(reason, "Billing gives bad answers");
         }
         let is_down = self.breaker.is_down(now);
+        match called {
+            Ok(_) => self.health.succeeded(unix_millis(), []),
+            // A bad answer about one account is no failure of billing.
+            Err(Failure::Bad(reason) | Failure::Unclear(reason)) if !is_down => {
+                self.health.succeeded(unix_millis(), [reason.clone()])
+            }
+            Err(failure) => self.health.failed(unix_millis(), failure.to_string()),
+        }
+        if !matches!(called, Err(Failure::Unanswered(_))) {
+            (self.tried_at, self.is_unreached) = (Some(now), false);
+        }
         if std::mem::replace(&mut self.is_down, is_down) == is_down {
             return;
         }

@@ -7,7 +7,11 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use proto::v1::auth_server::{Auth, AuthServer};
-use proto::v1::{AuthoriseRequest, AuthoriseResponse, InvalidateAccountsRequest, InvalidatedAccounts};
+use proto::v1::billing_health_server::{BillingHealth, BillingHealthServer};
+use proto::v1::{
+    AuthoriseRequest, AuthoriseResponse, BillingHealthRequest, Health, InvalidateAccountsRequest,
+    InvalidatedAccounts,
+};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_stream::wrappers::BroadcastStream;
@@ -90,6 +94,7 @@ impl AuthAdapter {
             .max_concurrent_streams(MAX_OPEN)
             .http2_keepalive_interval(Some(PING_EVERY))
             .http2_max_pending_accept_reset_streams(Some(tls::MAX_PENDING_RESETS))
+            .add_service(BillingHealthServer::new(service.clone()))
             .add_service(AuthServer::new(service).max_decoding_message_size(MAX_QUESTION))
             .serve_with_incoming_shutdown(
                 self.internal_tls.accept(self.listener, tls::Protocol::Grpc),
@@ -126,9 +131,17 @@ fn backend(
     })
 }
 
+#[derive(Clone)]
 struct Service {
     authoriser: Arc<Authoriser>,
     shutdown: CancellationToken,
+}
+
+#[tonic::async_trait]
+impl BillingHealth for Service {
+    async fn get(&self, _: Request<BillingHealthRequest>) -> Result<Response<Health>, Status> {
+        Ok(Response::new(self.authoriser.health().await))
+    }
 }
 
 #[tonic::async_trait]

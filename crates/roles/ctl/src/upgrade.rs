@@ -175,7 +175,10 @@ mod tests {
             error: String::new(),
         };
         State {
-            status: ClusterStatus { managers: vec![up(1, "leader"), up(2, "follower"), up(3, "follower")] },
+            status: ClusterStatus {
+                managers: vec![up(1, "leader"), up(2, "follower"), up(3, "follower")],
+                work: vec![],
+            },
             upgrade: Some(UpgradeStatus { level: 2, next: 0, prevented: String::new(), members: vec![] }),
             members: Some(Members { members: (1..=3).map(member).collect(), removed: vec![] }),
         }

@@ -14,10 +14,23 @@ use super::table::{Table, WIDTH, cut, printable, printable_lines};
 /// Formats the members, the state of each group at each node, and the counts of each node.
 pub fn status(cluster: &ClusterStatus) -> String {
     let names = Names::of(cluster);
-    let summary = [summary(cluster)].into_iter().chain(leaderless(cluster)).collect::<Vec<_>>().join("\n");
+    let failing = cluster
+        .work
+        .iter()
+        .filter(|work| work.is_failing() && !work.is_of_tenant)
+        .map(|work| format!("failing: {}", printable(&work.title())));
+    let summary = [summary(cluster)]
+        .into_iter()
+        .chain(leaderless(cluster))
+        .chain(failing)
+        .collect::<Vec<_>>()
+        .join("\n");
     let mut text = format!("{summary}\n\n{}", members(cluster));
     if nodes(cluster).any(|node| !node.groups.is_empty()) {
         text += &format!("\n{}\n{}", groups(cluster, &names), counts(cluster, &names));
+    }
+    if !cluster.work.is_empty() {
+        text += &format!("\n{}", work(&cluster.work));
     }
     for manager in &cluster.managers {
         if let Some(error) = &manager.error {
@@ -217,6 +230,15 @@ pub fn upgrade(upgrade: &UpgradeStatus) -> String {
 pub fn time(now: SystemTime) -> String {
     let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     format!("{:02}:{:02}:{:02}Z", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
+}
+
+fn work(all: &[web::json::Work]) -> String {
+    let mut table = Table::new([("WORK", Left), ("STATE", Whole), ("LAST SUCCESS", Whole), ("REMARK", Left)]);
+    for work in all {
+        let last_success = work.health.last_success.clone().unwrap_or_else(|| "never".to_owned());
+        table.row([work.title(), work.health.status.clone(), last_success, work.remark()]);
+    }
+    table.render()
 }
 
 fn summary(cluster: &ClusterStatus) -> String {

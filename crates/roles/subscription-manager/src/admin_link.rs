@@ -56,6 +56,7 @@ impl Admin for ApiLink {
             cluster: directory.cluster.0,
             level: directory.level,
             directory: directory.version,
+            work: api.work.borrow().clone(),
             diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
         }))
     }

@@ -81,6 +81,7 @@ pub struct Api {
     pub pbxs: KnownPbxs,
     /// Encrypts the credentials that the cookie of a session carries.
     pub session_key: Secret,
+    pub work: watch::Receiver<Vec<proto::v1::Work>>,
 }
 
 /// The repeat key of a write, and its deadline in the log time of the system group. The HTTP role sends them as metadata.

@@ -11,13 +11,17 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, LoginRefused};
 use presence_agent::{Ticket, driver};
 use proto::v1::auth_client::AuthClient;
-use proto::v1::{AuthoriseRequest, AuthoriseResponse, InvalidateAccountsRequest};
+use proto::v1::billing_health_client::BillingHealthClient;
+use proto::v1::{
+    AuthoriseRequest, AuthoriseResponse, BillingHealthRequest, Health, InvalidateAccountsRequest,
+};
 use tls::LogLimit;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
@@ -56,6 +60,8 @@ struct StreamCount {
 /// An open stream; dropping it ends the count.
 struct OpenStream(Arc<Mutex<StreamCount>>);
 
+/// Longer than an adapter's test of billing.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the names of the adapters are resolved.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(5);
 /// Pauses before a broken stream is opened again.
@@ -120,6 +126,25 @@ impl AuthLink {
             // A driver that has ended has no pending requests.
             let _ = driver.send(Input::Agent(driver::Input::Authorisation(ticket, authorisation))).await;
         });
+    }
+
+    /// Returns the health of billing as the adapters see it, or why none of them answers.
+    pub async fn billing_health(&self) -> Result<Health, String> {
+        let ask = async |adapter: Arc<Adapter>| {
+            let mut client = BillingHealthClient::new(adapter.channel.channel());
+            match tokio::time::timeout(HEALTH_TIMEOUT, client.get(BillingHealthRequest {})).await {
+                Ok(Ok(health)) => Some(health.into_inner()),
+                // An adapter of level 2 or below.
+                Ok(Err(status)) if status.code() == Code::Unimplemented => Some(Health::default()),
+                _ => None,
+            }
+        };
+        let answers = join_all(self.adapters.all().into_iter().map(ask)).await;
+        let sum = answers.into_iter().flatten().reduce(|mut sum, health| {
+            sum.add(&health);
+            sum
+        });
+        sum.ok_or_else(|| format!("no auth-adapter answers at {}", self.urls))
     }
 
     /// Resolves the adapters' names and passes reports of changed accounts to the drivers, forever. All adapters

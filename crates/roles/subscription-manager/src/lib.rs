@@ -35,6 +35,7 @@ mod spans;
 mod stand_in;
 #[cfg(test)]
 mod testing;
+mod work;
 
 pub use config::{Auth, Config};
 pub use manager::{BindError, Manager};

@@ -189,6 +189,7 @@ impl ActiveManager {
             Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone(), senders.clone());
         let connectors = KnownConnectors::new(self.config.connectors.clone());
         let pbxs = KnownPbxs::new(self.config.pbxs.clone());
+        let (collected, work) = watch::channel(Vec::new());
         self.api.open(Api {
             name: self.config.node.name.clone(),
             directory: self.node.directory(),
@@ -207,7 +208,9 @@ impl ActiveManager {
             max_connectors: self.config.limits.connectors,
             pbxs: pbxs.clone(),
             session_key: self.config.secret.derive("session"),
+            work,
         });
+        let collecting = tokio::spawn(crate::work::collect(self.api.clone(), self.auth.clone(), collected));
         let filling = recorder.clone().map(|recorder| {
             let (members, directory) = (self.node.members(), self.node.directory());
             let filler = GapFiller { recorder, members, directory, me: self.node.system().node() };
@@ -248,7 +251,7 @@ impl ActiveManager {
         let links = tokio::spawn(links.serve(sip, connections.clone()));
         let outcome = self.until_drivers_end(drivers, shutdown).await;
         fresh.abort();
-        [following, filling, fresh_ami].into_iter().flatten().for_each(|task| task.abort());
+        [following, filling, fresh_ami, Some(collecting)].into_iter().flatten().for_each(|task| task.abort());
         // The other managers still need this node's vote, so the links stay open until leadership is transferred.
         self.node.transfer_leadership().await;
         connections.cancel();

@@ -11,6 +11,10 @@ use presence_agent::api::Counts;
 use sip::Method;
 
 metric_list! {
+    gauge WORK_FAILING = "vedette_work_failing"
+        "Work in the background whose last attempt at this manager failed, by `kind` (billing, backup, connector, pbx, calendars) and `name`; what was ordered through the API is summed under the name (tenants).";
+    gauge WORK_LAST_SUCCESS = "vedette_work_last_success_timestamp_seconds"
+        "The time of the last success of that work at this manager, in seconds since 1970; 0 if there was none.";
     gauge PEER_UP = "vedette_manager_peer_up"
         "1 while another presence service (`peer`) answers the requests of a `group` at this manager, else 0.";
     gauge PEER_SUBSCRIPTIONS = "vedette_manager_peer_subscriptions"

@@ -20,6 +20,7 @@ use tracing::{info, warn};
 use crate::driver::Input;
 use crate::known_pbxs::{KnownPbx, KnownPbxs};
 use crate::metrics::FULL;
+use crate::work;
 
 /// Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct PbxLink {
@@ -50,6 +51,8 @@ struct Used {
     sip: RemoteHealth,
     /// Only at the leader.
     ami: Option<RunningAmi>,
+    /// Of the SIP link and the AMI link.
+    history: [v1::Health; 2],
 }
 
 struct RunningAmi {
@@ -97,7 +100,9 @@ impl PbxLink {
             JobOutput::Term(term) => {
                 self.term = *term;
                 self.connectors.clear();
-                self.used.values_mut().for_each(|used| (used.sip, used.ami) = Default::default());
+                self.used
+                    .values_mut()
+                    .for_each(|used| (used.sip, used.ami, used.history) = Default::default());
                 self.changes.mark_changed();
             }
             JobOutput::PbxChanged(key) => {
@@ -217,8 +222,9 @@ impl PbxLink {
     pub fn show_gauges(&mut self) {
         let mut values: BTreeMap<String, [f64; 4]> =
             self.gauged.keys().map(|label| (label.clone(), [0.0; 4])).collect();
-        for used in self.used.values() {
+        for used in self.used.values_mut() {
             let [sip, ami] = used.health();
+            used.history = [&sip, &ami].map(|link| link.health.clone().unwrap_or_default());
             let sums = values.entry(used.checked.label().to_owned()).or_default();
             for (sum, value) in
                 sums.iter_mut().zip([sip.down.into(), ami.down.into(), sip.wanted, sip.active])
@@ -265,10 +271,13 @@ impl PbxLink {
                     domain: domain.clone(),
                     pbx: Some(Arc::new(self.for_job(&checked, &resolved))),
                 });
-                let (sip, ami) =
-                    self.used.remove(&domain).map(|used| (used.sip, used.ami)).unwrap_or_default();
+                let (sip, ami, history) = self
+                    .used
+                    .remove(&domain)
+                    .map(|used| (used.sip, used.ami, used.history))
+                    .unwrap_or_default();
                 let sip = if checked.server.is_some() { sip } else { RemoteHealth::default() };
-                self.used.insert(domain.clone(), Used { checked, resolved, sip, ami });
+                self.used.insert(domain.clone(), Used { checked, resolved, sip, ami, history });
             }
             self.start_ami(&domain, inputs);
         }
@@ -333,7 +342,19 @@ impl PbxLink {
 
 impl Used {
     fn health(&self) -> [v1::PbxLink; 2] {
-        [self.sip_health(), self.ami.as_ref().map(|ami| ami.health.clone()).unwrap_or_default()]
+        let mut links =
+            [self.sip_health(), self.ami.as_ref().map(|ami| ami.health.clone()).unwrap_or_default()];
+        for (link, mut health) in links.iter_mut().zip(self.history.clone()) {
+            if link.down > 0 {
+                health.failed(work::now(), link.error.clone());
+            } else if link.up > 0 {
+                health.succeeded(work::now(), Some(link.error.clone()).filter(|error| !error.is_empty()));
+            } else {
+                continue;
+            }
+            link.health = Some(health);
+        }
+        links
     }
 
     fn sip_health(&self) -> v1::PbxLink {
@@ -345,7 +366,7 @@ impl Used {
             error: self.resolved.problem.as_ref().or(failure.as_ref()).cloned().unwrap_or_default(),
             wanted: (wanted - absent) as u64,
             active: *active as u64,
-            extensions: 0,
+            ..v1::PbxLink::default()
         }
     }
 }

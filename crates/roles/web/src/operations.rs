@@ -18,7 +18,15 @@ impl Service {
     ) -> Result<Vec<(String, Result<v1::NodeStatus, String>)>, ApiError> {
         self.count(RequestKind::Read, caller)?;
         self.access.may_operate(caller)?;
-        Ok(self.managers.status().await)
+        let mut managers = self.managers.status().await;
+        if self.access.may_manage(caller).is_err() {
+            for node in managers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok()) {
+                node.work.retain(|work| work.name.is_empty() && !work.is_of_tenant);
+                let reasons = node.work.iter_mut().filter_map(|work| work.health.as_mut());
+                reasons.for_each(|health| (health.last_error, health.passed_over) = Default::default());
+            }
+        }
+        Ok(managers)
     }
 
     /// Returns the cluster's present level and the level that the build of each member supports.

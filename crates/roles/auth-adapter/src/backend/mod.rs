@@ -4,10 +4,10 @@ pub mod accounts_file;
 pub mod billing;
 pub mod http_json;
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use placement::PresentityKey;
-use proto::v1::AuthoriseResponse;
+use proto::v1::{AuthoriseResponse, Health};
 use tokio::sync::mpsc;
 
 use crate::request::AuthorisationRequest;
@@ -30,6 +30,11 @@ pub trait Backend: Send + Sync + 'static {
     /// Connects to the back end, to check that it is reachable. Accounts that were read from a file always are.
     async fn reach(&self) -> std::io::Result<()> {
         Ok(())
+    }
+
+    /// Returns the health of a back end that does not depend on calls.
+    fn health(&self) -> Option<Health> {
+        None
     }
 
     /// Reports changed accounts until `changes` is closed. Returns at once if accounts never change.
@@ -76,4 +81,9 @@ pub enum BadBackend {
     Files(#[from] tls::BadFiles),
     #[error(transparent)]
     Http(#[from] http_json::BadConfig),
+}
+
+/// Returns the time for a [`Health`].
+pub(crate) fn unix_millis() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }

@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn status_shows_members_leaders_positions_and_counts() {
-    let cluster = ClusterStatus { managers: vec![up(1, "leader"), up(2, "follower"), away(3)] };
+    let cluster = ClusterStatus { managers: vec![up(1, "leader"), up(2, "follower"), away(3)], work: vec![] };
 
     let expected = "\
 3 managers, 1 not answering; cluster 0000000000000abc, level 1
@@ -58,16 +58,17 @@ fn managers_without_a_leader_are_reported() {
     let mut cut_off = up(2, "follower");
     cut_off.status.as_mut().unwrap().groups[1].leader = 0;
 
-    let text = status(&ClusterStatus { managers: vec![up(1, "leader"), cut_off, up(3, "follower")] });
+    let text =
+        status(&ClusterStatus { managers: vec![up(1, "leader"), cut_off, up(3, "follower")], work: vec![] });
 
     let second = text.lines().nth(1).unwrap();
     assert_eq!(second, "no leader at m2: an election is in progress, or no majority answers");
-    assert!(!status(&ClusterStatus { managers: vec![up(1, "leader")] }).contains("no leader"));
+    assert!(!status(&ClusterStatus { managers: vec![up(1, "leader")], work: vec![] }).contains("no leader"));
 }
 
 #[test]
 fn a_cluster_without_any_answer_is_still_displayed() {
-    let text = status(&ClusterStatus { managers: vec![away(1)] });
+    let text = status(&ClusterStatus { managers: vec![away(1)], work: vec![] });
 
     assert!(text.starts_with("1 manager, 1 not answering\n\nNAME"), "{text}");
     assert!(!text.contains("GROUP"), "{text}");
@@ -82,7 +83,7 @@ fn status_fits_the_screen_with_long_names_and_large_numbers() {
     let group = &mut status_of.groups[0];
     (group.leader, group.last_log, group.applied) = (0, 1_000_000_000_000, 1_000_000_000_000);
 
-    let text = status(&ClusterStatus { managers: vec![node] });
+    let text = status(&ClusterStatus { managers: vec![node], work: vec![] });
 
     assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
     assert!(text.contains("none"), "{text}");

@@ -57,6 +57,18 @@ fn blocking_a_customer_in_the_accounts_file_ends_the_subscriptions() {
 }
 
 #[test]
+fn the_status_shows_an_accounts_file_that_cannot_be_read() {
+    let accounts = file("[[account]]\nuri = \"sip:zoe@vedette.test\"\npassword = \"zoepw\"\n");
+    let server = Server::up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
+    assert!(!server.ctl(&["status"]).contains("failing"));
+
+    std::fs::write(&accounts, "[[account]]\nuri = 7\n").unwrap();
+
+    crate::pbx::until("billing fails", || server.ctl(&["status"]).contains("failing: billing"));
+    assert!(server.ctl(&["status"]).contains("the previous accounts stay"));
+}
+
+#[test]
 fn settings_that_contradict_each_other_are_refused() {
     let config = file("[auth]\naccounts = \"a.toml\"\nbilling = \"http://127.0.0.1:1\"\n");
 

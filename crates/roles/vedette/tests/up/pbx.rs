@@ -45,6 +45,18 @@ fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
     let metric = r#"vedette_pbx_down{pbx="(tenants)",link="ami"} 3"#;
     until("a metric shows the loss", || send(&server, OPERATOR, "GET", "/metrics", "").1.contains(metric));
     assert!(server.ctl_as_operator(&["status"]).contains("vedette.test, AMI: "));
+    let work = || {
+        serde_json::from_str::<Value>(&send(&server, OPERATOR, "GET", "/v1/status", "").1).unwrap()["work"]
+            .take()
+    };
+    let of_pbx =
+        || work().as_array().unwrap().iter().find(|work| work["kind"] == "pbx").unwrap()["health"].clone();
+    until("the status shows the loss", || of_pbx()["status"] == "failing");
+    assert!(of_pbx()["last_success"].is_string() && of_pbx()["last_error"].is_string(), "{}", of_pbx());
+    let for_guest = send(&server, "", "GET", "/v1/status", "").1;
+    assert!(for_guest.contains("billing") && !for_guest.contains("pbx"), "{for_guest}");
+    let metrics = send(&server, OPERATOR, "GET", "/metrics", "").1;
+    assert!(metrics.contains(r#"vedette_work_failing{kind="pbx",name="(tenants)"} "#), "{metrics}");
 }
 
 #[test]
@@ -142,7 +154,7 @@ fn until_status(server: &Server, status: &str) {
     until(status, || serde_json::from_str::<Value>(&state()).is_ok_and(|state| state["status"] == status));
 }
 
-fn until(what: &str, is_true: impl Fn() -> bool) {
+pub fn until(what: &str, is_true: impl Fn() -> bool) {
     let deadline = Instant::now() + SOON;
     while !is_true() {
         assert!(Instant::now() < deadline, "not in time: {what}");
@@ -153,8 +165,9 @@ fn until(what: &str, is_true: impl Fn() -> bool) {
 /// Returns the status and the body.
 fn send(server: &Server, token: &str, method: &str, path: &str, body: &str) -> (u16, String) {
     let (mut stream, mut response) = (TcpStream::connect(server.http).unwrap(), String::new());
-    let head =
-        format!("Host: {}\r\nAuthorization: Bearer {token}\r\nContent-Length: {}", server.http, body.len());
+    let authorization =
+        if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
+    let head = format!("Host: {}\r\n{authorization}Content-Length: {}", server.http, body.len());
     stream.write_all(format!("{method} {path} HTTP/1.0\r\n{head}\r\n\r\n{body}").as_bytes()).unwrap();
     stream.read_to_string(&mut response).unwrap();
     (response[9..12].parse().unwrap(), response.split_once("\r\n\r\n").unwrap().1.to_owned())

@@ -18,6 +18,7 @@ const BACKUP_FILE: &str = "attachment; filename=\"vedette.backup\"";
 
 pub async fn status(service: Shared, caller: Caller) -> Reply<json::ClusterStatus> {
     let managers = service.status(&caller).await?;
+    let work = json::Work::of(managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
     let managers = managers.into_iter().map(|(address, answer)| {
         let (status, error) = match answer {
             Ok(status) => (Some(status.into()), None),
@@ -25,7 +26,7 @@ pub async fn status(service: Shared, caller: Caller) -> Reply<json::ClusterStatu
         };
         json::ManagerStatus { address, reachable: status.is_some(), error, status }
     });
-    Ok(Json(json::ClusterStatus { managers: managers.collect() }))
+    Ok(Json(json::ClusterStatus { managers: managers.collect(), work }))
 }
 
 pub async fn members(service: Shared, caller: Caller) -> Reply<json::Members> {

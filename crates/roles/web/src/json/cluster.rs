@@ -9,6 +9,9 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
     pub managers: Vec<ManagerStatus>,
+    /// The work in the background. Without the operator's token only billing and backups, and no reasons.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub work: Vec<super::Work>,
 }
 
 /// Has exactly one of `status` and `error`.
@@ -147,8 +150,18 @@ from_message!(MemberSupport => MemberSupport { node, name, supports, error });
 
 impl From<v1::NodeStatus> for NodeStatus {
     fn from(status: v1::NodeStatus) -> Self {
-        let v1::NodeStatus { node, name, uptime, groups, members, cluster, level, directory, diverged } =
-            status;
+        let v1::NodeStatus {
+            node,
+            name,
+            uptime,
+            groups,
+            members,
+            cluster,
+            level,
+            directory,
+            diverged,
+            work: _,
+        } = status;
         NodeStatus {
             node,
             name,

@@ -37,3 +37,59 @@ impl From<v1::Health> for Health {
         }
     }
 }
+
+/// One kind of work in the background, in the whole cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Work {
+    #[schema(pattern = "backup|billing|calendars|connector|pbx")]
+    pub kind: String,
+    /// Of a connector, or the domain of a PBX.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// Whether it was ordered through the API and not in the settings.
+    pub is_of_tenant: bool,
+    /// Of calendars: the number of those that are read from a URL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u64>,
+    /// Of calendars: the number of those whose last reading failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failing: Option<u64>,
+    pub health: Health,
+}
+
+impl Work {
+    /// Joins what the managers report.
+    pub fn of<'a>(nodes: impl Iterator<Item = &'a v1::NodeStatus>) -> Vec<Work> {
+        let all = v1::Work::merged(nodes.flat_map(|node| node.work.clone())).into_iter();
+        all.map(|v1::Work { kind, name, health, is_of_tenant, count, failing }| Work {
+            kind,
+            name,
+            is_of_tenant,
+            count: (count > 0).then_some(count),
+            failing: (count > 0).then_some(failing),
+            health: health.unwrap_or_default().into(),
+        })
+        .collect()
+    }
+
+    /// Returns its name for people, such as `connector teams` or `2 of 30 calendars`.
+    pub fn title(&self) -> String {
+        match (self.failing, self.count) {
+            (Some(failing @ 1..), Some(count)) => format!("{failing} of {count} {}", self.kind),
+            (_, Some(count)) => format!("{count} {}", self.kind),
+            _ => format!("{} {}", self.kind, self.name).trim_end().to_owned(),
+        }
+    }
+
+    pub fn is_failing(&self) -> bool {
+        self.health.status == "failing"
+    }
+
+    /// Returns why it fails, or else what it has passed over.
+    pub fn remark(&self) -> String {
+        match self.is_failing() {
+            true => self.health.last_error.clone().unwrap_or_default(),
+            false => self.health.passed_over.join("; "),
+        }
+    }
+}

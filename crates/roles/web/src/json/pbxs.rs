@@ -86,6 +86,8 @@ pub struct PbxLinkState {
     /// Of `ami`: the hints at the last list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extensions: Option<u64>,
+    #[serde(default)]
+    pub health: super::Health,
 }
 
 /// The body of `POST /v1/calls/{uri}`.
@@ -116,7 +118,13 @@ impl Pbx {
                 v1::PbxLink { up, .. } if *up >= groups => "up",
                 _ => "unknown",
             };
-            PbxLinkState { status: status.to_owned(), error: some(&link.error), ..PbxLinkState::default() }
+            let health = link.health.clone().unwrap_or_default().into();
+            PbxLinkState {
+                status: status.to_owned(),
+                error: some(&link.error),
+                health,
+                ..PbxLinkState::default()
+            }
         };
         let state = PbxState {
             defined_in: if is_in_file { "file" } else { "api" }.to_owned(),

@@ -24,6 +24,7 @@ use super::wall::{ShownGroup, addresses, events_path, found, groups};
 use super::{Pages, Shared};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::json::Work;
 use crate::throttle::RequestKind;
 
 /// The list that the table shows if no other one is chosen.
@@ -263,6 +264,7 @@ struct ClusterPage {
     problems: Vec<String>,
     managers: Vec<Manager>,
     groups: Vec<Group>,
+    work: Vec<Work>,
     level: String,
 }
 
@@ -316,6 +318,10 @@ pub async fn cluster(pages: Shared, visitor: Visitor) -> Answer {
     if nodes.iter().any(|node| !node.diverged.is_empty()) {
         problems.push("The copies of two managers differ: see the log of the managers".to_owned());
     }
+    let work = Work::of(nodes.iter().copied());
+    for failing in work.iter().filter(|work| work.is_failing() && !work.is_of_tenant) {
+        problems.push(format!("The last attempt of {} failed; see below", failing.title()));
+    }
     let level = upgrade.map_or(String::new(), |upgrade| match (upgrade.next, &*upgrade.prevented) {
         (0, "") => format!("Level {}, the highest that its managers support.", upgrade.level),
         (0, prevented) => format!("Level {}. An upgrade waits: {prevented}.", upgrade.level),
@@ -323,7 +329,8 @@ pub async fn cluster(pages: Shared, visitor: Visitor) -> Answer {
             format!("Level {}. `vedette ctl upgrade finish` raises it to {next}; after that no older release can be started.", upgrade.level)
         }
     });
-    Ok(rendered(&ClusterPage { frame: visitor.frame(), problems, managers, groups, level }).into_response())
+    Ok(rendered(&ClusterPage { frame: visitor.frame(), problems, managers, groups, work, level })
+        .into_response())
 }
 
 fn manager(address: &str, answer: &Result<v1::NodeStatus, String>, members: &[v1::MemberStatus]) -> Manager {

@@ -15,13 +15,14 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 pub use format::LoadError;
 use format::Loaded;
-use proto::v1::AuthoriseResponse;
+use parking_lot::Mutex;
+use proto::v1::{AuthoriseResponse, Health};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::{error, info, warn};
 
-use super::{AccountChange, Backend, Failure};
+use super::{AccountChange, Backend, Failure, unix_millis};
 use crate::accounts::{Accounts, Changed};
 use crate::request::AuthorisationRequest;
 use crate::response::MAX_ADDRESSES;
@@ -44,6 +45,7 @@ pub struct AccountsFile {
     life: Duration,
     /// The served domains; empty if unknown.
     served: Vec<String>,
+    health: Mutex<Health>,
 }
 
 struct Watched {
@@ -74,7 +76,14 @@ type Version = Option<((i64, i64), u64)>;
 impl AccountsFile {
     /// Uses accounts that never change.
     pub fn fixed(accounts: Accounts, life: Duration) -> AccountsFile {
-        AccountsFile { accounts: ArcSwap::from_pointee(accounts), file: None, life, served: Vec::new() }
+        let health = Mutex::new(Health { last_success: unix_millis(), ..Health::default() });
+        AccountsFile {
+            accounts: ArcSwap::from_pointee(accounts),
+            file: None,
+            life,
+            served: Vec::new(),
+            health,
+        }
     }
 
     /// Reads the file. `served`: a warning names the other domains, because phones of their accounts are refused.
@@ -95,6 +104,9 @@ impl AccountsFile {
             Err(error) => {
                 error!(%error, "The changed accounts file cannot be used: the previous accounts stay in use");
                 metrics::reloaded(false);
+                self.health
+                    .lock()
+                    .failed(unix_millis(), format!("the previous accounts stay in use: {error}"));
                 None
             }
         }
@@ -113,6 +125,7 @@ impl AccountsFile {
     }
 
     fn log_warnings(&self, loaded: &Loaded) {
+        self.health.lock().succeeded(unix_millis(), loaded.warnings.iter().map(ToString::to_string));
         for warning in &loaded.warnings {
             warn!("The accounts file: {warning}");
         }
@@ -161,6 +174,10 @@ pub fn domains_in(path: &Path) -> Result<Vec<String>, LoadError> {
 
 #[tonic::async_trait]
 impl Backend for AccountsFile {
+    fn health(&self) -> Option<Health> {
+        Some(self.health.lock().clone())
+    }
+
     async fn authorise(
         &self,
         request: &AuthorisationRequest,
@@ -294,6 +311,7 @@ mod tests {
 
         file.write("[[account]]\nuri = 7\n");
         assert!(file.accounts.load(&file.path).await.is_none());
+        assert!(file.accounts.health().unwrap().is_failing());
         std::fs::remove_file(&file.path).unwrap();
         assert!(file.accounts.load(&file.path).await.is_none());
         assert_eq!(file.accounts.accounts.load().len(), 1);
