@@ -29,12 +29,17 @@ pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
     let dispatcher = Dispatcher::bind(config).await?;
     // The HTTP server runs until the drain has ended, so that /readyz answers "not ready" during it.
     let ended = CancellationToken::new();
-    let http = serve_http(&settings, Api::Beside, dispatcher_ready(&dispatcher), metrics, &ended).await?;
+    let api_drained = shutdown::after_drain(&shutdown, settings.http.drain_time());
+    let ready = dispatcher_ready(&dispatcher);
+    let http = serve_http(&settings, Api::Beside, ready, metrics, &shutdown, &ended).await?;
     info!(listen = ?dispatcher.listeners(), "The dispatcher is serving");
     tokio::select! {
-        () = dispatcher.serve_until(shutdown, shutdown::interrupted()) => {}
+        () = dispatcher.serve_until(shutdown.clone(), shutdown::interrupted()) => {}
         replaced = cluster.replaced() => return Err(replaced.into()),
         objection = refused => bail!("{objection}"),
+    }
+    if shutdown.is_cancelled() {
+        api_drained.cancelled().await;
     }
     ended.cancel();
     http.await.context("HTTP")
@@ -50,9 +55,12 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let (kubernetes, data, stop) =
         (kubernetes.transpose()?, config.node.data.clone(), CancellationToken::new());
     let manager = Manager::bind(config).await?;
-    let http = serve_http(&settings, Api::Needed, without_warning(manager.ready()), metrics, &stop).await?;
+    let ready = without_warning(manager.ready());
+    let http = serve_http(&settings, Api::Needed, ready, metrics, &shutdown, &stop).await?;
+    // Dispatchers need no notice, because they repeat a request at another manager.
+    let drained = shutdown::after_drain(&shutdown, settings.http.drain_time());
     info!(name = own.name, "The manager is starting");
-    let leaving = tokio::spawn(leave_or_stop(kubernetes, manager.members(), shutdown, stop.clone()));
+    let leaving = tokio::spawn(leave_or_stop(kubernetes, manager.members(), drained, stop.clone()));
     manager.serve(stop).await?;
     http.await.context("HTTP")?;
     if leaving.await.context("cannot leave the cluster")? {
@@ -99,10 +107,12 @@ pub async fn auth(args: RoleArgs) -> anyhow::Result<()> {
     let listen = config.listen;
     warn_if_exposed("auth.listen", listen, &settings);
     let adapter = AuthAdapter::bind(config).await?;
-    let http =
-        serve_http(&settings, Api::Needed, without_warning(adapter.ready()), metrics, &shutdown).await?;
+    let drain_time = shutdown::drain_time(None, listen);
+    let drained = shutdown::after_drain(&shutdown, drain_time.max(settings.http.drain_time()));
+    let ready = without_warning(adapter.ready());
+    let http = serve_http(&settings, Api::Needed, ready, metrics, &shutdown, &drained).await?;
     info!(%listen, "The auth-adapter is serving");
-    adapter.serve(shutdown).await?;
+    adapter.serve(drained).await?;
     http.await.context("HTTP")
 }
 
@@ -113,9 +123,11 @@ pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
         .http
         .listen
         .context("`http.listen` is missing: set it to the address of the API, such as 127.0.0.1:8080")?;
-    let web = web::Web::bind(web::Config { metrics, ..settings.web_config(listen)? }).await?;
+    let ready = shutdown::ready_until(&shutdown, without_warning(|| Ok(())));
+    let config = web::Config { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
+    let web = web::Web::bind(config).await?;
     info!(%listen, "The HTTP and gRPC API is serving");
-    web.serve(shutdown).await;
+    web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time())).await;
     Ok(())
 }
 
@@ -150,25 +162,27 @@ enum Api {
     Beside,
 }
 
-/// Serves /healthz, /readyz and /metrics of a role, and the API if `http.managers` is set.
+/// Serves /healthz, /readyz and /metrics of a role, and the API if `http.managers` is set. The role is not ready after `signal`, and
+/// the port closes at `stop`.
 async fn serve_http(
     settings: &Settings,
     api: Api,
     ready: Ready,
     metrics: Metrics,
-    shutdown: &CancellationToken,
+    signal: &CancellationToken,
+    stop: &CancellationToken,
 ) -> anyhow::Result<tokio::task::JoinHandle<()>> {
     let Some(listen) = settings.http.listen else { return Ok(tokio::spawn(async {})) };
-    let shutdown = shutdown.clone();
+    let (ready, stop) = (shutdown::ready_until(signal, ready), stop.clone());
     if settings.http.managers.is_empty() {
         let server = web::server::Server::bind(listen).await?;
         let router = web::health::router(ready, metrics);
-        return Ok(tokio::spawn(async move { server.serve(router, shutdown).await }));
+        return Ok(tokio::spawn(async move { server.serve(router, stop).await }));
     }
-    let config =
-        web::Config { ready, metrics, needs_manager: api == Api::Needed, ..settings.web_config(listen)? };
+    let (needs_manager, draining) = (api == Api::Needed, signal.clone());
+    let config = web::Config { ready, metrics, needs_manager, draining, ..settings.web_config(listen)? };
     let web = web::Web::bind(config).await?;
-    Ok(tokio::spawn(web.serve(shutdown)))
+    Ok(tokio::spawn(web.serve(stop)))
 }
 
 fn without_warning(ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Ready {

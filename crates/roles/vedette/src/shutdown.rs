@@ -1,14 +1,23 @@
 //! Ctrl-C and SIGTERM: the first signal stops the process cleanly, the second ends it at once.
+//!
+//! Load balancers and DNS caches send requests to a process for some seconds after its SIGTERM. So a process drains: it is not ready,
+//! and continues to serve.
 
-use std::sync::LazyLock;
+use std::net::SocketAddr;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
+use web::health::Ready;
+
+/// Longer than the 5 s between two DNS lookups of a manager, and shorter than the 10 s after which Docker kills a container.
+const DRAIN_SECONDS: u64 = 8;
 
 static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
 
-/// Cancelled if the first signal is Ctrl-C: at a terminal the dispatcher stops without draining.
+/// Cancelled if the first signal is Ctrl-C: at a terminal a process stops without draining.
 pub fn interrupted() -> CancellationToken {
     INTERRUPTED.clone()
 }
@@ -35,4 +44,51 @@ pub fn on_signal() -> std::io::Result<CancellationToken> {
         }
     });
     Ok(shutdown)
+}
+
+/// Returns how long a port serves after SIGTERM. By default a port on loopback closes at once, because it has no load balancer.
+pub fn drain_time(configured_seconds: Option<u64>, listen: SocketAddr) -> Duration {
+    let default = if listen.ip().is_loopback() { 0 } else { DRAIN_SECONDS };
+    Duration::from_secs(configured_seconds.unwrap_or(default))
+}
+
+/// Returns a token that is cancelled `time` after `signal`, or by Ctrl-C.
+pub fn after_drain(signal: &CancellationToken, time: Duration) -> CancellationToken {
+    if time.is_zero() {
+        return signal.child_token();
+    }
+    let (signal, drained) = (signal.clone(), INTERRUPTED.child_token());
+    let token = drained.clone();
+    tokio::spawn(async move {
+        signal.cancelled().await;
+        if !token.is_cancelled() {
+            info!("Draining: not ready, but serving for another {time:?}");
+            tokio::time::sleep(time).await;
+            token.cancel();
+        }
+    });
+    drained
+}
+
+/// Returns the readiness of a process that is not ready after `signal`.
+pub fn ready_until(signal: &CancellationToken, ready: Ready) -> Ready {
+    let signal = signal.clone();
+    Arc::new(move || {
+        let warning = ready()?;
+        if signal.is_cancelled() { Err("the process is draining".to_owned()) } else { Ok(warning) }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_that_other_hosts_reach_drains_by_default() {
+        let seconds = |configured, listen: &str| drain_time(configured, listen.parse().unwrap()).as_secs();
+
+        assert_eq!([seconds(None, "0.0.0.0:80"), seconds(None, "[2001:db8::1]:80")], [DRAIN_SECONDS; 2]);
+        assert_eq!([seconds(None, "127.0.0.1:80"), seconds(Some(0), "0.0.0.0:80")], [0; 2]);
+        assert_eq!(seconds(Some(40), "127.0.0.1:80"), 40);
+    }
 }

@@ -88,8 +88,13 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let (managers, edge) = (CancellationToken::new(), CancellationToken::new());
     let (mut tasks, auth) = (JoinSet::new(), CancellationToken::new());
     let dispatcher = Dispatcher::bind(settings.connect_dispatcher().await?).await?;
-    let ready = roles::cluster_ready(&dispatcher);
-    let web = Web::bind(web::Config { ready: ready.clone(), metrics, ..settings.web_config(http)? }).await?;
+    let ready = shutdown::ready_until(&shutdown, roles::cluster_ready(&dispatcher));
+    let draining = shutdown.clone();
+    let config = web::Config { ready: ready.clone(), metrics, draining, ..settings.web_config(http)? };
+    let web = Web::bind(config).await?;
+    // By default a drain is useless here, because no other process takes over.
+    let drain_time = Duration::from_secs(settings.http.drain_seconds.unwrap_or(0));
+    let drained = shutdown::after_drain(&shutdown, drain_time);
     if let Some(source) = accounts {
         let config = auth_adapter::Config {
             domains: settings.domains.clone(),
@@ -118,7 +123,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
             }
             print!("{}", banner(&args, &settings, minted.then_some(&token), &folder));
             tokio::select! {
-                () = shutdown.cancelled() => {}
+                () = drained.cancelled() => {}
                 ended = &mut serving => ended.context("dispatcher")?,
                 Some(ended) = tasks.join_next() => { ended??; bail!("a role ended by itself"); }
             }

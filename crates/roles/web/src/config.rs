@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
+use tokio_util::sync::CancellationToken;
 
 use crate::{CallState, Rates, Token, health};
 
@@ -49,6 +50,9 @@ pub struct Config {
     pub needs_manager: bool,
     #[serde(skip)]
     pub metrics: health::Metrics,
+    /// Cancelled when the process begins to drain. Each HTTP/1.1 connection then ends with its next response.
+    #[serde(skip)]
+    pub draining: CancellationToken,
 }
 
 #[derive(Deserialize)]
@@ -76,6 +80,7 @@ impl Default for Config {
             ready: Arc::new(|| Ok(None)),
             needs_manager: true,
             metrics: Arc::new(String::new),
+            draining: CancellationToken::new(),
         }
     }
 }

@@ -204,7 +204,11 @@ impl Presence for Grpc {
             // tonic ends the call at the first error.
             let refusal = self.0.clone().revoked(grant).map(|refusal| Err(refusal.into())).into_stream();
             let closed = self.0.closing.clone().cancelled_owned();
-            Ok(stream::select(refusal, states.map(Ok)).take_until(closed).boxed())
+            // OK would mean that no more states exist, and clients would not call again.
+            let stops =
+                Status::unavailable("this process stops; call again with the last `position` as `after`");
+            let states = stream::select(refusal, states.map(Ok)).take_until(closed);
+            Ok(states.chain(stream::iter([Err(stops)])).boxed())
         })
         .await
     }

@@ -157,7 +157,8 @@ impl Web {
             .merge(pages)
             .layer(from_fn(writes::record_begin))
             .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
-            .merge(health::router(ready, config.metrics));
+            .merge(health::router(ready, config.metrics))
+            .layer(from_fn_with_state(config.draining, server::close_while_draining));
         tokio::select! {
             () = server.serve(router, shutdown) => {}
             () = managers.probe() => {}

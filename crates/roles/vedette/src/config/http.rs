@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use placement::PresentityKey;
@@ -10,6 +11,7 @@ use serde::Deserialize;
 use web::{Rates, Rights, TokenSecret};
 
 use super::{Problems, Settings, domain, home, networks, secrets};
+use crate::shutdown;
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -31,6 +33,9 @@ pub struct Http {
     pub rate: Rates,
     /// Reverse proxies, as addresses or networks, whose X-Forwarded-For is used.
     pub trusted_proxies: Vec<String>,
+    /// How long the port serves after SIGTERM, while load balancers switch to others. The default is 8, or 0 on loopback or without
+    /// `managers`.
+    pub drain_seconds: Option<u64>,
     #[serde(rename = "*")]
     pub web: web::Config,
 }
@@ -89,6 +94,14 @@ struct RateKeys {
 }
 
 impl Http {
+    /// Returns how long the port serves after SIGTERM.
+    pub fn drain_time(&self) -> Duration {
+        match self.listen.filter(|_| !self.managers.is_empty()) {
+            Some(listen) => shutdown::drain_time(self.drain_seconds, listen),
+            None => Duration::from_secs(self.drain_seconds.unwrap_or(0)),
+        }
+    }
+
     /// The operator's tokens.
     pub fn operator_tokens(&self) -> anyhow::Result<Vec<String>> {
         let mut tokens = self.token_file.as_deref().map(tokens_in).transpose()?.unwrap_or_default();

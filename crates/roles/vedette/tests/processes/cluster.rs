@@ -94,6 +94,20 @@ impl Cluster {
         process.kill().and_then(|()| process.wait()).expect("a child can be killed");
     }
 
+    /// Sends SIGTERM.
+    pub fn terminate(&self, name: &str) {
+        let (_, process) = self.processes.iter().find(|(running, _)| running == name).expect("it runs");
+        let sent = Command::new("sh").args(["-c", &format!("kill {}", process.id())]).status();
+        assert!(sent.expect("sh starts").success());
+    }
+
+    /// Waits until a process has ended, and returns whether it succeeded.
+    pub fn ends_well(&mut self, name: &str) -> bool {
+        let (_, process) = self.processes.iter_mut().find(|(running, _)| running == name).expect("it ran");
+        until("a process to end", || process.try_wait().expect("it is a child").is_some());
+        process.wait().expect("it is a child").success()
+    }
+
     /// Waits until a manager has ended without a signal, and returns its log.
     pub fn end_of(&mut self, manager: Number) -> String {
         let name = format!("manager-{manager}");
@@ -223,9 +237,14 @@ impl Cluster {
 
     /// Starts the API as a process of its own with one manager in its settings, and waits until it is ready.
     pub fn start_api(&mut self) -> SocketAddr {
+        self.start_api_with("")
+    }
+
+    /// Starts the API with more keys of `[http]`.
+    pub fn start_api_with(&mut self, keys: &str) -> SocketAddr {
         let (listen, manager) = (free_address(), self.ports.managers[1].grpc);
         let config =
-            format!("[http]\nlisten = \"{listen}\"\nmanagers = \"{manager}\"\ntoken = \"{TOKEN}\"\n");
+            format!("[http]\nlisten = \"{listen}\"\nmanagers = \"{manager}\"\ntoken = \"{TOKEN}\"\n{keys}");
         self.launch("http", "http", &config);
         until("the API to be ready", || is_ready(listen));
         listen
@@ -355,7 +374,7 @@ impl Ports {
 const TOKEN: &str = "the-operator-of-these-tests";
 const COMMON: &str = "domains = [\"vedette.test\"]\nsecret = \"the secret of these tests\"\n";
 
-fn is_ready(http: SocketAddr) -> bool {
+pub fn is_ready(http: SocketAddr) -> bool {
     let asked = TcpStream::connect(http).and_then(|mut http| {
         http.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
         std::io::read_to_string(http)

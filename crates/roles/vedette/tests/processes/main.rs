@@ -4,6 +4,7 @@
 
 mod backup;
 mod cluster;
+mod drain;
 mod history;
 mod kill;
 mod members;

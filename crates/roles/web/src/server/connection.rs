@@ -22,15 +22,19 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::{interval, timeout};
+use tokio::time::{interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::Peer;
 use super::write_timeout::WriteTimeout;
+use super::{FINISH_TIME, Peer};
 
 /// The timeout for the first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(20);
+/// The timeout for the first bytes after the port was closed.
+const FIRST_BYTES_AT_SHUTDOWN: Duration = Duration::from_secs(1);
+/// A closing connection without a request at two checks in a row is dropped.
+const IDLE_CHECK_WHEN_CLOSING: Duration = Duration::from_secs(3);
 /// The timeout from one response to the end of the next head of HTTP/1.1. Most load balancers close an idle
 /// connection after 60 to 90 s, Google's after 600 s.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(620);
@@ -75,8 +79,15 @@ async fn serve_halves(
     is_full: impl Fn() -> bool,
     shutdown: CancellationToken,
 ) {
-    let beginning = shutdown.run_until_cancelled(timeout(FIRST_BYTES_TIMEOUT, beginning(&mut read))).await;
-    let Some(Ok(Ok(start))) = beginning else { return };
+    let too_late = async {
+        shutdown.cancelled().await;
+        sleep(FIRST_BYTES_AT_SHUTDOWN).await;
+    };
+    let beginning = tokio::select! {
+        beginning = timeout(FIRST_BYTES_TIMEOUT, beginning(&mut read)) => beginning,
+        () = too_late => return,
+    };
+    let Ok(Ok(start)) = beginning else { return };
     let is_http2 = start == PREFACE;
     let io = TokioIo::new(tokio::io::join(Cursor::new(start).chain(read), WriteTimeout::new(write)));
     let busy = Arc::new(());
@@ -141,13 +152,14 @@ where
         .serve_connection(io, service);
     let mut served = std::pin::pin!(served);
     tokio::select! {
+        // hyper closes a connection at once if it has not read from it yet.
+        biased;
         ended = served.as_mut() => return ended,
         () = idle(busy, IDLE_CHECK_WHEN_FULL, is_full) => served.as_mut().graceful_shutdown(),
         () = shutdown.cancelled() => served.as_mut().graceful_shutdown(),
     }
-    // An idle connection ends at once. A request that has just arrived is answered before the timeout; an incomplete
-    // head is dropped.
-    timeout(IDLE_CHECK_WHEN_FULL, served).await.unwrap_or(Ok(()))
+    // An idle connection ends at once. A request that has just arrived is answered; an incomplete head is dropped.
+    finish(served, busy).await
 }
 
 async fn http2<I, S>(io: I, service: S, busy: &Arc<()>, shutdown: &CancellationToken) -> hyper::Result<()>
@@ -168,12 +180,21 @@ where
         .serve_connection(io, service);
     let mut served = std::pin::pin!(served);
     tokio::select! {
+        biased;
         ended = served.as_mut() => return ended,
         () = idle(busy, IDLE_CHECK_INTERVAL, || true) => served.as_mut().graceful_shutdown(),
         () = shutdown.cancelled() => served.as_mut().graceful_shutdown(),
     }
     // A client that ignores GOAWAY is disconnected like an idle one.
-    timeout(IDLE_CHECK_INTERVAL, served).await.unwrap_or(Ok(()))
+    finish(served, busy).await
+}
+
+/// Serves a closing connection while it has a request, for at most [`FINISH_TIME`].
+async fn finish(served: impl Future<Output = hyper::Result<()>>, busy: &Arc<()>) -> hyper::Result<()> {
+    tokio::select! {
+        ended = timeout(FINISH_TIME, served) => ended.unwrap_or(Ok(())),
+        () = idle(busy, IDLE_CHECK_WHEN_CLOSING, || true) => Ok(()),
+    }
 }
 
 /// Returns when there was no request at two checks in a row and `must_end` returns true. Besides the requests only
@@ -222,7 +243,7 @@ impl hyper::body::Body for Busy {
 mod tests {
     use axum::routing::get;
     use tokio::io::{AsyncWriteExt, DuplexStream, duplex, split};
-    use tokio::time::{Instant, sleep};
+    use tokio::time::Instant;
 
     use super::*;
 
@@ -269,6 +290,31 @@ mod tests {
             assert_eq!(client.read(&mut [0]).await.unwrap(), 0, "it is closed");
             assert!(began.elapsed() <= 3 * IDLE_CHECK_WHEN_FULL, "{:?}", began.elapsed());
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_that_was_accepted_before_a_shutdown_gets_its_slow_response() {
+        let (mut client, server) = duplex(4096);
+        let (read, write) = split(server);
+        let slow = async || {
+            sleep(FINISH_TIME / 2).await;
+            "here"
+        };
+        let (peer, shutdown) = (Peer("192.0.2.1:9".parse().unwrap()), CancellationToken::new());
+        shutdown.cancel();
+        tokio::spawn(serve_halves(
+            read,
+            write,
+            peer,
+            Router::new().route("/", get(slow)),
+            || false,
+            shutdown,
+        ));
+
+        sleep(FIRST_BYTES_AT_SHUTDOWN / 2).await;
+
+        assert!(ask(&mut client).await.is_ok());
+        assert_eq!(client.read(&mut [0]).await.unwrap(), 0, "it is closed");
     }
 
     #[tokio::test(start_paused = true)]

@@ -12,9 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::FromRequestParts;
-use axum::http::Extensions;
+use axum::extract::{FromRequestParts, Request, State as Shared};
 use axum::http::request::Parts;
+use axum::http::{Extensions, HeaderValue, Version, header};
+use axum::middleware::Next;
+use axum::response::Response;
+use futures_util::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -26,8 +29,8 @@ use crate::metrics;
 
 /// Concurrent connections. Others wait in the kernel's backlog until one ends; idle connections then end early.
 pub const MAX_CONNECTIONS: usize = 4096;
-/// The time for requests in progress after a shutdown began.
-const DRAIN_TIME: Duration = Duration::from_secs(6);
+/// The time for requests in progress after the port was closed. Only a download, such as a backup, takes more than a few seconds.
+const FINISH_TIME: Duration = Duration::from_secs(60);
 /// The pause after an error of `accept` (out of file descriptors), which would otherwise repeat at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -60,11 +63,11 @@ impl Server {
         self.address
     }
 
-    /// Serves until `shutdown`, then closes idle connections and waits a limited time for the others.
+    /// Serves until `shutdown`, then closes the port and idle connections, and waits a limited time for the others.
     pub async fn serve(self, router: Router, shutdown: CancellationToken) {
         let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let open = TaskTracker::new();
-        while let Some((stream, peer, permit)) = self.accept(&free, &shutdown).await {
+        let start = |(stream, peer, permit): (TcpStream, Peer, OwnedSemaphorePermit)| {
             let places = free.clone();
             let is_full = move || places.available_permits() == 0;
             let connection = connection::serve(stream, peer, router.clone(), is_full, shutdown.clone());
@@ -74,33 +77,48 @@ impl Server {
                 ::metrics::gauge!(metrics::CONNECTIONS).decrement(1);
                 drop(permit);
             });
+        };
+        while let Some(accepted) = shutdown.run_until_cancelled(self.accept(&free)).await.flatten() {
+            start(accepted);
         }
+        // The kernel resets the connections that are in the backlog when the port closes.
+        while let Some(accepted) = self.accept(&free).now_or_never().flatten() {
+            start(accepted);
+        }
+        drop(self);
         open.close();
-        if tokio::time::timeout(DRAIN_TIME, open.wait()).await.is_err() {
+        if tokio::time::timeout(FINISH_TIME, open.wait()).await.is_err() {
             warn!(open = open.len(), "HTTP connections did not end in time and were closed");
         }
     }
 
-    async fn accept(
-        &self,
-        free: &Arc<Semaphore>,
-        shutdown: &CancellationToken,
-    ) -> Option<(TcpStream, Peer, OwnedSemaphorePermit)> {
-        shutdown
-            .run_until_cancelled(async {
-                let permit = free.clone().acquire_owned().await.ok()?;
-                loop {
-                    match self.listener.accept().await {
-                        Ok((stream, peer)) => return Some((stream, Peer(peer), permit)),
-                        Err(error) => {
-                            warn!(%error, "Cannot accept an HTTP connection");
-                            tokio::time::sleep(ACCEPT_PAUSE).await;
-                        }
-                    }
+    async fn accept(&self, free: &Arc<Semaphore>) -> Option<(TcpStream, Peer, OwnedSemaphorePermit)> {
+        let permit = free.clone().acquire_owned().await.ok()?;
+        loop {
+            match self.listener.accept().await {
+                Ok((stream, peer)) => return Some((stream, Peer(peer), permit)),
+                Err(error) => {
+                    warn!(%error, "Cannot accept an HTTP connection");
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
-            })
-            .await?
+            }
+        }
     }
+}
+
+/// Ends each HTTP/1.1 connection with its next response once `draining` is cancelled (RFC 9112 section 9.6). Its client then connects
+/// to another process, and sends no request at the moment when this one closes idle connections.
+pub(crate) async fn close_while_draining(
+    Shared(draining): Shared<CancellationToken>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let is_http1 = request.version() < Version::HTTP_2;
+    let mut response = next.run(request).await;
+    if is_http1 && draining.is_cancelled() {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }
 
 /// The client's address, an extension of every request.

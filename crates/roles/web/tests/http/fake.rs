@@ -658,6 +658,7 @@ pub fn config(managers: &[&str]) -> Config {
         ready: Arc::new(|| Ok(None)),
         needs_manager: true,
         metrics: Arc::new(|| "vedette_up 1\n".into()),
+        ..Config::default()
     }
 }
 

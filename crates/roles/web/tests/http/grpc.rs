@@ -179,7 +179,7 @@ async fn errors_of_managers_keep_their_code() {
 }
 
 #[tokio::test]
-async fn a_shutdown_ends_watches_at_once() {
+async fn a_shutdown_ends_watches_with_a_status_that_clients_retry() {
     let (_manager, api) = Api::with_manager().await;
     let mut client = client(&api, None).await;
     let watch = WatchRequest { presentity: alice(), after: String::new(), ..Default::default() };
@@ -188,6 +188,7 @@ async fn a_shutdown_ends_watches_at_once() {
 
     api.shutdown.cancel();
 
-    assert!(timeout(Duration::from_secs(5), states.message()).await.expect("silence").unwrap().is_none());
+    let ended = timeout(Duration::from_secs(5), states.message()).await.expect("silence");
+    assert_eq!(ended.unwrap_err().code(), tonic::Code::Unavailable);
     timeout(Duration::from_secs(3), api.server).await.expect("the server ends").unwrap();
 }

@@ -1,0 +1,21 @@
+//! After SIGTERM a role is not ready, and continues to serve.
+
+use std::io::Write;
+use std::net::TcpStream;
+
+use crate::cluster::{Cluster, is_ready, until};
+
+#[test]
+fn the_api_answers_while_it_drains_and_closes_each_connection_after_a_response() {
+    let mut cluster = Cluster::start();
+    let api = cluster.start_api_with("drain_seconds = 10\n");
+
+    cluster.terminate("http");
+    until("the API to drain", || !is_ready(api));
+
+    let mut connection = TcpStream::connect(api).unwrap();
+    connection.write_all(b"GET /v1/presence/alice@vedette.test HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    let response = std::io::read_to_string(connection).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200") && response.contains("connection: close"), "{response}");
+    assert!(cluster.ends_well("http"));
+}
