@@ -107,7 +107,7 @@ pub async fn auth(args: RoleArgs) -> anyhow::Result<()> {
     let listen = config.listen;
     warn_if_exposed("auth.listen", listen, &settings);
     let adapter = AuthAdapter::bind(config).await?;
-    let drain_time = shutdown::drain_time(None, listen);
+    let drain_time = shutdown::drain_time(settings.auth.drain_seconds, listen);
     let drained = shutdown::after_drain(&shutdown, drain_time.max(settings.http.drain_time()));
     let ready = without_warning(adapter.ready());
     let http = serve_http(&settings, Api::Needed, ready, metrics, &shutdown, &drained).await?;

@@ -30,6 +30,8 @@ pub struct Auth {
     pub billing_cert: Option<PathBuf>,
     #[serde(deserialize_with = "home::setting")]
     pub billing_key: Option<PathBuf>,
+    /// How long the auth-adapter serves after SIGTERM, while managers find others in the DNS. The default is 8, or 0 on loopback.
+    pub drain_seconds: Option<u64>,
     #[serde(rename = "*")]
     pub rules: Rules,
 }

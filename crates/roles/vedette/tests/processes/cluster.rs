@@ -250,6 +250,15 @@ impl Cluster {
         listen
     }
 
+    /// Starts `auth-1` again with more keys of `[auth]`, and waits until it is ready. Returns the address of its /readyz.
+    pub fn restart_auth_with(&mut self, keys: &str) -> SocketAddr {
+        let (auth, http) = (self.auth_config(self.ports.auth[0]), free_address());
+        self.kill_role("auth-1");
+        self.launch("auth-1", "auth", &format!("{auth}{keys}[http]\nlisten = \"{http}\"\n"));
+        until("the auth-adapter to be ready", || is_ready(http));
+        http
+    }
+
     /// Returns whether the dispatcher has a manager that accepts requests.
     fn serves(&self) -> bool {
         is_ready(self.ports.http)

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::net::TcpStream;
 
 use crate::cluster::{Cluster, is_ready, until};
+use crate::phone::Phone;
 
 #[test]
 fn the_api_answers_while_it_drains_and_closes_each_connection_after_a_response() {
@@ -18,4 +19,16 @@ fn the_api_answers_while_it_drains_and_closes_each_connection_after_a_response()
     let response = std::io::read_to_string(connection).unwrap();
     assert!(response.starts_with("HTTP/1.1 200") && response.contains("connection: close"), "{response}");
     assert!(cluster.ends_well("http"));
+}
+
+#[test]
+fn an_auth_adapter_authorises_while_it_drains() {
+    let mut cluster = Cluster::start_over_tls();
+    let probes = cluster.restart_auth_with("drain_seconds = 3600\n");
+    cluster.kill_role("auth-2");
+
+    cluster.terminate("auth-1");
+    until("the auth-adapter to drain", || !is_ready(probes));
+
+    assert_eq!(Phone::new("bob", cluster.sip()).subscribe("alice").0.status(), Some(200));
 }
