@@ -7,7 +7,7 @@ use sip::{Edit, FlowToken, Message, Name, Secret};
 
 use crate::forward::{self, route_uri};
 use crate::hop::{Hops, PhoneFlow};
-use crate::local_addresses::{LocalAddresses, TransportNames};
+use crate::local_addresses::LocalAddresses;
 
 pub struct DirectRoutes(Secret);
 
@@ -25,11 +25,12 @@ impl DirectRoutes {
         request: &Message,
         (from, to): (&PhoneFlow, &PhoneFlow),
         hops: &Hops,
+        local: &LocalAddresses,
         edit: Edit<'a>,
     ) -> Edit<'a> {
         let (key, scheme) = (self.0.derive(request.call_id()), forward::scheme(request));
         let route = |own: &PhoneFlow, other: &PhoneFlow| {
-            let names = TransportNames::new(own.token.listener, own.token.transport);
+            let names = local.names_of(&own.token);
             let (start, address) = names.record_route(scheme).split_once(':').unwrap_or_default();
             format!(
                 "{start}:{MARK}{}@{}{}>",

@@ -48,6 +48,8 @@ pub struct LocalAddresses {
     /// The listeners for UDP, as the value of a Contact header.
     contacts: String,
     domains: Vec<String>,
+    /// The host in the routes of phones, in place of the address of a listener.
+    public_name: Option<String>,
 }
 
 struct PublicListener {
@@ -107,15 +109,41 @@ impl LocalAddresses {
             listeners,
             contacts: contacts.join(", "),
             domains: domains.to_vec(),
+            public_name: None,
         }
+    }
+
+    /// Gives phones a name in place of the listeners' addresses, so that their dialogs outlast an address of a load balancer.
+    pub fn with_public_name(mut self, name: Option<String>) -> LocalAddresses {
+        for listener in &mut self.listeners {
+            for names in &mut listener.transports {
+                *names = TransportNames::new(listener.address, names.transport, name.as_deref());
+            }
+        }
+        LocalAddresses { public_name: name, ..self }
     }
 
     /// Whether a Route or Request-URI contains an address or a domain of this service.
     pub fn is_local(&self, uri: &Uri) -> bool {
         match uri.socket_addr() {
             Some(address) => address == self.inner || self.listener(address).is_some(),
-            None => uri.host.eq_ignore_ascii_case(MASKED_HOST) || self.serves(uri.host),
+            None => {
+                uri.host.eq_ignore_ascii_case(MASKED_HOST)
+                    || self.serves(uri.host)
+                    || self.has_public_name(uri)
+            }
         }
+    }
+
+    /// Another port of the same name may be another service.
+    fn has_public_name(&self, uri: &Uri) -> bool {
+        self.public_name.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(uri.host))
+            && self.listeners.iter().any(|listener| listener.address.port() == uri.port.unwrap_or(5060))
+    }
+
+    /// Returns the header values for the phone of a token, whose listener may be that of another dispatcher.
+    pub(crate) fn names_of(&self, token: &FlowToken) -> TransportNames {
+        TransportNames::new(token.listener, token.transport, self.public_name.as_deref())
     }
 
     pub fn serves(&self, domain: &str) -> bool {
@@ -280,7 +308,7 @@ pub(crate) const MASKED_HOST: &str = "flow.invalid";
 impl PublicListener {
     fn new(address: SocketAddr, protocol: ListenerProtocol) -> PublicListener {
         let transports =
-            protocol.transports().iter().map(|transport| TransportNames::new(address, *transport));
+            protocol.transports().iter().map(|transport| TransportNames::new(address, *transport, None));
         PublicListener { address, transports: transports.collect() }
     }
 
@@ -305,8 +333,8 @@ impl TransportNames {
         if scheme == Scheme::Sips { &self.secure_record_route } else { &self.record_route }
     }
 
-    /// The listener may be that of another dispatcher.
-    pub fn new(address: SocketAddr, transport: Transport) -> TransportNames {
+    /// The Via has the address also with a `public_name`, because a response must reach the listener that sent the request.
+    fn new(address: SocketAddr, transport: Transport, public_name: Option<&str>) -> TransportNames {
         let rport = if transport.reliable() { "" } else { ";rport" };
         // A secure WebSocket has transport=ws too; sip and sips mean the same over it (RFC 7118 section 5.2).
         let (parameter, over_tls) = match transport {
@@ -316,7 +344,9 @@ impl TransportNames {
             Transport::Ws => (";transport=ws", None),
             Transport::Wss => (";transport=ws", Some(";transport=ws")),
         };
-        let record_route = format!("<sip:{address}{parameter};lr>");
+        let host_port =
+            public_name.map_or_else(|| address.to_string(), |name| format!("{name}:{}", address.port()));
+        let record_route = format!("<sip:{host_port}{parameter};lr>");
         let via = format!("SIP/2.0/{transport} {address}");
         TransportNames {
             transport,
@@ -324,7 +354,7 @@ impl TransportNames {
             via: via + rport + ";branch=",
             // A request without TLS on its first hop must not be recorded as sips.
             secure_record_route: over_tls
-                .map_or(record_route.clone(), |parameter| format!("<sips:{address}{parameter};lr>")),
+                .map_or(record_route.clone(), |parameter| format!("<sips:{host_port}{parameter};lr>")),
             record_route,
         }
     }

@@ -425,6 +425,30 @@ fn a_notify_with_max_forwards_0_is_answered_483() {
     );
 }
 
+// Behind a load balancer with a name
+
+#[test]
+fn a_dialog_with_the_public_name_continues_at_another_address_of_the_balancer() {
+    let named = |inner, public| {
+        LocalAddresses::new(address(inner), &[(address(public), ListenerProtocol::UdpAndTcp)], &[])
+            .with_public_name(Some("lb.example.com".into()))
+    };
+    let through =
+        |local, request: String| parse(forwarder().request(&parse(request), &tcp(), &local).unwrap().bytes);
+    let first = through(named(INNER, PUBLIC), SUBSCRIBE.into());
+    let routes: Vec<_> = values(&first, Name::RecordRoute).into_iter().rev().map(String::from).collect();
+    let refresh =
+        |routes: &[String]| routed(routes).replace("To: <sip:bob@lab.test>", "To: <sip:bob@lab.test>;tag=b");
+    let other_service = ["<sip:lb.example.com:5080;lr>".to_owned()];
+
+    let continued = through(named("10.0.0.2:7060", "192.0.2.2:5060"), refresh(&routes));
+    let foreign = through(named(INNER, PUBLIC), refresh(&other_service));
+
+    assert_eq!(routes[0], "<sip:lb.example.com:5060;transport=tcp;lr>");
+    assert_eq!(values(&continued, Name::Route), [""; 0]);
+    assert_eq!(values(&foreign, Name::Route), other_service);
+}
+
 fn udp() -> Flow {
     Flow { transport: Transport::Udp, listener: 0, remote: address(PHONE), connection: 0 }
 }

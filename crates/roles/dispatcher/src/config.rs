@@ -19,6 +19,8 @@ use crate::transport::origins::Origins;
 pub struct Config {
     /// The listeners for phones and the upstream.
     pub listeners: Vec<Listener>,
+    /// The host in the routes of phones, in place of the advertised addresses.
+    pub public_name: Option<String>,
     /// The certificate for listeners with TLS.
     pub phone_tls: Option<tls::PhoneTls>,
     /// The listener for managers and other dispatchers. Its address is in the inner Via and Record-Route, and identifies this dispatcher.
@@ -162,6 +164,7 @@ impl Config {
     ) -> Config {
         Config {
             listeners: listeners.into_iter().map(Listener::from).collect(),
+            public_name: None,
             phone_tls: None,
             inner: inner.into(),
             managers,

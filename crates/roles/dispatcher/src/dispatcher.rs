@@ -78,7 +78,8 @@ impl Dispatcher {
         let inner = transport::listener(config.inner.bind)?;
         let inner_address = bound(&inner, &config.inner)?;
         let inner_name = known_as(&config.inner, inner_address);
-        let local = Arc::new(LocalAddresses::new(inner_name, &advertised, &config.domains));
+        let local = LocalAddresses::new(inner_name, &advertised, &config.domains);
+        let local = Arc::new(local.with_public_name(config.public_name.clone()));
         let upstreams = upstreams(&config, &local)?;
         let others = config.domain_upstreams.iter();
         config.proxy.domain_upstreams = others

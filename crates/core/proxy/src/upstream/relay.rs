@@ -21,7 +21,7 @@ use crate::direct::{self, DirectRoutes};
 use crate::forward::{self, Forwarder, answered_at};
 use crate::hop::{Hops, PhoneFlow};
 use crate::incoming::Request;
-use crate::local_addresses::{self, Flow, LocalAddresses, MASKED_HOST, TransportNames};
+use crate::local_addresses::{self, Flow, LocalAddresses, MASKED_HOST};
 use crate::refusal::Refusal;
 use crate::settings::Settings;
 
@@ -152,7 +152,7 @@ impl Relay {
         let towards = if upstream.is_some() { Towards::Phone } else { Towards::OtherPhone };
         let back = answered_at(message, from);
         let branch = RelayBranch { key: *key, towards, attempt: 0, back }.text(local, &self.branch_key);
-        let names = TransportNames::new(to.token.listener, to.token.transport);
+        let names = local.names_of(&to.token);
         let via = [names.via(), &branch, self.hops.own_parameter()];
         let edit = Edit::new(message).note_source(from.remote).max_forwards(hops).push_via(&via);
         let Some(upstream) = upstream else {
@@ -163,7 +163,7 @@ impl Relay {
             let caller =
                 PhoneFlow { token: forward::listening(message, from).token(local), dispatcher: None };
             let edit = if records(message.method()) {
-                self.direct.record(message, (&caller, to), &self.hops, edit)
+                self.direct.record(message, (&caller, to), &self.hops, local, edit)
             } else {
                 edit
             };

@@ -139,9 +139,37 @@ impl Advertised {
     }
 }
 
+/// The host name that phones get in place of the advertised addresses.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct PublicName(pub String);
+
+impl TryFrom<String> for PublicName {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<PublicName, String> {
+        match Advertise::try_from(text.clone()) {
+            Ok(Advertise::Host(host)) => Ok(PublicName(host)),
+            _ => Err(format!(
+                "{text:?} is no host name: write one such as sip.example.com; addresses and ports belong in `dispatcher.advertise`"
+            )),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_public_name_is_a_host_name_without_a_port() {
+        let read = |text: &str| PublicName::try_from(text.to_owned());
+
+        assert_eq!(read(" SIP.example.com.").unwrap().0, "sip.example.com");
+        for text in ["sip.example.com:5060", "192.0.2.1", "[2001:db8::1]", "sip:example.com", ""] {
+            assert!(read(text).unwrap_err().contains("`dispatcher.advertise`"), "{text}");
+        }
+    }
 
     #[tokio::test]
     async fn an_advertised_name_is_resolved() {

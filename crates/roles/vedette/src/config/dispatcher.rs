@@ -12,7 +12,7 @@ use serde::Deserialize;
 use sip::Secret;
 use tokio::sync::watch;
 
-use super::advertise::Advertised;
+use super::advertise::{Advertised, PublicName};
 use super::{Problems, Settings, home, networks};
 use crate::descriptors;
 use dispatcher::hep::HepSettings;
@@ -24,6 +24,8 @@ pub struct Dispatcher {
     pub listen: Vec<SocketAddr>,
     /// The addresses that phones see, in the order of `listen`, if they differ.
     pub advertise: Vec<Advertised>,
+    /// The name at which phones continue their dialogs, in place of these addresses.
+    pub public_name: Option<PublicName>,
     /// Further listeners for phones, each with its transport.
     pub listeners: Vec<PhoneListener>,
     /// The certificate for phones over TLS with its intermediate certificates: PEM files, reloaded when they change.
@@ -125,6 +127,7 @@ impl Settings {
         // On Kubernetes the host name is that of the pod.
         let host = std::env::var("HOSTNAME").ok().filter(|name| !name.is_empty());
         let config = Config {
+            public_name: own.public_name.clone().map(|name| name.0),
             phone_tls: problems.take(own.phone_tls(), None),
             peers: problems.take(self.peer_tls(), Vec::new()),
             hep: problems.take(own.hep.clone().map(checked_hep).transpose(), None),
