@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: Half of the managers or more are down in {{ $labels.namespace }}
           runbook_url: docs/operations.md#vedettenomajority
+      - alert: VedetteManagerDown
+        expr: max by (namespace) (vedette_cluster_members) - on (namespace) min by (namespace) (count by (namespace, group) (vedette_log_leader)) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Managers down in {{ $labels.namespace }}: {{ $value }}; the cluster survives fewer failures"
+          runbook_url: docs/operations.md#vedettemanagerdown
       - alert: VedetteNoDispatcher
         expr: group by (namespace) (vedette_log_leader) unless on (namespace) vedette_dispatcher_requests_in_flight
         for: 1m
@@ -67,6 +74,16 @@ groups:
         annotations:
           summary: "{{ $labels.pod }} gets no response from the billing system; phones without a cached authorisation are refused"
           runbook_url: docs/operations.md#vedettebillingdown
+      - alert: VedetteBillingFailing
+        # VedetteBillingDown needs requests of phones that miss the cache.
+        expr: |
+          max by (namespace) (vedette_work_failing{kind="billing"}) > 0
+          unless on (namespace) (vedette_auth_breaker_state == 2 or vedette_auth_billing_down == 1)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: The billing system or the accounts file in {{ $labels.namespace }} cannot be used; changes of accounts do not arrive
+          runbook_url: docs/operations.md#vedettebillingfailing
       - alert: VedetteNoAuthAdapter
         expr: |
           increase(vedette_manager_questions_failed_total[2m]) > 0
@@ -96,12 +113,46 @@ groups:
           summary: "{{ $labels.pod }} has reached a limit ({{ $labels.limit }}) and refused requests"
           runbook_url: docs/operations.md#vedettelimitreached
       - alert: VedettePbxDown
-        expr: sum by (namespace, pbx, link) (vedette_pbx_down) > 0
+        # A PBX whose settings cannot be used has no links.
+        expr: |
+          sum by (namespace, pbx, link) (vedette_pbx_down) > 0
+          or on (namespace, pbx) sum by (namespace, pbx, link) (
+            label_replace(label_replace(vedette_work_failing{kind="pbx"}, "pbx", "$1", "name", "(.+)"), "link", "settings", "", "")
+          ) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: The PBX of {{ $labels.pbx }} is not reached ({{ $labels.link }}); its lamps are dark
           runbook_url: docs/operations.md#vedettepbxdown
+      - alert: VedetteUpstreamDown
+        expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live == 0)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
+          runbook_url: docs/operations.md#vedetteupstreamdown
+      - alert: VedettePeerDown
+        expr: min by (namespace, peer) (vedette_manager_peer_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The presence service {{ $labels.peer }} does not answer; its users appear offline
+          runbook_url: docs/operations.md#vedettepeerdown
+      - alert: VedetteConnectorFailing
+        expr: max by (namespace, name) (vedette_work_failing{kind="connector"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The connector {{ $labels.name }} in {{ $labels.namespace }} has delivered nothing for 10 minutes
+          runbook_url: docs/operations.md#vedetteconnectorfailing
+      - alert: VedetteCalendarsFailing
+        # A calendar is read every 15 minutes, so that this is the third failure.
+        expr: sum by (namespace) (vedette_work_failing{kind="calendars"}) > 0
+        for: 40m
+        labels: {severity: warning}
+        annotations:
+          summary: "Calendars in {{ $labels.namespace }} that cannot be read: {{ $value }}; new meetings set no status"
+          runbook_url: docs/operations.md#vedettecalendarsfailing
       - alert: VedetteTwoVersions
         expr: count by (namespace) (count by (namespace, version, commit) (vedette_build_info)) > 1
         for: 1h
@@ -109,3 +160,15 @@ groups:
         annotations:
           summary: Pods of more than one version or commit have been running in {{ $labels.namespace }} for an hour; an upgrade is incomplete
           runbook_url: docs/operations.md#vedettetwoversions
+  # Remove this group if you make no backups. 93600 s are 26 hours, for a backup each day.
+  - name: vedette-backup
+    rules:
+      - alert: VedetteBackupOld
+        # Also fires if no backup was ever made. The range remembers the backups of pods that were replaced.
+        expr: |
+          group by (namespace) (vedette_log_leader) and on (namespace) vedette_log_leader offset 93600s
+          unless on (namespace) time() - max_over_time(vedette_work_last_success_timestamp_seconds{kind="backup"}[93600s]) < 93600
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster in {{ $labels.namespace }} has no backup of the last {{ "93600" | humanizeDuration }}
+          runbook_url: docs/operations.md#vedettebackupold

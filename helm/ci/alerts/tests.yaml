@@ -64,3 +64,153 @@ tests:
               summary: The PBX of acme.example is not reached (ami); its lamps are dark
               runbook_url: docs/operations.md#vedettepbxdown
       - {alertname: VedettePbxDown, eval_time: 3m, exp_alerts: []}
+
+  - name: one manager of three fires after five minutes, but a restart and a scale-down do not
+    interval: 1m
+    input_series:
+      - {series: 'vedette_cluster_members{namespace="sip", pod="a"}', values: 3x24 1x10}
+      - {series: 'vedette_log_leader{namespace="sip", pod="a", group="1"}', values: 1x35}
+      - {series: 'vedette_log_leader{namespace="sip", pod="b", group="1"}', values: 0x24 stale}
+      - {series: 'vedette_log_leader{namespace="sip", pod="c", group="1"}', values: 0 stale _x2 0x5 stale}
+    alert_rule_test:
+      - {alertname: VedetteManagerDown, eval_time: 7m, exp_alerts: []}
+      - {alertname: VedetteManagerDown, eval_time: 14m, exp_alerts: []}
+      - alertname: VedetteManagerDown
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: "Managers down in sip: 1; the cluster survives fewer failures"
+              runbook_url: docs/operations.md#vedettemanagerdown
+      - {alertname: VedetteNoMajority, eval_time: 16m, exp_alerts: []}
+      - {alertname: VedetteManagerDown, eval_time: 35m, exp_alerts: []}
+
+  - name: billing that fails without requests fires once, until the alert about refused phones takes its place
+    interval: 1m
+    input_series:
+      - {series: 'vedette_work_failing{namespace="sip", pod="a", kind="billing"}', values: 1x10}
+      - {series: 'vedette_work_failing{namespace="sip", pod="b", kind="billing"}', values: 1x10}
+      - {series: 'vedette_auth_billing_down{namespace="sip", pod="auth"}', values: 0x5 1x5}
+    alert_rule_test:
+      - {alertname: VedetteBillingFailing, eval_time: 2m, exp_alerts: []}
+      - alertname: VedetteBillingFailing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: The billing system or the accounts file in sip cannot be used; changes of accounts do not arrive
+              runbook_url: docs/operations.md#vedettebillingfailing
+      - {alertname: VedetteBillingFailing, eval_time: 8m, exp_alerts: []}
+
+  - name: a PBX fires for its settings only while no link is down
+    interval: 1m
+    input_series:
+      - {series: 'vedette_work_failing{namespace="sip", pod="a", kind="pbx", name="acme.example"}', values: 1x6}
+      - {series: 'vedette_pbx_down{namespace="sip", pod="a", pbx="acme.example", link="sip"}', values: 0x2 1x3}
+    alert_rule_test:
+      - alertname: VedettePbxDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pbx: acme.example, link: settings, severity: warning}
+            exp_annotations:
+              summary: The PBX of acme.example is not reached (settings); its lamps are dark
+              runbook_url: docs/operations.md#vedettepbxdown
+      - alertname: VedettePbxDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pbx: acme.example, link: sip, severity: warning}
+            exp_annotations:
+              summary: The PBX of acme.example is not reached (sip); its lamps are dark
+              runbook_url: docs/operations.md#vedettepbxdown
+
+  - name: an upstream that one dispatcher does not reach fires
+    interval: 1m
+    input_series:
+      - {series: 'vedette_dispatcher_upstreams_live{namespace="sip", pod="a", upstream="default"}', values: 1x5}
+      - {series: 'vedette_dispatcher_upstreams_live{namespace="sip", pod="a", upstream="1"}', values: 1 0 0 1}
+      - {series: 'vedette_dispatcher_upstreams_live{namespace="sip", pod="b", upstream="1"}', values: 1x5}
+    alert_rule_test:
+      - alertname: VedetteUpstreamDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {namespace: sip, upstream: "1", severity: critical}
+            exp_annotations:
+              summary: "Dispatchers in sip that get no answer from the upstream (1): 1; its calls get 504"
+              runbook_url: docs/operations.md#vedetteupstreamdown
+      - {alertname: VedetteUpstreamDown, eval_time: 3m, exp_alerts: []}
+
+  - name: a peer that does not answer fires
+    interval: 1m
+    input_series:
+      - {series: 'vedette_manager_peer_up{namespace="sip", pod="a", peer="globex", group="1"}', values: 1 0x6 1}
+    alert_rule_test:
+      - {alertname: VedettePeerDown, eval_time: 5m, exp_alerts: []}
+      - alertname: VedettePeerDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {namespace: sip, peer: globex, severity: warning}
+            exp_annotations:
+              summary: The presence service globex does not answer; its users appear offline
+              runbook_url: docs/operations.md#vedettepeerdown
+      - {alertname: VedettePeerDown, eval_time: 8m, exp_alerts: []}
+
+  - name: a dead connector fires once, also when another manager takes the group over
+    interval: 1m
+    input_series:
+      - {series: 'vedette_work_failing{namespace="sip", pod="a", kind="connector", name="teams"}', values: 1x5 0x10}
+      - {series: 'vedette_work_failing{namespace="sip", pod="b", kind="connector", name="teams"}', values: 0x5 1x6 0x3}
+      - {series: 'vedette_work_failing{namespace="sip", pod="a", kind="connector", name="doors"}', values: 0x15}
+    alert_rule_test:
+      - {alertname: VedetteConnectorFailing, eval_time: 9m, exp_alerts: []}
+      - alertname: VedetteConnectorFailing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {namespace: sip, name: teams, severity: warning}
+            exp_annotations:
+              summary: The connector teams in sip has delivered nothing for 10 minutes
+              runbook_url: docs/operations.md#vedetteconnectorfailing
+      - {alertname: VedetteConnectorFailing, eval_time: 14m, exp_alerts: []}
+
+  - name: calendars fire with their number over all managers, but not after one failure
+    interval: 1m
+    input_series:
+      - {series: 'vedette_work_failing{namespace="sip", pod="a", kind="calendars"}', values: 1x15 0x5 2x50}
+      - {series: 'vedette_work_failing{namespace="sip", pod="b", kind="calendars"}', values: 0x30 1x40}
+    alert_rule_test:
+      - {alertname: VedetteCalendarsFailing, eval_time: 45m, exp_alerts: []}
+      - alertname: VedetteCalendarsFailing
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: "Calendars in sip that cannot be read: 3; new meetings set no status"
+              runbook_url: docs/operations.md#vedettecalendarsfailing
+
+  - name: a backup counts for 26 hours, also after its manager has restarted
+    interval: 5m
+    input_series:
+      - {series: 'vedette_log_leader{namespace="sip", pod="a", group="1"}', values: 1x500}
+      - {series: 'vedette_work_last_success_timestamp_seconds{namespace="sip", pod="a", kind="backup"}', values: 0x23 7200x12 0x400}
+    alert_rule_test:
+      - {alertname: VedetteBackupOld, eval_time: 27h, exp_alerts: []}
+      - alertname: VedetteBackupOld
+        eval_time: 28h5m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: The cluster in sip has no backup of the last 1d 2h 0m 0s
+              runbook_url: docs/operations.md#vedettebackupold
+
+  - name: a cluster without any backup fires when it has run for 26 hours
+    interval: 5m
+    input_series:
+      - {series: 'vedette_log_leader{namespace="sip", pod="a", group="1"}', values: 1x500}
+    alert_rule_test:
+      - {alertname: VedetteBackupOld, eval_time: 25h, exp_alerts: []}
+      - alertname: VedetteBackupOld
+        eval_time: 27h
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: The cluster in sip has no backup of the last 1d 2h 0m 0s
+              runbook_url: docs/operations.md#vedettebackupold
