@@ -13,6 +13,15 @@ config: {}
 # Secrets whose keys are environment variables for settings, such as VEDETTE_AUTH__HTTP__LOGIN__BODY.
 envFromSecrets: []
 
+ipFamily: IPv4          # IPv4 | IPv6: the family of the pods' addresses; with dual stack, of the first one
+fixedUser: auto         # true: pods run as user and group 65532; false: the platform must set runAsUser and fsGroup; auto: false on OpenShift
+mesh: none              # none | istio | linkerd: annotates the pods for the sidecars of this mesh
+
+# For all pods. Each role and `jobs` have the same three keys, which win.
+pod: {}                 # fields of the pod spec, such as {tolerations: [...], priorityClassName: ...}
+podLabels: {}
+podAnnotations: {}
+
 secret:
   existing: ""          # a Secret with `secret` (the first line signs, all lines are accepted) and `token` (for the API); empty: the chart generates one
 
@@ -28,9 +37,13 @@ tls:
 managers:
   replicas: 3           # 1, 3, 5 or 7
   persistence: {enabled: true, size: 5Gi, storageClass: ""}
-  files: ""             # a Secret mounted at /etc/vedette-pbx, for settings such as `password_file` in config.manager.pbxs
+  files: ""             # a Secret mounted at /etc/vedette-pbx, for settings such as config.manager.connector_ca, or `password_file` of a PBX
   resources: {requests: {cpu: 250m, memory: 512Mi}, limits: {memory: 512Mi}}
-  pod: {}               # here and below: fields of the pod spec, such as {tolerations: [...], priorityClassName: ...}
+  volumes: []           # here and below: further volumes, such as [{name: cas, configMap: {name: company-cas}}]
+  volumeMounts: []      # and their mounts, such as [{name: cas, mountPath: /etc/company-cas}]
+  pod: {}
+  podLabels: {}
+  podAnnotations: {}
 
 dispatchers:
   mode: service         # service: behind a Service; host: on the nodes' addresses, required for phones on UDP behind NAT
@@ -39,12 +52,18 @@ dispatchers:
   service:
     type: ClusterIP     # ClusterIP | LoadBalancer
     address: ""         # the address or name at which phones reach the load balancer
+    keepName: auto      # true: phones get that name; false: its first address; auto: true, unless the running dispatchers give an address
     annotations: {}
     sourceRanges: []    # networks that may connect to the load balancer; empty: all
   hostPorts: {inner: 7000, http: 8080}  # mode: host: the ports used on each node besides 5060
   phoneTls: ""          # a Secret with tls.crt and tls.key; enables SIP over TLS on port 5061 and over WebSocket on port 443 (8443 with mode: host)
+  files: ""             # a Secret mounted at /etc/vedette-upstream, for settings such as config.dispatcher.upstream_ca
   resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}
+  volumes: []
+  volumeMounts: []
   pod: {}               # mode: host: select the nodes with {nodeSelector: {...}}
+  podLabels: {}
+  podAnnotations: {}
 
 # The source of the accounts is one of `accounts`, config.auth.billing and config.auth.http. Without one, demo accounts are served.
 auth:
@@ -52,12 +71,37 @@ auth:
   accounts: ""          # a Secret with accounts.toml
   files: ""             # a Secret mounted at /etc/vedette-billing, for settings such as config.auth.billing_ca: /etc/vedette-billing/ca.crt
   resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 128Mi}}
+  volumes: []
+  volumeMounts: []
   pod: {}
+  podLabels: {}
+  podAnnotations: {}
 
 api:
   replicas: 2
   resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 256Mi}}
+  volumes: []
+  volumeMounts: []
   pod: {}
+  podLabels: {}
+  podAnnotations: {}
+
+# The API, the pages and XCAP for clients outside the cluster.
+ingress:
+  enabled: false
+  host: ""
+  className: ""
+  tlsSecret: ""         # a Secret with tls.crt and tls.key for `host`
+  paths: [/]            # prefixes; "/" includes /metrics, which needs no token
+  annotations: {}
+
+# The pods of backup, restore, the hooks of an upgrade, and `helm test`.
+jobs:
+  resources: {}         # empty: requests of 10m and 32Mi, and the limits of the managers, whose state a restore loads
+  kubectlImage: registry.k8s.io/kubectl:v1.34.3  # pulled only to change a number of pods that `kubectl scale` has set
+  pod: {}
+  podLabels: {}
+  podAnnotations: {}
 
 networkPolicy:
   enabled: false
@@ -68,6 +112,7 @@ monitoring:
   rules: false
   dashboard: false      # a ConfigMap for Grafana's sidecar
   labels: {}            # additional labels of these objects, for the operator's selectors
+  backupHours: auto     # VedetteBackupOld fires after this many hours without a backup, or `never`; auto: 26 if `backup` runs each day
   runbookBaseUrl: docs/operations.md  # the page that the alerts' runbook_url links to
 
 # Run `vedette ctl upgrade check` before each upgrade, and stop the upgrade if it fails.
@@ -80,4 +125,5 @@ backup:
   size: 5Gi
   storageClass: ""
   existingClaim: ""
-  restore: ""           # the backup file to restore; see docs/operations.md
+  restore: ""           # the backup file from which to create a new cluster; see README.md
+  survivor: ""          # or the manager from whose disk to create it, such as vedette-manager-2

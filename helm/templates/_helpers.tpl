@@ -1,3 +1,7 @@
+{{/*
+`helm upgrade --reuse-values` renders with the defaults of the installed chart, so a value that an earlier chart lacks may be missing.
+*/}}
+
 {{/* The name of an object: (list $ "manager"). */}}
 {{- define "vedette.name" -}}
 {{- $release := (index . 0).Release.Name -}}
@@ -55,117 +59,78 @@
 {{- if or .Values.auth.accounts $auth.billing $auth.http $auth.accounts }}yes{{ end }}
 {{- end }}
 
+{{/* An address or a name as it stands before a port. */}}
+{{- define "vedette.beforePort" -}}
+{{ ternary (printf "[%s]" .) . (contains ":" .) }}
+{{- end }}
+
+{{/* The host that listens on all addresses of a pod. */}}
+{{- define "vedette.anyAddress" -}}
+{{ ternary "[::]" "0.0.0.0" (eq (toString .Values.ipFamily) "IPv6") }}
+{{- end }}
+
 {{/*
-The pod template of a workload. Takes a dict: root, role, own (the values of the role), and what only some roles need:
-env, ports, files (sources of /etc/vedette), volumes, mounts and spec.
+The number of pods of a workload: (list $ "StatefulSet" "manager" 3). It is the value, unless `kubectl scale` has set another number and
+the value has not changed since. The annotation vedette/replicas has the value of the last upgrade.
 */}}
-{{- define "vedette.pod" -}}
-metadata:
-  labels: {{ include "vedette.selector" (list .root .role) }}
-  annotations:
-    checksum/config: {{ include "vedette.settings" .root | sha256sum }}
-spec:
-  {{- toYaml (mergeOverwrite (include "vedette.podSpec" . | fromYaml) (deepCopy .own.pod)) | nindent 2 }}
+{{- define "vedette.replicas" -}}
+{{- $value := index . 3 | int }}
+{{- $live := include "vedette.live" . | fromJson }}
+{{- $isUnchanged := ternary (eq (toString $live.value) (toString $value)) (not (empty $live.isScaled)) (not (empty $live.value)) }}
+{{- if $isUnchanged }}{{ int $live.replicas }}{{ else }}{{ $value }}{{ end }}
 {{- end }}
 
-{{- define "vedette.podSpec" -}}
-{{- $values := .root.Values }}
-{{- $files := list (dict "configMap" (dict "name" (include "vedette.name" (list .root "config")) "items" (list (dict "key" "vedette.yaml" "path" "vedette.yaml")))) }}
-{{- if has .role (list "manager" "dispatcher") }}
-{{- $files = append $files (dict "secret" (dict "name" (include "vedette.secretName" .root) "items" (list (dict "key" "secret" "path" "secret")))) }}
+{{/* For the same list, JSON of the workload in the cluster: replicas, the last value, and isScaled if another program owns the field. */}}
+{{- define "vedette.live" -}}
+{{- $root := index . 0 }}
+{{- $live := dict }}
+{{- with lookup "apps/v1" (index . 1) $root.Release.Namespace (include "vedette.name" (list $root (index . 2))) }}
+{{- $live = dict "replicas" .spec.replicas "value" (dig "annotations" "vedette/replicas" "" .metadata) }}
+{{- range .metadata.managedFields }}
+{{- /* Helm has other names in Flux or Terraform, but only Helm sets the selector. */}}
+{{- $fields := dig "fieldsV1" "f:spec" dict . }}
+{{- if and (hasKey $fields "f:replicas") (not (hasKey $fields "f:selector")) }}{{ $_ := set $live "isScaled" true }}{{ end }}
 {{- end }}
-{{- if ne $values.tls.source "none" }}
-{{- $files = append $files (dict "secret" (dict "name" (include "vedette.tlsName" .root))) }}
 {{- end }}
-enableServiceLinks: false
-{{- if not .serviceAccount }}
-automountServiceAccountToken: false
-{{- else }}
-serviceAccountName: {{ .serviceAccount }}
-{{- end }}
-{{- if .hostNetwork }}
-hostNetwork: true
-dnsPolicy: ClusterFirstWithHostNet
-{{- else }}
-topologySpreadConstraints:
-  {{- range $key := list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-  - {maxSkew: 1, topologyKey: {{ $key }}, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {{ include "vedette.selector" (list $.root $.role) }}}}
-  {{- end }}
-{{- end }}
-terminationGracePeriodSeconds: 90
-{{- include "vedette.podSecurity" .root | nindent 0 }}
-containers:
-  - name: {{ .role }}
-    {{- include "vedette.container" .root | nindent 4 }}
-    args: [{{ .command }}]
-    env:
-      - {name: VEDETTE_CONFIG, value: /etc/vedette/vedette.yaml}
-      - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-      - {name: VEDETTE_ADVERTISE, value: $(POD_IP)}
-      {{- range $name, $value := .env }}
-      - {name: {{ $name }}, {{ if kindIs "map" $value }}valueFrom: {{ toJson $value }}{{ else }}value: {{ quote $value }}{{ end }}}
-      {{- end }}
-    {{- with $values.envFromSecrets }}
-    envFrom:
-      {{- range . }}
-      - secretRef: {name: {{ . }}}
-      {{- end }}
-    {{- end }}
-    ports:
-      {{- range .ports }}
-      - {{ toJson . }}
-      {{- end }}
-    readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, timeoutSeconds: 2}
-    livenessProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-    resources: {{ toJson .own.resources }}
-    volumeMounts:
-      - {name: settings, mountPath: /etc/vedette, readOnly: true}
-      {{- range .mounts }}
-      - {{ toJson . }}
-      {{- end }}
-volumes:
-  - name: settings
-    projected:
-      defaultMode: 0440
-      sources:
-        {{- range concat $files (.files | default list) }}
-        - {{ toJson . }}
-        {{- end }}
-  {{- range .volumes }}
-  - {{ toJson . }}
-  {{- end }}
+{{- toJson $live }}
 {{- end }}
 
-{{- define "vedette.podSecurity" -}}
-securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-{{- with .Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - name: {{ . }}
-  {{- end }}
-{{- end }}
+{{- define "vedette.managers" -}}
+{{ include "vedette.replicas" (list . "StatefulSet" "manager" .Values.managers.replicas) }}
 {{- end }}
 
-{{- define "vedette.container" -}}
-image: {{ include "vedette.image" . }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
-terminationMessagePolicy: FallbackToLogsOnError
-securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+{{/*
+The number of managers that have an address of their own and create a new cluster together. A stopped cluster keeps its list, and the list
+includes a survivor: otherwise managers with empty disks would create an empty cluster without the manager that has the data.
+*/}}
+{{- define "vedette.founders" -}}
+{{- $number := int .Values.managers.replicas }}
+{{- if not $number }}
+{{- $listed := lookup "v1" "ConfigMap" .Release.Namespace (include "vedette.name" (list . "config")) | dig "data" "managers" "" }}
+{{- $number = ternary 3 (splitList "," $listed | len) (empty $listed) }}
+{{- end }}
+{{- with .Values.backup.survivor }}{{ $number = max $number (splitList "-" . | last | atoi | add1) }}{{ end }}
+{{- $number }}
 {{- end }}
 
-{{/* The pod of a Job that runs `vedette ctl` against the API: (dict "root" $ "args" (list "status")). */}}
-{{- define "vedette.ctl" -}}
-restartPolicy: Never
-enableServiceLinks: false
-automountServiceAccountToken: false
-{{ include "vedette.podSecurity" .root }}
-containers:
-  - name: ctl
-    {{- include "vedette.container" .root | nindent 4 }}
-    args: {{ toJson (prepend .args "ctl") }}
-    env:
-      - {name: VEDETTE_API, value: "http://{{ include "vedette.host" (list .root "api") }}"}
-      - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: {{ include "vedette.secretName" .root }}, key: token}}}
+{{/* JSON of the workloads whose number of pods is a value: for each role its kind and that value. */}}
+{{- define "vedette.scalable" -}}
+{{- $all := dict "manager" (list "StatefulSet" .Values.managers.replicas) "auth" (list "Deployment" .Values.auth.replicas) "api" (list "Deployment" .Values.api.replicas) }}
+{{- with .Values.dispatchers }}
+{{- if and (eq .mode "service") (not .autoscaling.enabled) }}{{ $_ := set $all "dispatcher" (list "Deployment" .replicas) }}{{ end }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{/* The name of the load balancer if phones get it in place of its address. */}}
+{{- define "vedette.publicName" -}}
+{{- $service := .Values.dispatchers.service }}
+{{- $keep := toString $service.keepName }}
+{{- if not (has $keep (list "true" "false")) }}
+{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace (include "vedette.name" (list . "dispatcher")) }}
+{{- $keep = ternary "true" "false" (or (not $live) (contains "VEDETTE_DISPATCHER__PUBLIC_NAME" (toJson $live.spec))) }}
+{{- end }}
+{{- if and (eq $keep "true") (eq .Values.dispatchers.mode "service") (not (regexMatch "^[0-9.]*$|:" $service.address)) }}{{ $service.address }}{{ end }}
 {{- end }}
 
 {{/* The spec of a PersistentVolumeClaim, from values with size and storageClass. */}}

@@ -10,9 +10,9 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: {{ $name }}, labels: {{ $labels }}}
+metadata: {name: {{ $name }}, labels: {{ $labels }}, annotations: {vedette/replicas: {{ quote .Values.api.replicas }}}}
 spec:
-  replicas: {{ .Values.api.replicas }}
+  replicas: {{ include "vedette.replicas" (list . "Deployment" "api" .Values.api.replicas) }}
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   selector: {matchLabels: {{ $selector }}}
   template:

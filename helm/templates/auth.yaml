@@ -28,17 +28,15 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: {{ $name }}, labels: {{ $labels }}}
+metadata: {name: {{ $name }}, labels: {{ $labels }}, annotations: {vedette/replicas: {{ quote .Values.auth.replicas }}}}
 spec:
-  replicas: {{ .Values.auth.replicas }}
+  replicas: {{ include "vedette.replicas" (list . "Deployment" "auth" .Values.auth.replicas) }}
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   selector: {matchLabels: {{ $selector }}}
   template:
-    {{- $pod := dict "root" . "role" "auth" "command" "auth" "own" .Values.auth
+    {{- $pod := dict "root" . "role" "auth" "command" "auth" "own" .Values.auth "ownFiles" "billing"
       "ports" (list (dict "name" "grpc" "containerPort" 7300 "protocol" "TCP") (dict "name" "http" "containerPort" 8080 "protocol" "TCP")) }}
+    {{- /* Managers look up the pods every 5 s, and CoreDNS caches for 30 s. */}}
+    {{- if not (hasKey (.Values.config.auth | default dict) "drain_seconds") }}{{ $_ := set $pod "env" (dict "VEDETTE_AUTH__DRAIN_SECONDS" "40") }}{{ end }}
     {{- with $accounts }}{{ $_ := set $pod "files" (list (dict "secret" (dict "name" .))) }}{{ end }}
-    {{- with .Values.auth.files }}
-    {{- $_ := set $pod "volumes" (list (dict "name" "billing" "secret" (dict "secretName" . "defaultMode" 0440))) }}
-    {{- $_ := set $pod "mounts" (list (dict "name" "billing" "mountPath" "/etc/vedette-billing" "readOnly" true)) }}
-    {{- end }}
     {{- include "vedette.pod" $pod | nindent 4 }}

@@ -19,10 +19,9 @@ spec:
     spec:
       backoffLimit: 3
       template:
-        metadata: {labels: {{ include "vedette.selector" (list $ "backup") }}}
-        spec:
-          {{- include "vedette.ctl" (dict "root" $ "args" (list "backup" "/backup/" "--keep" (.keep | toString))) | nindent 10 }}
-              volumeMounts: [{name: backup, mountPath: /backup}]
-          volumes: [{name: backup, persistentVolumeClaim: {claimName: {{ .existingClaim | default $name }}}}]
+        {{- include "vedette.job" (dict "root" $ "role" "backup" "api" true
+          "args" (list "ctl" "backup" "/backup/" "--keep" (.keep | toString))
+          "mounts" (list (dict "name" "backup" "mountPath" "/backup"))
+          "volumes" (list (dict "name" "backup" "persistentVolumeClaim" (dict "claimName" (.existingClaim | default $name))))) | nindent 8 }}
 {{- end }}
 {{- end }}

@@ -2,17 +2,18 @@
 {{- define "vedette.settings" -}}
 {{- $tls := .Values.tls }}
 {{- $secure := and (ne $tls.source "none") (ne $tls.mode "plain") }}
+{{- $any := include "vedette.anyAddress" . }}
 {{- $settings := dict
   "domains" .Values.domains
   "secret_file" "/etc/vedette/secret"
   "manager" (dict
-    "sip" "0.0.0.0:7101"
-    "grpc" "0.0.0.0:7201"
+    "sip" (printf "%s:7101" $any)
+    "grpc" (printf "%s:7201" $any)
     "data" "/var/lib/vedette"
     "auth" (printf "%s://%s:7300" (ternary "https" "http" $secure) (include "vedette.host" (list . "auth")))
     "kubernetes" (include "vedette.name" (list . "manager")))
-  "auth" (dict "listen" "0.0.0.0:7300")
-  "http" (dict "listen" "0.0.0.0:8080")
+  "auth" (dict "listen" (printf "%s:7300" $any))
+  "http" (dict "listen" (printf "%s:8080" $any))
   "log" (dict "format" "json") }}
 {{- if ne $tls.source "none" }}
 {{- $_ := set $settings "tls" (dict "cert" "/etc/vedette/tls.crt" "key" "/etc/vedette/tls.key" "ca" "/etc/vedette/ca.crt" "name" $tls.name "mode" $tls.mode) }}
@@ -28,7 +29,7 @@
 {{- $manager := include "vedette.name" (list . "manager") }}
 {{- $members := list }}
 {{- $addresses := list }}
-{{- range $i := until (max 1 .Values.managers.replicas | int) }}
+{{- range $i := until (include "vedette.founders" . | int) }}
 {{- $address := include "vedette.manager" (list $ $i) }}
 {{- $members = append $members (printf "{name=%s-%d,grpc=%s}" $manager $i $address) }}
 {{- $addresses = append $addresses $address }}

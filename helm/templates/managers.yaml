@@ -10,7 +10,7 @@ spec:
   publishNotReadyAddresses: true        # managers must find each other before they are ready
   selector: {{ $selector }}
   ports: [{name: grpc, port: 7201, protocol: TCP}, {name: sip, port: 7101, protocol: TCP}]
-{{- range $i := until (max 1 .Values.managers.replicas | int) }}
+{{- range $i := until (include "vedette.founders" . | int) }}
 ---
 # An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 apiVersion: v1
@@ -24,15 +24,15 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: {{ $name }}, labels: {{ $labels }}}
+metadata: {name: {{ $name }}, labels: {{ $labels }}, annotations: {vedette/replicas: {{ quote .Values.managers.replicas }}}}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ .Values.managers.replicas }}
+  replicas: {{ include "vedette.managers" . }}
   podManagementPolicy: Parallel         # a new cluster starts only when all managers run
   selector: {matchLabels: {{ $selector }}}
   template:
     {{- $config := include "vedette.name" (list . "config") }}
-    {{- $pod := dict "root" . "role" "manager" "command" "manager" "own" .Values.managers
+    {{- $pod := dict "root" . "role" "manager" "command" "manager" "own" .Values.managers "ownFiles" "pbx"
       "serviceAccount" $name
       "env" (dict
         "VEDETTE_MANAGER__NAME" (dict "fieldRef" (dict "fieldPath" "metadata.name"))
@@ -40,10 +40,6 @@ spec:
       "ports" (list (dict "name" "grpc" "containerPort" 7201 "protocol" "TCP") (dict "name" "sip" "containerPort" 7101 "protocol" "TCP") (dict "name" "http" "containerPort" 8080 "protocol" "TCP"))
       "mounts" (list (dict "name" "data" "mountPath" "/var/lib/vedette")) }}
     {{- if not $persistence.enabled }}{{ $_ := set $pod "volumes" (list (dict "name" "data" "emptyDir" dict)) }}{{ end }}
-    {{- with .Values.managers.files }}
-    {{- $_ := set $pod "volumes" (append ($pod.volumes | default list) (dict "name" "pbx" "secret" (dict "secretName" . "defaultMode" 0440))) }}
-    {{- $_ := set $pod "mounts" (append $pod.mounts (dict "name" "pbx" "mountPath" "/etc/vedette-pbx" "readOnly" true)) }}
-    {{- end }}
     {{- include "vedette.pod" $pod | nindent 4 }}
   {{- if $persistence.enabled }}
   volumeClaimTemplates:

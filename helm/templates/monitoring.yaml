@@ -17,7 +17,17 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {name: {{ $name }}, labels: {{ $labels }}}
 spec:
-  {{- .Files.Get "files/alerts.yaml" | replace "docs/operations.md" $own.runbookBaseUrl | nindent 2 }}
+  {{- $hours := toString ($own.backupHours | default "auto") }}
+  {{- if eq $hours "auto" }}
+  {{- $isDaily := regexMatch `^@(hourly|daily|midnight)$|( +[*?]){3} *$` .Values.backup.schedule }}
+  {{- $hours = ternary "26" "never" (and .Values.backup.enabled $isDaily) }}
+  {{- end }}
+  {{- $rules := .Files.Get "files/alerts.yaml" | replace "docs/operations.md" $own.runbookBaseUrl }}
+  {{- $groups := regexSplit "  # Remove this group.*\n" $rules 2 }}
+  {{- first $groups | trim | nindent 2 }}
+  {{- if ne $hours "never" }}
+  {{- last $groups | replace "93600" (mul (atoi $hours) 3600 | toString) | trimSuffix "\n" | nindent 2 }}
+  {{- end }}
 {{- end }}
 {{- if $own.dashboard }}
 ---

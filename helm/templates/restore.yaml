@@ -1,39 +1,54 @@
-{{- with .Values.backup }}
-{{- if .restore }}
-{{- if ne (int $.Values.managers.replicas) 0 }}
-{{- fail "backup.restore creates a new cluster, but managers.replicas is not 0: set managers.replicas=0 and delete the managers' disks first" }}
+{{- $name := include "vedette.name" (list . "restore") }}
+{{- $set := include "vedette.name" (list . "manager") }}
+{{- $managers := include "vedette.managers" . | int }}
+{{- $own := .Values.backup }}
+{{- if or $own.restore $own.survivor }}
+{{- $key := ternary "backup.survivor" "backup.restore" (empty $own.restore) }}
+{{- $manager := $own.survivor | default (printf "%s-0" $set) }}
+{{- $claim := printf "data-%s" $manager }}
+{{- if and $own.restore $own.survivor }}
+{{- fail "backup.restore and backup.survivor are both set, but a cluster has one origin: empty one of them" }}
 {{- end }}
-{{- if not $.Values.managers.persistence.enabled }}
-{{- fail "backup.restore writes the backup to the disk of the first manager, but managers.persistence.enabled is false: set it to true" }}
+{{- if $managers }}
+{{- fail (printf "%s creates a new cluster, but managers.replicas is not 0: stop the managers first, or empty %s after the restore" $key $key) }}
 {{- end }}
-{{- $name := include "vedette.name" (list $ "restore") }}
-{{- $labels := include "vedette.labels" (list $ "restore") }}
-{{- $manager := printf "%s-0" (include "vedette.name" (list $ "manager")) }}
+{{- if not .Values.managers.persistence.enabled }}
+{{- fail (printf "%s writes to the disk of a manager, but managers.persistence.enabled is false: set it to true" $key) }}
+{{- end }}
+{{- if not (regexMatch (printf "^%s-[0-6]$" $set) $manager) }}
+{{- fail (printf "backup.survivor is %q, which is no manager of this release: write the name of its pod, such as %s-2" $manager $set) }}
+{{- end }}
+{{- if and $own.survivor (lookup "apps/v1" "StatefulSet" .Release.Namespace $set) (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim)) }}
+{{- fail (printf "backup.survivor is %s, but its disk %s does not exist: name a manager that has its disk" $manager $claim) }}
+{{- end }}
+{{- $args := list "restore" "/var/lib/vedette" "--data" "/var/lib/vedette" }}
+{{- $mounts := list (dict "name" "data" "mountPath" "/var/lib/vedette") }}
+{{- $volumes := list (dict "name" "data" "persistentVolumeClaim" (dict "claimName" $claim)) }}
+{{- if $own.restore }}
+{{- $args = list "restore" (printf "/backup/%s" $own.restore) "--data" "/var/lib/vedette" "--name" $manager }}
+{{- $mounts = append $mounts (dict "name" "backup" "mountPath" "/backup") }}
+{{- $volumes = append $volumes (dict "name" "backup" "persistentVolumeClaim" (dict "claimName" ($own.existingClaim | default (include "vedette.name" (list . "backup"))))) }}
 # The disk of the first manager, which creates the new cluster. The StatefulSet uses this claim because of its name.
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata: {name: data-{{ $manager }}, labels: {{ include "vedette.selector" (list $ "manager") }}, annotations: {helm.sh/resource-policy: keep}}
-spec: {{ include "vedette.claim" $.Values.managers.persistence }}
+metadata: {name: {{ $claim }}, labels: {{ include "vedette.selector" (list . "manager") }}, annotations: {helm.sh/resource-policy: keep}}
+spec: {{ include "vedette.claim" .Values.managers.persistence }}
 ---
+{{- end }}
 apiVersion: batch/v1
 kind: Job
-metadata: {name: {{ $name }}, labels: {{ $labels }}}
+metadata: {name: {{ $name }}, labels: {{ include "vedette.labels" (list . "restore") }}, annotations: {vedette/manager: {{ $manager }}}}
 spec:
   backoffLimit: 0
   template:
-    metadata: {labels: {{ include "vedette.selector" (list $ "restore") }}}
-    spec:
-      restartPolicy: Never
-      enableServiceLinks: false
-      automountServiceAccountToken: false
-      {{- include "vedette.podSecurity" $ | nindent 6 }}
-      containers:
-        - name: restore
-          {{- include "vedette.container" $ | nindent 10 }}
-          args: [restore, /backup/{{ .restore }}, --data, /var/lib/vedette, --name, {{ $manager }}]
-          volumeMounts: [{name: backup, mountPath: /backup}, {name: data, mountPath: /var/lib/vedette}]
-      volumes:
-        - {name: backup, persistentVolumeClaim: {claimName: {{ .existingClaim | default (include "vedette.name" (list $ "backup")) }}}}
-        - {name: data, persistentVolumeClaim: {claimName: data-{{ $manager }}}}
+    {{- include "vedette.job" (dict "root" . "role" "restore" "args" $args "mounts" $mounts "volumes" $volumes) | nindent 4 }}
+{{- else if $managers }}
+{{- with lookup "batch/v1" "Job" .Release.Namespace $name }}
+{{- $manager := dig "annotations" "vedette/manager" (printf "%s-0" $set) .metadata }}
+{{- if not .status.succeeded }}
+{{- fail (printf "the job %s has not succeeded, so the managers could start without the data: read its log; to start anyway, delete the job" $name) }}
+{{- else if ge (splitList "-" $manager | last | atoi) $managers }}
+{{- fail (printf "%s has the restored data, but is not among %d managers: start more of them, and scale down afterwards" $manager $managers) }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,6 @@
-{{- if .Values.upgradeCheck }}
+{{- /* A cluster that is stopped for a recovery, or started after it, has no majority to ask. */}}
+{{- $live := include "vedette.live" (list . "StatefulSet" "manager") | fromJson }}
+{{- if and .Values.upgradeCheck (include "vedette.managers" . | int) (or (not $live) $live.replicas) }}
 # Stops an upgrade unless every manager votes. `helm upgrade --no-hooks` skips this check.
 apiVersion: batch/v1
 kind: Job
@@ -10,7 +12,5 @@ spec:
   backoffLimit: 3
   activeDeadlineSeconds: 120
   template:
-    metadata: {labels: {{ include "vedette.selector" (list . "upgrade-check") }}}
-    spec:
-      {{- include "vedette.ctl" (dict "root" . "args" (list "upgrade" "check")) | nindent 6 }}
+    {{- include "vedette.job" (dict "root" . "role" "upgrade-check" "api" true "args" (list "ctl" "upgrade" "check")) | nindent 4 }}
 {{- end }}

@@ -25,8 +25,14 @@ MISTAKES = {
     "dispatchers.mode=nodeport": "mode",
     "tls.source=existing": "existing",
     "dispatchers.service.address=192.0.2.1:5060": "address",
+    "ingress.enabled=true": "host",
+    "ipFamily=ipv6": "ipFamily",
     "dispatchers.mode=host,networkPolicy.enabled=true": "networkPolicy.nodes",
     "backup.enabled=true,backup.restore=x.backup,managers.replicas=0,managers.persistence.enabled=false": "persistence",
+    "backup.survivor=vedette-manager-2": "replicas",
+    "backup.survivor=manager-2,managers.replicas=0": "vedette-manager-2",
+    "backup.survivor=vedette-manager-2,backup.restore=x.backup,managers.replicas=0": "both",
+    "monitoring.backupHours=1d": "backupHours",
 }
 
 
@@ -98,7 +104,7 @@ def check_settings(objects):
         for workload in workloads:
             container = workload["spec"]["template"]["spec"]["containers"][0]
             role = container["args"][0]
-            env = {"POD_IP": "127.0.0.1"}
+            env = {"POD_IP": "::1" if "[::]" in repr(maps) else "127.0.0.1"}
             for variable in container["env"]:
                 source = variable.get("valueFrom", {})
                 reference = source.get("configMapKeyRef")
@@ -113,7 +119,7 @@ def check_settings(objects):
 
 
 def in_folder(text, files):
-    return re.sub(r"/etc/vedette(-billing)?/", f"{files}/", text)
+    return re.sub(r"/etc/vedette(-billing|-pbx|-upstream)?/", f"{files}/", text)
 
 
 def make_files(files):

@@ -31,7 +31,7 @@
 +spec:
 +  type: LoadBalancer
 +  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
-+  loadBalancerIP: 192.0.2.10
++  loadBalancerIP: "192.0.2.10"
 
 -  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
 +  ports: [{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"},{"name":"sips","port":5061,"protocol":"TCP","targetPort":"sips"},{"name":"wss","port":443,"protocol":"TCP","targetPort":"wss"}]
@@ -43,20 +43,24 @@
 +spec:
 +  type: LoadBalancer
 +  externalTrafficPolicy: Local          # otherwise all phones would have the address of a node
-+  loadBalancerIP: 192.0.2.10
++  loadBalancerIP: "192.0.2.10"
 +  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"}]
 
 -              name: vedette-demo-accounts
 +              name: vedette-accounts
 
+-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
+-spec:
 -  replicas: 2
++metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "auto"}}
++spec:
 
 -          value: vedette-dispatcher.sip.svc:5060
 +          value: 192.0.2.10:5060
 
 +        - name: VEDETTE_DISPATCHER__LISTENERS
-+          value: '[{transport=tls,bind=$(POD_IP):5061,advertise=192.0.2.10:5061},{transport=wss,bind=$(POD_IP):8443,advertise=192.0.2.10:443}]'
++          value: '[{transport=tls,bind="$(POD_IP):5061",advertise="192.0.2.10:5061"},{transport=wss,bind="$(POD_IP):8443",advertise="192.0.2.10:443"}]'
 
 +          protocol: TCP
 +        - containerPort: 5061
@@ -88,8 +92,16 @@
 +    - {type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 70}}}
 +    - {type: Pods, pods: {metric: {name: vedette_dispatcher_connections}, target: {type: AverageValue, averageValue: "30000"}}}
 
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc;transport=tcp","--as","alice@vedette.test","--password","alicepw"]
-+      args: ["ctl","probe","sip:192.0.2.10;transport=tcp"]
+-    - sip:vedette-dispatcher.sip.svc;transport=tcp
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
++    - sip:192.0.2.10;transport=tcp
 
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc","--as","alice@vedette.test","--password","alicepw"]
-+      args: ["ctl","probe","sip:192.0.2.10"]
+-    - sip:vedette-dispatcher.sip.svc
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
++    - sip:192.0.2.10

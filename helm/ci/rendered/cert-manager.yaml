@@ -49,9 +49,9 @@
 -              name: vedette-secret
 +              name: vedette-secrets
 
-+          readOnly: true
 +        - mountPath: /etc/vedette-billing
 +          name: billing
++          readOnly: true
 
 -          - secret:
 -              name: vedette-demo-accounts
@@ -78,20 +78,24 @@
 +  privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
 +  issuerRef: {"kind":"ClusterIssuer","name":"internal"}
 
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
+-          name: vedette-secret
++          name: vedette-secrets
 
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc;transport=tcp","--as","alice@vedette.test","--password","alicepw"]
-+      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc;transport=tcp"]
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
 
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
+-          name: vedette-secret
++          name: vedette-secrets
 
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc","--as","alice@vedette.test","--password","alicepw"]
-+      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc"]
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
 
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
+-          name: vedette-secret
++          name: vedette-secrets
 
--            - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+            - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
+-              name: vedette-secret
++              name: vedette-secrets

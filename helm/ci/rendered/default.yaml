@@ -194,7 +194,7 @@ spec:
 # Source: vedette/templates/api.yaml
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}}
+metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
 spec:
   replicas: 2
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -310,7 +310,7 @@ spec:
 # Source: vedette/templates/auth.yaml
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}}
+metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
 spec:
   replicas: 2
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -334,6 +334,8 @@ spec:
               fieldPath: status.podIP
         - name: VEDETTE_ADVERTISE
           value: $(POD_IP)
+        - name: VEDETTE_AUTH__DRAIN_SECONDS
+          value: "40"
         image: vedette:0.3.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
@@ -419,7 +421,7 @@ spec:
 # Source: vedette/templates/dispatchers.yaml
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}}
+metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
 spec:
   replicas: 2
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -548,7 +550,7 @@ spec:
 # Source: vedette/templates/managers.yaml
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "3"}}
 spec:
   serviceName: vedette-manager
   replicas: 3
@@ -681,22 +683,47 @@ kind: Pod
 metadata:
   name: vedette-test-api
   labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}
-  annotations: {helm.sh/hook: test, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 spec:
-  restartPolicy: Never
-  enableServiceLinks: false
   automountServiceAccountToken: false
-  securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
   containers:
-    - name: ctl
-      image: vedette:0.3.0
-      imagePullPolicy: IfNotPresent
-      terminationMessagePolicy: FallbackToLogsOnError
-      securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-      args: ["ctl","status"]
-      env:
-        - {name: VEDETTE_API, value: "http://vedette-api.sip.svc"}
-        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
+  - args:
+    - ctl
+    - status
+    env:
+    - name: VEDETTE_API
+      value: http://vedette-api.sip.svc
+    - name: VEDETTE_TOKEN
+      valueFrom:
+        secretKeyRef:
+          key: token
+          name: vedette-secret
+    image: vedette:0.3.0
+    imagePullPolicy: IfNotPresent
+    name: ctl
+    resources:
+      limits:
+        memory: 512Mi
+      requests:
+        cpu: 10m
+        memory: 32Mi
+    securityContext:
+      allowPrivilegeEscalation: false
+      capabilities:
+        drop:
+        - ALL
+      readOnlyRootFilesystem: true
+    terminationMessagePolicy: FallbackToLogsOnError
+  enableServiceLinks: false
+  restartPolicy: Never
+  securityContext:
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
 ---
 # Source: vedette/templates/tests/probe.yaml
 apiVersion: v1
@@ -704,22 +731,52 @@ kind: Pod
 metadata:
   name: vedette-test-tcp
   labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}
-  annotations: {helm.sh/hook: test, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 spec:
-  restartPolicy: Never
-  enableServiceLinks: false
   automountServiceAccountToken: false
-  securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
   containers:
-    - name: ctl
-      image: vedette:0.3.0
-      imagePullPolicy: IfNotPresent
-      terminationMessagePolicy: FallbackToLogsOnError
-      securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc;transport=tcp","--as","alice@vedette.test","--password","alicepw"]
-      env:
-        - {name: VEDETTE_API, value: "http://vedette-api.sip.svc"}
-        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
+  - args:
+    - ctl
+    - probe
+    - sip:vedette-dispatcher.sip.svc;transport=tcp
+    - --as
+    - alice@vedette.test
+    - --password
+    - alicepw
+    env:
+    - name: VEDETTE_API
+      value: http://vedette-api.sip.svc
+    - name: VEDETTE_TOKEN
+      valueFrom:
+        secretKeyRef:
+          key: token
+          name: vedette-secret
+    image: vedette:0.3.0
+    imagePullPolicy: IfNotPresent
+    name: ctl
+    resources:
+      limits:
+        memory: 512Mi
+      requests:
+        cpu: 10m
+        memory: 32Mi
+    securityContext:
+      allowPrivilegeEscalation: false
+      capabilities:
+        drop:
+        - ALL
+      readOnlyRootFilesystem: true
+    terminationMessagePolicy: FallbackToLogsOnError
+  enableServiceLinks: false
+  restartPolicy: Never
+  securityContext:
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
 ---
 # Source: vedette/templates/tests/probe.yaml
 apiVersion: v1
@@ -727,22 +784,52 @@ kind: Pod
 metadata:
   name: vedette-test-udp
   labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}
-  annotations: {helm.sh/hook: test, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 spec:
-  restartPolicy: Never
-  enableServiceLinks: false
   automountServiceAccountToken: false
-  securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
   containers:
-    - name: ctl
-      image: vedette:0.3.0
-      imagePullPolicy: IfNotPresent
-      terminationMessagePolicy: FallbackToLogsOnError
-      securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc","--as","alice@vedette.test","--password","alicepw"]
-      env:
-        - {name: VEDETTE_API, value: "http://vedette-api.sip.svc"}
-        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
+  - args:
+    - ctl
+    - probe
+    - sip:vedette-dispatcher.sip.svc
+    - --as
+    - alice@vedette.test
+    - --password
+    - alicepw
+    env:
+    - name: VEDETTE_API
+      value: http://vedette-api.sip.svc
+    - name: VEDETTE_TOKEN
+      valueFrom:
+        secretKeyRef:
+          key: token
+          name: vedette-secret
+    image: vedette:0.3.0
+    imagePullPolicy: IfNotPresent
+    name: ctl
+    resources:
+      limits:
+        memory: 512Mi
+      requests:
+        cpu: 10m
+        memory: 32Mi
+    securityContext:
+      allowPrivilegeEscalation: false
+      capabilities:
+        drop:
+        - ALL
+      readOnlyRootFilesystem: true
+    terminationMessagePolicy: FallbackToLogsOnError
+  enableServiceLinks: false
+  restartPolicy: Never
+  securityContext:
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
 ---
 # Source: vedette/templates/upgrade-check.yaml
 # Stops an upgrade unless every manager votes. `helm upgrade --no-hooks` skips this check.
@@ -756,19 +843,46 @@ spec:
   backoffLimit: 3
   activeDeadlineSeconds: 120
   template:
-    metadata: {labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
+    metadata:
+      labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
     spec:
-      restartPolicy: Never
-      enableServiceLinks: false
       automountServiceAccountToken: false
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
       containers:
-        - name: ctl
-          image: vedette:0.3.0
-          imagePullPolicy: IfNotPresent
-          terminationMessagePolicy: FallbackToLogsOnError
-          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-          args: ["ctl","upgrade","check"]
-          env:
-            - {name: VEDETTE_API, value: "http://vedette-api.sip.svc"}
-            - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
+      - args:
+        - ctl
+        - upgrade
+        - check
+        env:
+        - name: VEDETTE_API
+          value: http://vedette-api.sip.svc
+        - name: VEDETTE_TOKEN
+          valueFrom:
+            secretKeyRef:
+              key: token
+              name: vedette-secret
+        image: vedette:0.3.0
+        imagePullPolicy: IfNotPresent
+        name: ctl
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 10m
+            memory: 32Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
+      enableServiceLinks: false
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault

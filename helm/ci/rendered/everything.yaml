@@ -115,7 +115,7 @@
 +kind: ConfigMap
 +metadata: {name: vedette-monitoring-dashboard, labels: {"app.kubernetes.io/component":"monitoring","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0","grafana_dashboard":"1","release":"prometheus"}}
 +data:
-+  vedette.json: "{\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":0},\"id\":1,\"targets\":[{\"expr\":\"sum by (method) (rate(vedette_manager_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{method}}\",\"refId\":\"A\"}],\"title\":\"Requests per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":0},\"id\":2,\"targets\":[{\"expr\":\"sum by (status) (rate(vedette_manager_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{status}}\",\"refId\":\"A\"}],\"title\":\"Responses per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":8},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"99 %\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"50 %\",\"refId\":\"B\"}],\"title\":\"Time from PUBLISH to NOTIFY\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":8},\"id\":4,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_manager_notify_outcomes_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"NOTIFY outcomes per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":16},\"id\":5,\"targets\":[{\"expr\":\"max(vedette_manager_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"subscriptions\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_manager_subscriptions_dirty{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"not up to date\",\"refId\":\"B\"}],\"title\":\"Subscriptions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":16},\"id\":6,\"targets\":[{\"expr\":\"max(vedette_manager_presentities{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"presentities\",\"refId\":\"A\"},{\"expr\":\"max(vedette_manager_bindings{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"bindings\",\"refId\":\"B\"}],\"title\":\"Presentities and bindings\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":24},\"id\":7,\"targets\":[{\"expr\":\"vedette_log_leader{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}, group {{group}}\",\"refId\":\"A\"}],\"title\":\"Leader of each group\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":24},\"id\":8,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, pod) (rate(vedette_log_sync_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Journal write and sync, 99th percentile\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":32},\"id\":9,\"targets\":[{\"expr\":\"sum by (pod, transport) (vedette_dispatcher_connections{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"{{pod}} {{transport}}\",\"refId\":\"A\"}],\"title\":\"Phone connections\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":32},\"id\":10,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_auth_questions_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"Requests to billing\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":40},\"id\":11,\"targets\":[{\"expr\":\"vedette_process_memory_bytes{namespace=\\\"$namespace\\\"} / vedette_process_memory_limit_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Memory used, share of the limit\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":40},\"id\":12,\"targets\":[{\"expr\":\"vedette_manager_disk_free_bytes{namespace=\\\"$namespace\\\"} / vedette_manager_disk_size_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Free disk\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"name\":\"namespace\",\"query\":\"label_values(vedette_manager_subscriptions, namespace)\",\"refresh\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-3h\",\"to\":\"now\"},\"title\":\"Vedette\",\"uid\":\"vedette\"}"
++  vedette.json: "{\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":0},\"id\":1,\"targets\":[{\"expr\":\"sum by (method) (rate(vedette_manager_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{method}}\",\"refId\":\"A\"}],\"title\":\"Requests per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":0},\"id\":2,\"targets\":[{\"expr\":\"sum by (status) (rate(vedette_manager_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{status}}\",\"refId\":\"A\"}],\"title\":\"Responses per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":8},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"99 %\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"50 %\",\"refId\":\"B\"}],\"title\":\"Time from PUBLISH to NOTIFY\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":8},\"id\":4,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_manager_notify_outcomes_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"NOTIFY outcomes per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":16},\"id\":5,\"targets\":[{\"expr\":\"max(vedette_manager_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"subscriptions\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_manager_subscriptions_dirty{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"not up to date\",\"refId\":\"B\"}],\"title\":\"Subscriptions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":16},\"id\":6,\"targets\":[{\"expr\":\"max(vedette_manager_presentities{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"presentities\",\"refId\":\"A\"},{\"expr\":\"max(vedette_manager_bindings{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"bindings\",\"refId\":\"B\"}],\"title\":\"Presentities and bindings\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":24},\"id\":7,\"targets\":[{\"expr\":\"vedette_log_leader{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}, group {{group}}\",\"refId\":\"A\"}],\"title\":\"Leader of each group\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":24},\"id\":8,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, pod) (rate(vedette_log_sync_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Journal write and sync, 99th percentile\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":32},\"id\":9,\"targets\":[{\"expr\":\"sum by (pod, transport) (vedette_dispatcher_connections{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"{{pod}} {{transport}}\",\"refId\":\"A\"}],\"title\":\"Phone connections\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":32},\"id\":10,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_auth_questions_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"Requests to billing\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":40},\"id\":11,\"targets\":[{\"expr\":\"vedette_process_memory_bytes{namespace=\\\"$namespace\\\"} / vedette_process_memory_limit_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Memory used, share of the limit\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":40},\"id\":12,\"targets\":[{\"expr\":\"vedette_manager_disk_free_bytes{namespace=\\\"$namespace\\\"} / vedette_manager_disk_size_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Free disk\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":48},\"id\":13,\"targets\":[{\"expr\":\"max by (kind, name) (vedette_work_failing{namespace=\\\"$namespace\\\", kind!=\\\"calendars\\\"})\",\"legendFormat\":\"{{kind}} {{name}}\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_work_failing{namespace=\\\"$namespace\\\", kind=\\\"calendars\\\"})\",\"legendFormat\":\"calendars\",\"refId\":\"B\"}],\"title\":\"Failing work in the background\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":48},\"id\":14,\"targets\":[{\"expr\":\"time() - max by (kind, name) (vedette_work_last_success_timestamp_seconds{namespace=\\\"$namespace\\\"} \\u003e 0)\",\"legendFormat\":\"{{kind}} {{name}}\",\"refId\":\"A\"}],\"title\":\"Time since the last success\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"ops\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":56},\"id\":15,\"targets\":[{\"expr\":\"sum by (connector, outcome) (rate(vedette_connector_states_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{connector}}, {{outcome}}\",\"refId\":\"A\"}],\"title\":\"States for connectors per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":56},\"id\":16,\"targets\":[{\"expr\":\"sum by (connector) (vedette_connector_presentities{namespace=\\\"$namespace\\\", phase=\\\"waiting\\\"})\",\"legendFormat\":\"{{connector}}\",\"refId\":\"A\"}],\"title\":\"Presentities that wait for a connector\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":64},\"id\":17,\"targets\":[{\"expr\":\"min by (upstream) (vedette_dispatcher_upstreams_live{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"upstream {{upstream}}\",\"refId\":\"A\"},{\"expr\":\"min by (peer) (vedette_manager_peer_up{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"peer {{peer}}\",\"refId\":\"B\"}],\"title\":\"Upstreams and peers that answer\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":64},\"id\":18,\"targets\":[{\"expr\":\"sum by (upstream) (rate(vedette_dispatcher_upstream_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{upstream}}\",\"refId\":\"A\"}],\"title\":\"Requests to upstreams per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":72},\"id\":19,\"targets\":[{\"expr\":\"sum by (pbx, state) (vedette_pbx_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"{{pbx}}, {{state}}\",\"refId\":\"A\"},{\"expr\":\"sum by (peer) (vedette_manager_peer_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"peer {{peer}}\",\"refId\":\"B\"}],\"title\":\"Subscriptions at PBXs and peers\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"ops\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":72},\"id\":20,\"targets\":[{\"expr\":\"sum by (pbx, outcome) (rate(vedette_pbx_calls_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{pbx}}, {{outcome}}\",\"refId\":\"A\"}],\"title\":\"Calls through the API per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":80},\"id\":21,\"targets\":[{\"expr\":\"sum by (code) (rate(vedette_http_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"HTTP {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (code) (rate(vedette_http_grpc_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"gRPC {{code}}\",\"refId\":\"B\"}],\"title\":\"API responses per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":80},\"id\":22,\"targets\":[{\"expr\":\"sum(max by (group) (vedette_manager_sources{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"sources of programs\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_http_event_streams{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"followed presentities\",\"refId\":\"B\"},{\"expr\":\"sum(max by (group) (vedette_manager_mailboxes{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"users with kept messages\",\"refId\":\"C\"}],\"title\":\"Sources, event streams and kept messages\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"bytes\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":88},\"id\":23,\"targets\":[{\"expr\":\"vedette_record_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Size of the record of changes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":88},\"id\":24,\"targets\":[{\"expr\":\"max(vedette_cluster_members{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"members\",\"refId\":\"A\"},{\"expr\":\"min(count by (group) (vedette_log_leader{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"running\",\"refId\":\"B\"},{\"expr\":\"sum(vedette_record_gaps{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"gaps\",\"refId\":\"C\"}],\"title\":\"Managers, and gaps in their records\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"name\":\"namespace\",\"query\":\"label_values(vedette_manager_subscriptions, namespace)\",\"refresh\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-3h\",\"to\":\"now\"},\"title\":\"Vedette\",\"uid\":\"vedette\"}"
 +---
 +# Source: vedette/templates/backup.yaml
 +apiVersion: v1
@@ -194,7 +194,11 @@
 -              name: vedette-demo-accounts
 +              name: vedette-accounts
 
+-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
+-spec:
 -  replicas: 2
++metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "auto"}}
++spec:
 
 -          value: vedette-dispatcher.sip.svc:5060
 +          value: sip.example.com:5060
@@ -202,7 +206,9 @@
 -        image: vedette:0.3.0
 -        imagePullPolicy: IfNotPresent
 +        - name: VEDETTE_DISPATCHER__LISTENERS
-+          value: '[{transport=tls,bind=$(POD_IP):5061,advertise=sip.example.com:5061},{transport=wss,bind=$(POD_IP):8443,advertise=sip.example.com:443}]'
++          value: '[{transport=tls,bind="$(POD_IP):5061",advertise="sip.example.com:5061"},{transport=wss,bind="$(POD_IP):8443",advertise="sip.example.com:443"}]'
++        - name: VEDETTE_DISPATCHER__PUBLIC_NAME
++          value: sip.example.com
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
@@ -243,6 +249,9 @@
 +    scaleDown: {stabilizationWindowSeconds: 1800, policies: [{type: Pods, value: 1, periodSeconds: 600}]}
 +  metrics:
 +    - {type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 70}}}
+
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "3"}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "5"}}
 
 -  replicas: 3
 +  replicas: 5
@@ -289,26 +298,60 @@
 +    spec:
 +      backoffLimit: 3
 +      template:
-+        metadata: {labels: {"app.kubernetes.io/component":"backup","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
++        metadata:
++          labels: {"app.kubernetes.io/component":"backup","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 +        spec:
-+          restartPolicy: Never
-+          enableServiceLinks: false
 +          automountServiceAccountToken: false
-+          securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-+          imagePullSecrets:
-+            - name: registry
 +          containers:
-+            - name: ctl
-+              image: registry.example.com/vedette:1
-+              imagePullPolicy: Always
-+              terminationMessagePolicy: FallbackToLogsOnError
-+              securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-+              args: ["ctl","backup","/backup/","--keep","14"]
-+              env:
-+                - {name: VEDETTE_API, value: "http://vedette-api.sip.svc"}
-+                - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
-+              volumeMounts: [{name: backup, mountPath: /backup}]
-+          volumes: [{name: backup, persistentVolumeClaim: {claimName: vedette-backup}}]
++          - args:
++            - ctl
++            - backup
++            - /backup/
++            - --keep
++            - "14"
++            env:
++            - name: VEDETTE_API
++              value: http://vedette-api.sip.svc
++            - name: VEDETTE_TOKEN
++              valueFrom:
++                secretKeyRef:
++                  key: token
++                  name: vedette-secrets
++            image: registry.example.com/vedette:1
++            imagePullPolicy: Always
++            name: ctl
++            resources:
++              limits:
++                memory: 512Mi
++              requests:
++                cpu: 10m
++                memory: 32Mi
++            securityContext:
++              allowPrivilegeEscalation: false
++              capabilities:
++                drop:
++                - ALL
++              readOnlyRootFilesystem: true
++            terminationMessagePolicy: FallbackToLogsOnError
++            volumeMounts:
++            - mountPath: /backup
++              name: backup
++          enableServiceLinks: false
++          imagePullSecrets:
++          - name: registry
++          restartPolicy: Never
++          securityContext:
++            fsGroup: 65532
++            fsGroupChangePolicy: OnRootMismatch
++            runAsGroup: 65532
++            runAsNonRoot: true
++            runAsUser: 65532
++            seccompProfile:
++              type: RuntimeDefault
++          volumes:
++          - name: backup
++            persistentVolumeClaim:
++              claimName: vedette-backup
 +---
 +# Source: vedette/templates/monitoring.yaml
 +apiVersion: monitoring.coreos.com/v1
@@ -343,6 +386,13 @@
 +          annotations:
 +            summary: Half of the managers or more are down in {{ $labels.namespace }}
 +            runbook_url: https://runbooks.example.com/vedette#vedettenomajority
++        - alert: VedetteManagerDown
++          expr: max by (namespace) (vedette_cluster_members) - on (namespace) min by (namespace) (count by (namespace, group) (vedette_log_leader)) > 0
++          for: 5m
++          labels: {severity: warning}
++          annotations:
++            summary: "Managers down in {{ $labels.namespace }}: {{ $value }}; the cluster survives fewer failures"
++            runbook_url: https://runbooks.example.com/vedette#vedettemanagerdown
 +        - alert: VedetteNoDispatcher
 +          expr: group by (namespace) (vedette_log_leader) unless on (namespace) vedette_dispatcher_requests_in_flight
 +          for: 1m
@@ -393,6 +443,16 @@
 +          annotations:
 +            summary: "{{ $labels.pod }} gets no response from the billing system; phones without a cached authorisation are refused"
 +            runbook_url: https://runbooks.example.com/vedette#vedettebillingdown
++        - alert: VedetteBillingFailing
++          # VedetteBillingDown needs requests of phones that miss the cache.
++          expr: |
++            max by (namespace) (vedette_work_failing{kind="billing"}) > 0
++            unless on (namespace) (vedette_auth_breaker_state == 2 or vedette_auth_billing_down == 1)
++          for: 3m
++          labels: {severity: warning}
++          annotations:
++            summary: The billing system or the accounts file in {{ $labels.namespace }} cannot be used; changes of accounts do not arrive
++            runbook_url: https://runbooks.example.com/vedette#vedettebillingfailing
 +        - alert: VedetteNoAuthAdapter
 +          expr: |
 +            increase(vedette_manager_questions_failed_total[2m]) > 0
@@ -422,12 +482,46 @@
 +            summary: "{{ $labels.pod }} has reached a limit ({{ $labels.limit }}) and refused requests"
 +            runbook_url: https://runbooks.example.com/vedette#vedettelimitreached
 +        - alert: VedettePbxDown
-+          expr: sum by (namespace, pbx, link) (vedette_pbx_down) > 0
++          # A PBX whose settings cannot be used has no links.
++          expr: |
++            sum by (namespace, pbx, link) (vedette_pbx_down) > 0
++            or on (namespace, pbx) sum by (namespace, pbx, link) (
++              label_replace(label_replace(vedette_work_failing{kind="pbx"}, "pbx", "$1", "name", "(.+)"), "link", "settings", "", "")
++            ) > 0
 +          for: 1m
 +          labels: {severity: warning}
 +          annotations:
 +            summary: The PBX of {{ $labels.pbx }} is not reached ({{ $labels.link }}); its lamps are dark
 +            runbook_url: https://runbooks.example.com/vedette#vedettepbxdown
++        - alert: VedetteUpstreamDown
++          expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live == 0)
++          for: 1m
++          labels: {severity: critical}
++          annotations:
++            summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
++            runbook_url: https://runbooks.example.com/vedette#vedetteupstreamdown
++        - alert: VedettePeerDown
++          expr: min by (namespace, peer) (vedette_manager_peer_up) == 0
++          for: 5m
++          labels: {severity: warning}
++          annotations:
++            summary: The presence service {{ $labels.peer }} does not answer; its users appear offline
++            runbook_url: https://runbooks.example.com/vedette#vedettepeerdown
++        - alert: VedetteConnectorFailing
++          expr: max by (namespace, name) (vedette_work_failing{kind="connector"}) > 0
++          for: 10m
++          labels: {severity: warning}
++          annotations:
++            summary: The connector {{ $labels.name }} in {{ $labels.namespace }} has delivered nothing for 10 minutes
++            runbook_url: https://runbooks.example.com/vedette#vedetteconnectorfailing
++        - alert: VedetteCalendarsFailing
++          # A calendar is read every 15 minutes, so that this is the third failure.
++          expr: sum by (namespace) (vedette_work_failing{kind="calendars"}) > 0
++          for: 40m
++          labels: {severity: warning}
++          annotations:
++            summary: "Calendars in {{ $labels.namespace }} that cannot be read: {{ $value }}; new meetings set no status"
++            runbook_url: https://runbooks.example.com/vedette#vedettecalendarsfailing
 +        - alert: VedetteTwoVersions
 +          expr: count by (namespace) (count by (namespace, version, commit) (vedette_build_info)) > 1
 +          for: 1h
@@ -435,53 +529,68 @@
 +          annotations:
 +            summary: Pods of more than one version or commit have been running in {{ $labels.namespace }} for an hour; an upgrade is incomplete
 +            runbook_url: https://runbooks.example.com/vedette#vedettetwoversions
++    - name: vedette-backup
++      rules:
++        - alert: VedetteBackupOld
++          # Also fires if no backup was ever made. The range remembers the backups of pods that were replaced.
++          expr: |
++            group by (namespace) (vedette_log_leader) and on (namespace) vedette_log_leader offset 93600s
++            unless on (namespace) time() - max_over_time(vedette_work_last_success_timestamp_seconds{kind="backup"}[93600s]) < 93600
++          labels: {severity: warning}
++          annotations:
++            summary: The cluster in {{ $labels.namespace }} has no backup of the last {{ "93600" | humanizeDuration }}
++            runbook_url: https://runbooks.example.com/vedette#vedettebackupold
+
+-          name: vedette-secret
+-    image: vedette:0.3.0
+-    imagePullPolicy: IfNotPresent
++          name: vedette-secrets
++    image: registry.example.com/vedette:1
++    imagePullPolicy: Always
 
 +  imagePullSecrets:
-+    - name: registry
++  - name: registry
 
--      image: vedette:0.3.0
--      imagePullPolicy: IfNotPresent
-+      image: registry.example.com/vedette:1
-+      imagePullPolicy: Always
+-    - sip:vedette-dispatcher.sip.svc;transport=tcp
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
++    - sip:sip.example.com;transport=tcp
 
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
-
-+  imagePullSecrets:
-+    - name: registry
-
--      image: vedette:0.3.0
--      imagePullPolicy: IfNotPresent
-+      image: registry.example.com/vedette:1
-+      imagePullPolicy: Always
-
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc;transport=tcp","--as","alice@vedette.test","--password","alicepw"]
-+      args: ["ctl","probe","sip:sip.example.com;transport=tcp"]
-
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
+-          name: vedette-secret
+-    image: vedette:0.3.0
+-    imagePullPolicy: IfNotPresent
++          name: vedette-secrets
++    image: registry.example.com/vedette:1
++    imagePullPolicy: Always
 
 +  imagePullSecrets:
-+    - name: registry
++  - name: registry
 
--      image: vedette:0.3.0
--      imagePullPolicy: IfNotPresent
-+      image: registry.example.com/vedette:1
-+      imagePullPolicy: Always
+-    - sip:vedette-dispatcher.sip.svc
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
++    - sip:sip.example.com
 
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc","--as","alice@vedette.test","--password","alicepw"]
-+      args: ["ctl","probe","sip:sip.example.com"]
+-          name: vedette-secret
+-    image: vedette:0.3.0
+-    imagePullPolicy: IfNotPresent
++          name: vedette-secrets
++    image: registry.example.com/vedette:1
++    imagePullPolicy: Always
 
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
++  imagePullSecrets:
++  - name: registry
+
+-              name: vedette-secret
+-        image: vedette:0.3.0
+-        imagePullPolicy: IfNotPresent
++              name: vedette-secrets
++        image: registry.example.com/vedette:1
++        imagePullPolicy: Always
 
 +      imagePullSecrets:
-+        - name: registry
-
--          image: vedette:0.3.0
--          imagePullPolicy: IfNotPresent
-+          image: registry.example.com/vedette:1
-+          imagePullPolicy: Always
-
--            - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
-+            - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secrets, key: token}}}
++      - name: registry

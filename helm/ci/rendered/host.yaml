@@ -84,7 +84,7 @@
 +# Source: vedette/templates/dispatchers.yaml
 +apiVersion: apps/v1
 +kind: DaemonSet
-+metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}}
++metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
 +spec:
 +  updateStrategy: {rollingUpdate: {maxUnavailable: 1}}
 +  selector: {matchLabels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
@@ -203,7 +203,7 @@
 -# Source: vedette/templates/dispatchers.yaml
 -apiVersion: apps/v1
 -kind: Deployment
--metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}}
+-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
 -spec:
 -  replicas: 2
 -  strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -336,22 +336,52 @@
 -metadata:
 -  name: vedette-test-tcp
 -  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}
--  annotations: {helm.sh/hook: test, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+-  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 -spec:
--  restartPolicy: Never
--  enableServiceLinks: false
 -  automountServiceAccountToken: false
--  securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
 -  containers:
--    - name: ctl
--      image: vedette:0.3.0
--      imagePullPolicy: IfNotPresent
--      terminationMessagePolicy: FallbackToLogsOnError
--      securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc;transport=tcp","--as","alice@vedette.test","--password","alicepw"]
--      env:
--        - {name: VEDETTE_API, value: "http://vedette-api.sip.svc"}
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
+-  - args:
+-    - ctl
+-    - probe
+-    - sip:vedette-dispatcher.sip.svc;transport=tcp
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
+-    env:
+-    - name: VEDETTE_API
+-      value: http://vedette-api.sip.svc
+-    - name: VEDETTE_TOKEN
+-      valueFrom:
+-        secretKeyRef:
+-          key: token
+-          name: vedette-secret
+-    image: vedette:0.3.0
+-    imagePullPolicy: IfNotPresent
+-    name: ctl
+-    resources:
+-      limits:
+-        memory: 512Mi
+-      requests:
+-        cpu: 10m
+-        memory: 32Mi
+-    securityContext:
+-      allowPrivilegeEscalation: false
+-      capabilities:
+-        drop:
+-        - ALL
+-      readOnlyRootFilesystem: true
+-    terminationMessagePolicy: FallbackToLogsOnError
+-  enableServiceLinks: false
+-  restartPolicy: Never
+-  securityContext:
+-    fsGroup: 65532
+-    fsGroupChangePolicy: OnRootMismatch
+-    runAsGroup: 65532
+-    runAsNonRoot: true
+-    runAsUser: 65532
+-    seccompProfile:
+-      type: RuntimeDefault
 ----
 -# Source: vedette/templates/tests/probe.yaml
 -apiVersion: v1
@@ -359,20 +389,50 @@
 -metadata:
 -  name: vedette-test-udp
 -  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}
--  annotations: {helm.sh/hook: test, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+-  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 -spec:
--  restartPolicy: Never
--  enableServiceLinks: false
 -  automountServiceAccountToken: false
--  securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
 -  containers:
--    - name: ctl
--      image: vedette:0.3.0
--      imagePullPolicy: IfNotPresent
--      terminationMessagePolicy: FallbackToLogsOnError
--      securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
--      args: ["ctl","probe","sip:vedette-dispatcher.sip.svc","--as","alice@vedette.test","--password","alicepw"]
--      env:
--        - {name: VEDETTE_API, value: "http://vedette-api.sip.svc"}
--        - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: vedette-secret, key: token}}}
+-  - args:
+-    - ctl
+-    - probe
+-    - sip:vedette-dispatcher.sip.svc
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
+-    env:
+-    - name: VEDETTE_API
+-      value: http://vedette-api.sip.svc
+-    - name: VEDETTE_TOKEN
+-      valueFrom:
+-        secretKeyRef:
+-          key: token
+-          name: vedette-secret
+-    image: vedette:0.3.0
+-    imagePullPolicy: IfNotPresent
+-    name: ctl
+-    resources:
+-      limits:
+-        memory: 512Mi
+-      requests:
+-        cpu: 10m
+-        memory: 32Mi
+-    securityContext:
+-      allowPrivilegeEscalation: false
+-      capabilities:
+-        drop:
+-        - ALL
+-      readOnlyRootFilesystem: true
+-    terminationMessagePolicy: FallbackToLogsOnError
+-  enableServiceLinks: false
+-  restartPolicy: Never
+-  securityContext:
+-    fsGroup: 65532
+-    fsGroupChangePolicy: OnRootMismatch
+-    runAsGroup: 65532
+-    runAsNonRoot: true
+-    runAsUser: 65532
+-    seccompProfile:
+-      type: RuntimeDefault
 ----

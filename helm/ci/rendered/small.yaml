@@ -50,23 +50,38 @@
 -  ports: [{name: grpc, port: 7201, protocol: TCP}]
 ----
 
+-metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
+-spec:
 -  replicas: 2
++metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "1"}}
++spec:
 +  replicas: 1
 
 -              name: vedette-tls
 -          - secret:
 
+-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
+-spec:
 -  replicas: 2
++metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "1"}}
++spec:
 +  replicas: 1
 
 -              name: vedette-tls
 -          - secret:
 
+-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "2"}}
+-spec:
 -  replicas: 2
++metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "1"}}
++spec:
 +  replicas: 1
 
 -          - secret:
 -              name: vedette-tls
+
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "3"}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.3.0"}, annotations: {vedette/replicas: "1"}}
 
 -  replicas: 3
 +  replicas: 1

@@ -1,4 +1,4 @@
-{{- $at := include "vedette.phones" . }}
+{{- $at := include "vedette.beforePort" (include "vedette.phones" .) }}
 {{- $domain := first .Values.domains }}
 {{- $as := list }}
 {{- if not (include "vedette.hasAccounts" .) }}{{ $as = list "--as" (printf "alice@%s" $domain) "--password" "alicepw" }}{{ end }}
@@ -8,13 +8,15 @@
 {{- $_ := set $tests "tcp" (concat (list "probe" (printf "sip:%s;transport=tcp" $at)) $as) }}
 {{- end }}
 {{- range $name, $args := $tests }}
+{{- $pod := include "vedette.job" (dict "root" $ "role" "test" "api" true "args" (prepend $args "ctl")) | fromYaml }}
+{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 ---
 apiVersion: v1
 kind: Pod
 metadata:
   name: {{ include "vedette.name" (list $ (printf "test-%s" $name)) }}
-  labels: {{ include "vedette.labels" (list $ "test") }}
-  annotations: {helm.sh/hook: test, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+  labels: {{ merge (include "vedette.labels" (list $ "test") | fromJson) $pod.metadata.labels | toJson }}
+  annotations: {{ merge $hook ($pod.metadata.annotations | default dict) | toJson }}
 spec:
-  {{- include "vedette.ctl" (dict "root" $ "args" $args) | nindent 2 }}
+  {{- toYaml $pod.spec | nindent 2 }}
 {{- end }}

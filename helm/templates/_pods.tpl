@@ -1,0 +1,171 @@
+{{/*
+The pod template of a workload. Takes a dict: root, role, own (the values of the role), and what only some roles need:
+env, ports, files (sources of /etc/vedette), ownFiles (the name under which the Secret `files` of the role is mounted), volumes and mounts.
+*/}}
+{{- define "vedette.pod" -}}
+{{- $annotations := dict "checksum/config" (include "vedette.settings" .root | sha256sum) }}
+{{- include "vedette.template" (dict "root" .root "role" .role "own" .own "annotations" $annotations "spec" (include "vedette.podSpec" .)) }}
+{{- end }}
+
+{{- define "vedette.podSpec" -}}
+{{- $values := .root.Values }}
+{{- $files := list (dict "configMap" (dict "name" (include "vedette.name" (list .root "config")) "items" (list (dict "key" "vedette.yaml" "path" "vedette.yaml")))) }}
+{{- if has .role (list "manager" "dispatcher") }}
+{{- $files = append $files (dict "secret" (dict "name" (include "vedette.secretName" .root) "items" (list (dict "key" "secret" "path" "secret")))) }}
+{{- end }}
+{{- if ne $values.tls.source "none" }}
+{{- $files = append $files (dict "secret" (dict "name" (include "vedette.tlsName" .root))) }}
+{{- end }}
+{{- $volumes := concat (.volumes | default list) (.own.volumes | default list) }}
+{{- $mounts := concat (.mounts | default list) (.own.volumeMounts | default list) }}
+{{- if .own.files }}
+{{- $volumes = append $volumes (dict "name" .ownFiles "secret" (dict "secretName" .own.files "defaultMode" 0440)) }}
+{{- $mounts = append $mounts (dict "name" .ownFiles "mountPath" (printf "/etc/vedette-%s" .ownFiles) "readOnly" true) }}
+{{- end }}
+{{ include "vedette.everyPod" . }}
+{{- if .hostNetwork }}
+hostNetwork: true
+dnsPolicy: ClusterFirstWithHostNet
+{{- else }}
+topologySpreadConstraints:
+  {{- range $key := list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+  - {maxSkew: 1, topologyKey: {{ $key }}, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {{ include "vedette.selector" (list $.root $.role) }}}}
+  {{- end }}
+{{- end }}
+terminationGracePeriodSeconds: 90
+containers:
+  - name: {{ .role }}
+    {{- include "vedette.container" . | nindent 4 }}
+    args: [{{ .command }}]
+    env:
+      - {name: VEDETTE_CONFIG, value: /etc/vedette/vedette.yaml}
+      - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+      - {name: VEDETTE_ADVERTISE, value: $(POD_IP)}
+      {{- range $name, $value := .env }}
+      - {name: {{ $name }}, {{ if kindIs "map" $value }}valueFrom: {{ toJson $value }}{{ else }}value: {{ quote $value }}{{ end }}}
+      {{- end }}
+    {{- with $values.envFromSecrets }}
+    envFrom:
+      {{- range . }}
+      - secretRef: {name: {{ . }}}
+      {{- end }}
+    {{- end }}
+    ports:
+      {{- range .ports }}
+      - {{ toJson . }}
+      {{- end }}
+    readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, timeoutSeconds: 2}
+    livenessProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+    resources: {{ toJson .own.resources }}
+    volumeMounts:
+      - {name: settings, mountPath: /etc/vedette, readOnly: true}
+      {{- range $mounts }}
+      - {{ toJson . }}
+      {{- end }}
+volumes:
+  - name: settings
+    projected:
+      defaultMode: 0440
+      sources:
+        {{- range concat $files (.files | default list) }}
+        - {{ toJson . }}
+        {{- end }}
+  {{- range $volumes }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/*
+The pod template of a job. Takes a dict: root, role, args, and what only some jobs need: api (true for the address and the token of the
+API), image, serviceAccount, volumes and mounts.
+*/}}
+{{- define "vedette.job" -}}
+{{- include "vedette.template" (dict "root" .root "role" .role "own" (.root.Values.jobs | default dict) "spec" (include "vedette.jobSpec" .)) }}
+{{- end }}
+
+{{- define "vedette.jobSpec" -}}
+{{- $values := .root.Values }}
+{{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" ($values.managers.resources.limits | default dict) -}}
+restartPolicy: Never
+{{ include "vedette.everyPod" . }}
+containers:
+  - name: {{ ternary "ctl" .role (not (empty .api)) }}
+    {{- include "vedette.container" . | nindent 4 }}
+    args: {{ toJson .args }}
+    resources: {{ ($values.jobs | default dict).resources | default $resources | toJson }}
+    {{- if .api }}
+    env:
+      - {name: VEDETTE_API, value: "http://{{ include "vedette.host" (list .root "api") }}"}
+      - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: {{ include "vedette.secretName" .root }}, key: token}}}
+    {{- end }}
+    {{- with .mounts }}
+    volumeMounts: {{ toJson . }}
+    {{- end }}
+{{- with .volumes }}
+volumes: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* Adds the values for all pods, then those of the role, to a pod: a dict with root, role, own, spec and perhaps annotations. */}}
+{{- define "vedette.template" -}}
+{{- $labels := dict }}
+{{- $annotations := include "vedette.mesh" . | fromYaml }}
+{{- $spec := fromYaml .spec }}
+{{- range list .root.Values .own }}
+{{- range $key, $value := .podLabels }}{{ $_ := set $labels $key (toString $value) }}{{ end }}
+{{- range $key, $value := .podAnnotations }}{{ $_ := set $annotations $key (toString $value) }}{{ end }}
+{{- $spec = mergeOverwrite $spec (deepCopy (.pod | default dict)) }}
+{{- end -}}
+metadata:
+  labels: {{ merge (include "vedette.selector" (list .root .role) | fromJson) $labels | toJson }}
+  {{- with merge (.annotations | default dict) $annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- toYaml $spec | nindent 2 }}
+{{- end }}
+
+{{/*
+The annotations for a service mesh. The inner ports have their own mutual TLS and are reached at the addresses of pods, and the ports for
+phones need the phone's address, so both bypass the proxy. A native sidecar starts before the container, and ends with that of a job.
+*/}}
+{{- define "vedette.mesh" -}}
+{{- $inner := printf "%v,7101,7201,7300" (ternary .root.Values.dispatchers.hostPorts.inner 7000 (eq .root.Values.dispatchers.mode "host")) }}
+{{- $mesh := toString .root.Values.mesh }}
+{{- if eq $mesh "istio" }}
+sidecar.istio.io/nativeSidecar: "true"
+traffic.sidecar.istio.io/excludeInboundPorts: "5060,5061,8443,{{ $inner }}"
+traffic.sidecar.istio.io/excludeOutboundPorts: "5060,5061,{{ $inner }}"
+{{- else if eq $mesh "linkerd" }}
+config.alpha.linkerd.io/proxy-enable-native-sidecar: "true"
+config.linkerd.io/skip-inbound-ports: "5060,5061,8443,{{ $inner }}"
+config.linkerd.io/skip-outbound-ports: "5060,5061,{{ $inner }}"
+{{- end }}
+{{- end }}
+
+{{/* The fields of the spec that workloads and jobs share. OpenShift refuses ids that are not of the namespace, and sets them itself. */}}
+{{- define "vedette.everyPod" -}}
+{{- $fixed := toString .root.Values.fixedUser }}
+{{- $isFixed := or (eq $fixed "true") (and (ne $fixed "false") (not (.root.Capabilities.APIVersions.Has "security.openshift.io/v1"))) -}}
+enableServiceLinks: false
+{{- with .serviceAccount }}
+serviceAccountName: {{ . }}
+{{- else }}
+automountServiceAccountToken: false
+{{- end }}
+securityContext: {runAsNonRoot: true, {{ if $isFixed }}runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, {{ end }}fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
+{{- with .root.Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ . }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "vedette.container" -}}
+image: {{ .image | default (include "vedette.image" .root) }}
+imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+{{- end }}
