@@ -10,7 +10,7 @@ its figures as one line of JSON. The line `end` first waits until all watchers h
 | slowest_ms, slow | the longest time for a PUBLISH with its retransmissions, and the number over 300 ms |
 | waited_ms | the longest time from the 200 to a PUBLISH to its NOTIFY |
 | elsewhere | NOTIFYs from another address than that of the service |
-| lost | lost subscriptions and entity-tags |
+| lost, dialogs_lost | lost subscriptions and entity-tags, and the subscriptions alone |
 | behind | watchers without an acknowledged number for more than 300 ms, or at the end |
 """
 
@@ -25,6 +25,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), ".."))
+from clients import credentials, host_port
 from sip import TIMER_F, Datagrams, Dialog, Message, Transactions, publication
 
 SLOW = 0.3
@@ -47,7 +48,7 @@ class Stream:
 
     async def connect(self):
         reader, self.writer = await asyncio.open_connection(*self.server)
-        self.me = "%s:%d" % self.writer.get_extra_info("sockname")[:2]
+        self.me = host_port(*self.writer.get_extra_info("sockname")[:2])
         return reader
 
     async def read(self, reader, take):
@@ -78,7 +79,7 @@ class Network:
         self.reset()
 
     def reset(self):
-        self.figures = dict(published=0, refused={}, unanswered=0, slowest_ms=0, slow=0, waited_ms=0, elsewhere=0, lost=0)
+        self.figures = dict(published=0, refused={}, unanswered=0, slowest_ms=0, slow=0, waited_ms=0, elsewhere=0, lost=0, dialogs_lost=0)
 
     def go_on(self):
         """Repeats pending requests and refreshes the subscriptions over a new connection."""
@@ -90,11 +91,15 @@ class Network:
         if message.status is not None:
             return self.transactions.answered(message)
         watcher = self.watchers.get(message.value("Call-ID"))
-        self.figures["elsewhere"] += source != self.wire.server
+        self.figures["elsewhere"] += source[:2] != self.wire.server
         self.wire.send(message.answer(watcher.notified(message) if watcher else "481 Unknown"))
 
-    async def ask(self, method, uri, lines, body=""):
-        return await self.transactions.ask(self.wire, method, uri, lines, body)
+    async def ask(self, dialog, method, uri, lines, body=""):
+        answer = await self.transactions.ask(self.wire, method, uri, [*dialog.lines(method), *lines], body)
+        if answer and answer.status in (401, 407):
+            lines = [*dialog.lines(method), *lines, credentials(answer, dialog, method, uri)]
+            answer = await self.transactions.ask(self.wire, method, uri, lines, body)
+        return answer
 
     def count(self, method, answer):
         if answer is None:
@@ -112,7 +117,7 @@ class Publisher:
 
     async def send(self, note):
         lines, body = publication(self.uri, note, self.tag)
-        return await self.network.ask("PUBLISH", self.uri, [*self.dialog.lines("PUBLISH"), "Expires: 3600", *lines], body)
+        return await self.network.ask(self.dialog, "PUBLISH", self.uri, ["Expires: 3600", *lines], body)
 
     async def publish(self):
         self.published += 1
@@ -162,8 +167,8 @@ class Watcher:
     async def subscribe(self):
         wire, dialog = self.network.wire, self.dialog
         contact = f"Contact: <sip:watcher@{wire.me};transport={wire.name.lower()}>"
-        lines = [*dialog.lines("SUBSCRIBE"), contact, "Event: presence", "Expires: 600", *dialog.routes]
-        answer = await self.network.ask("SUBSCRIBE", dialog.target, lines)
+        lines = [contact, "Event: presence", "Expires: 600", *dialog.routes]
+        answer = await self.network.ask(dialog, "SUBSCRIBE", dialog.target, lines)
         if answer and answer.status == 200:
             dialog.established(answer)
         return answer
@@ -174,6 +179,7 @@ class Watcher:
             self.network.count("SUBSCRIBE", answer)
             if self.is_over or answer and answer.status == 481:
                 self.network.figures["lost"] += 1
+                self.network.figures["dialogs_lost"] += 1
                 self.begin()
             reopened = asyncio.ensure_future(self.network.reopened.wait())
             await asyncio.wait([reopened], timeout=every * random.uniform(0.8, 1) if answer and answer.status == 200 else 1)
@@ -182,7 +188,7 @@ class Watcher:
 
 def local_address(service):
     """Returns the address of this host from which the service is reached."""
-    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+    with socket.socket(socket.AF_INET6 if ":" in service[0] else socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.connect(service)
         return probe.getsockname()[0]
 
@@ -213,6 +219,7 @@ async def main():
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("service", help="HOST:PORT of the service")
     arguments.add_argument("--tcp", action="store_true")
+    arguments.add_argument("--accounts", action="store_true", help="use the accounts of clients.py")
     arguments.add_argument("--domain", default="vedette.test")
     arguments.add_argument("--users", type=int, default=20)
     arguments.add_argument("--watchers", type=int, default=2, help="watchers per user")
@@ -221,15 +228,16 @@ async def main():
     arguments.add_argument("--fill", type=int, metavar="MB", help="only publish this much for new users")
     asked = arguments.parse_args()
     host, port = asked.service.rsplit(":", 1)
-    network, service = Network(asked.domain), (socket.gethostbyname(host), int(port))
+    network, service = Network(asked.domain), socket.getaddrinfo(host.strip("[]"), int(port))[0][4][:2]
     if asked.tcp:
         network.wire = await Stream.open(network.receive, service)
         network.wire.reopened = network.go_on
     else:
         network.wire = await Datagrams.open(network.receive, service, local_address(service))
+        network.wire.me = host_port(*network.wire.transport.get_extra_info("sockname")[:2])
     if asked.fill:
         return await fill(network, asked.fill)
-    salt = os.urandom(3).hex()
+    salt = network.wire.name.lower() if asked.accounts else os.urandom(3).hex()
     publishers = [Publisher(network, f"p{n}-{salt}") for n in range(asked.users)]
     watchers = [Watcher(network, publisher) for publisher in publishers for _ in range(asked.watchers)]
     await asyncio.gather(*(publisher.publish() for publisher in publishers))

@@ -2,9 +2,10 @@
 """Tests the chart on a cluster while phones publish continuously: run.py IMAGE [ROW...]
 
 Each row makes a change and prints one line with the effect on phones and its limit. IMAGE is REPOSITORY:TAG and must be available to the
-nodes. Must run where pods and Services can be reached, such as on a node. `run.py --list` lists the rows.
+nodes. Must run where pods and Services can be reached, such as on the node of cluster.py. `run.py --list` lists the rows.
 
-From the environment: KUBECTL and HELM, commands with their arguments; NAMESPACE, which is created and deleted [vedette-test]; KEEP=1 keeps it.
+From the environment: KUBECTL and HELM, commands with their arguments; NAMESPACE, which is created and deleted [vedette-test]; KEEP=1 keeps it;
+OLD_CHART and OLD_IMAGE, those of the last release, without which the row from_release is skipped.
 Exit status: 0 all limits were kept, 1 a limit was exceeded, 2 the test could not run.
 """
 
@@ -12,10 +13,13 @@ import base64
 import json
 import os
 import pathlib
+import re
 import shlex
 import subprocess
 import sys
 import time
+
+from clients import Api, Requests, StoredData, accounts, host_port
 
 CHART = pathlib.Path(__file__).resolve().parents[2] / "helm"
 PHONES = pathlib.Path(__file__).with_name("phones.py")
@@ -88,6 +92,34 @@ def ctl(*words):
     return json.loads(kubectl("exec", pod, "--", "/bin/vedette", "ctl", "--json", *words))
 
 
+def address(service: str) -> str:
+    return kubectl("get", "service", service, "-o", "jsonpath={.spec.clusterIP}")
+
+
+def token() -> str:
+    return base64.b64decode(kubectl("get", "secret", "vedette-secret", "-o", "jsonpath={.data.token}")).decode().strip()
+
+
+def replicas(workload: str) -> int:
+    return int(kubectl("get", workload, "-o", "jsonpath={.spec.replicas}"))
+
+
+def job_log(name: str) -> str:
+    """Waits until the job has succeeded."""
+    until(lambda: kubectl("get", "job", name, "-o", "jsonpath={.status.succeeded}{.status.failed}"), f"the job {name}")
+    log = kubectl("logs", f"job/{name}")
+    if not kubectl("get", "job", name, "-o", "jsonpath={.status.succeeded}"):
+        raise Failed(f"the job {name} has failed: {log[-600:]}")
+    return log
+
+
+def backup() -> str:
+    """Returns the name of the new file."""
+    job = f"vedette-backup-{int(time.time())}"
+    kubectl("create", "job", "--from=cronjob/vedette-backup", job)
+    return max(re.findall(r"vedette-\w+\.backup", job_log(job)))
+
+
 def members():
     """Returns the managers that answer, and the leader of group 1."""
     found = [manager["status"] for manager in ctl("status")["managers"] if manager.get("status")]
@@ -100,8 +132,8 @@ def members():
 class Phones:
     """Phones over UDP and over TCP that run during all rows."""
 
-    def __init__(self):
-        self.all = {"UDP": Process(), "TCP": Process("--tcp")}
+    def __init__(self, *flags):
+        self.all = {"UDP": Process(*flags), "TCP": Process("--tcp", *flags)}
 
     def step(self, name):
         return {transport: phones.step(name) for transport, phones in self.all.items()}
@@ -113,8 +145,7 @@ class Phones:
 
 class Process:
     def __init__(self, *flags):
-        service = json.loads(kubectl("get", "service", "vedette-dispatcher", "-o", "json"))["spec"]["clusterIP"]
-        self.service = f"{service}:5060"
+        self.service = host_port(address("vedette-dispatcher"), 5060)
         command = [sys.executable, "-B", PHONES, self.service, "--rate", "10", "--users", "10", *flags]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.read()
@@ -161,12 +192,16 @@ class Trial:
         self.repository, self.tag = image.rsplit(":", 1)
         self.report, self.phones = Report(), None
 
-    def begin(self, **values):
+    def begin(self, chart=CHART, **values):
         """Installs the chart and waits until all nine pods are ready. Returns the seconds."""
         began = time.monotonic()
         values = {"managers__persistence__size": "1Gi", **values}
-        image = {"image__repository": self.repository, "image__tag": self.tag}
-        helm("install", RELEASE, CHART, "--create-namespace", config__manager__auth="open", **image, **values)
+        values = {"image__repository": self.repository, "image__tag": self.tag, **values}
+        if ":" in kubectl("get", "nodes", "-o", "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}").split()[0]:
+            values["ipFamily"] = "IPv6"
+        if "auth__accounts" not in values:
+            values["config__manager__auth"] = "open"
+        helm("install", RELEASE, chart, "--create-namespace", **values)
         until(lambda: all_ready(9), "nine ready pods")
         return time.monotonic() - began
 
@@ -205,6 +240,19 @@ class Trial:
         rolled("deployment/vedette-dispatcher")
         self.noticed("dispatchers rolled", replaced=True)
 
+    def roll_api(self) -> None:
+        """two rolling restarts of the API: every request is answered"""
+        requests = Requests(address("vedette-api"), token())
+        try:
+            for _ in range(2):
+                kubectl("rollout", "restart", "deployment/vedette-api")
+                rolled("deployment/vedette-api")
+        finally:
+            results = requests.end()
+        answered = results.pop("answered", 0)
+        self.report.line("API rolled", answered > 0 and not results, f"{answered} requests answered, {results.total()} not {dict(results)}")
+        self.phones.step("API rolled")
+
     def all_managers(self):
         """all managers are deleted at once: nothing is lost, and they serve within 4 s after the second one runs"""
         kubectl("delete", "pod", "-l", MANAGERS, "--wait=false")
@@ -232,6 +280,21 @@ class Trial:
             lost = total(self.phones.step(row), "lost")
             self.report.line(row, lost == 0, f"{lost} lost; the list of members was correct {took:.0f} s later")
 
+    def scale_and_upgrade(self) -> None:
+        """helm upgrade keeps the numbers of kubectl scale, and a changed value replaces them"""
+        workloads = ["statefulset/vedette-manager", "deployment/vedette-api"]
+        for workload, number in zip(workloads, [5, 1]):
+            kubectl("scale", workload, f"--replicas={number}")
+        rolled(*workloads)
+        until(lambda: len(self.directory()) == 5, "five members")
+        steps = [({}, [5, 1]), ({"managers__replicas": 5}, [5, 1]), ({"managers__replicas": 3, "api__replicas": 3}, [3, 3]), ({"api__replicas": 2}, [3, 2])]
+        for values, expected in steps:
+            self.upgrade(**values)
+            found = [replicas(workload) for workload in workloads]
+            self.report.line("scaled, then upgraded", found == expected, f"managers and APIs {found} (expected {expected}) with {values}")
+        until(lambda: len(self.directory()) == 3, "three members")
+        self.noticed("scaled and upgraded")
+
     def directory(self):
         """Returns the names of all members, including unreachable ones."""
         return sorted(member["name"] for member in ctl("member", "list")["members"])
@@ -242,6 +305,53 @@ class Trial:
         kubectl("delete", "pod", "vedette-manager-1")
         until(lambda: all_ready(9), "nine ready pods")
         self.noticed("disk deleted")
+
+    def two_disks(self) -> None:
+        """two disks of three are deleted, and the third makes a new cluster, as in helm/README.md"""
+        stored = self.begin_with_data()
+        kubectl("delete", "pvc", "data-vedette-manager-0", "data-vedette-manager-1", "--wait=false")
+        kubectl("delete", "pod", "vedette-manager-0", "vedette-manager-1")
+        self.stop_managers()
+        self.recover("two disks deleted", stored, "backup__survivor", "vedette-manager-2")
+
+    def restore(self) -> None:
+        """all disks are deleted, and a backup makes a new cluster, as in helm/README.md"""
+        stored = self.begin_with_data(backup__enabled="true", backup__size="1Gi")
+        file = backup()
+        self.stop_managers()
+        kubectl("delete", "pvc", "-l", MANAGERS)
+        self.recover("backup restored", stored, "backup__restore", file)
+
+    def begin_with_data(self, chart: pathlib.Path | str = CHART, **values: object) -> StoredData:
+        """Only users with accounts can leave messages."""
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "accounts"}, "stringData": {"accounts.toml": accounts()}}
+        kubectl("apply", "-f", "-", text=json.dumps(secret))
+        self.begin_again(chart, auth__accounts="accounts", **values)
+        return StoredData(Api(address("vedette-api"), token()), address("vedette-dispatcher"))
+
+    def stop_managers(self) -> None:
+        helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=0)
+        until(lambda: not pods(MANAGERS), "stopped managers")
+
+    def recover(self, row: str, stored: StoredData, key: str, origin: str) -> None:
+        helm("upgrade", RELEASE, CHART, "--reuse-values", **{key: origin})
+        job_log("vedette-restore")
+        helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=3, **{key: ""})
+        kubectl("rollout", "restart", "deployment/vedette-dispatcher")
+        rolled("statefulset/vedette-manager", "deployment/vedette-dispatcher")
+        self.check_kept(row, stored)
+
+    def check_kept(self, row: str, stored: StoredData) -> None:
+        lost = stored.lost()
+        self.report.line(row, not lost, f"lost: {', '.join(lost)}" if lost else "rules, call rules, history and message are whole")
+        # A refresh that began without a cluster ends with Timer F.
+        time.sleep(32 + REFRESH)
+        dialogs = total(self.phones.step(row), "dialogs_lost")
+        time.sleep(5)
+        after = self.phones.step("afterwards")
+        published, behind = total(after, "published"), sum(figures["waited_ms"] > 1500 for figures in after.values())
+        is_good = dialogs + total(after, "lost") + behind == 0 and published > 0
+        self.report.line(f"{row}, phones", is_good, f"{dialogs} dialogs lost; then {published} PUBLISHes, {behind} transports with late watchers")
 
     def secret(self):
         """a new secret by three rolling restarts"""
@@ -301,13 +411,47 @@ class Trial:
 
     def disk_full(self):
         """the same with the managers' disks, in a new cluster"""
+        self.begin_again(managers__persistence__size="200Mi", managers__resources__limits__memory="4Gi")
+        self.fill("disk full", 2000)
+
+    def from_release(self) -> None:
+        """chart and image of the last release are scaled, and upgraded with their values"""
+        if not {"OLD_CHART", "OLD_IMAGE"} <= os.environ.keys():
+            print("    from_release is skipped, because OLD_CHART or OLD_IMAGE is not set")
+            return
+        repository, tag = os.environ["OLD_IMAGE"].rsplit(":", 1)
+        stored = self.begin_with_data(os.environ["OLD_CHART"], image__repository=repository, image__tag=tag)
+        kubectl("scale", "deployment/vedette-api", "--replicas=3")
+        self.upgrade(image__repository=self.repository, image__tag=self.tag)
+        self.report.line("upgraded", (found := replicas("deployment/vedette-api")) == 3, f"{found} API pods (expected 3)")
+        self.check_kept("upgraded", stored)
+
+    def platform(self) -> None:
+        """all pods and jobs run in a namespace with restricted pods, a quota, and a user id as OpenShift assigns it"""
+        limits = {f"{role}__resources__limits__cpu": 2 for role in ["managers", "dispatchers", "auth", "api"]}
+        user = {f"pod__securityContext__{field}": 1000680000 for field in ["runAsUser", "fsGroup"]}
+        kubectl("label", "--overwrite", "namespace", NAMESPACE, "pod-security.kubernetes.io/enforce=restricted")
+        kubectl("create", "quota", "all", "--hard=requests.cpu=4,requests.memory=8Gi,limits.cpu=40,limits.memory=16Gi")
+        try:
+            self.begin_again(fixedUser="false", backup__enabled="true", backup__size="1Gi", **limits, **user)
+            self.helm_test()
+            kubectl("scale", "deployment/vedette-api", "--replicas=1")
+            self.upgrade(api__replicas=3)
+            self.upgrade(api__replicas=2)
+            self.report.line("restricted namespace", True, f"installed, scaled and upgraded; the backup is {backup()}")
+        finally:
+            kubectl("delete", "quota", "all")
+
+    def begin_again(self, chart: pathlib.Path | str = CHART, **values: object) -> None:
+        """Replaces the cluster and the phones."""
         if self.phones:
             self.phones.end()
-        helm("uninstall", RELEASE, "--wait")
-        kubectl("delete", "pvc", "-l", MANAGERS)
-        self.begin(managers__persistence__size="200Mi", managers__resources__limits__memory="4Gi")
-        self.phones = Phones()
-        self.fill("disk full", 2000)
+        self.phones = None
+        helm("uninstall", RELEASE)
+        kubectl("delete", "jobs,pods,pvc", "--all", "--grace-period=1")
+        until(lambda: not pods(), "no pods")
+        self.begin(chart, **values)
+        self.phones = Phones(*(["--accounts"] if "auth__accounts" in values else []))
 
     def fill(self, row, megabytes):
         before = restarts()
@@ -359,9 +503,10 @@ def termination(pod):
     return None
 
 
+NEW_INSTALLATIONS = ["disk_full", "two_disks", "restore", "from_release", "platform"]
 ROWS = [
-    "install", "helm_test", "leader", "roll_managers", "settings", "roll_dispatchers", "all_managers", "scale", "disk", "secret",
-    "wrong_secret", "tls", "certificate", "drain", "memory_full", "end", "disk_full",
+    "install", "helm_test", "leader", "roll_managers", "settings", "roll_dispatchers", "roll_api", "all_managers", "scale",
+    "scale_and_upgrade", "disk", "secret", "wrong_secret", "tls", "certificate", "drain", "memory_full", "end", *NEW_INSTALLATIONS,
 ]
 
 
@@ -380,12 +525,12 @@ def main():
         if not run("helm", "list", "-q").strip():
             trial.install()
         for row in rows:
-            if row not in ("install", "helm_test") and not trial.phones:
+            if row not in ("install", "helm_test", *NEW_INSTALLATIONS) and not trial.phones:
                 trial.phones = Phones()
             if row != "install":
                 try:
                     getattr(trial, row)()
-                except Failed as failure:
+                except (Failed, OSError) as failure:
                     trial.report.line(row, False, str(failure))
     except Failed as failure:
         print(f"run.py: {failure}", file=sys.stderr)
