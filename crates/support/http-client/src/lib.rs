@@ -3,11 +3,12 @@
 //! Each request names its sender and accepts gzip; bodies are returned decompressed.
 //!
 //! The caller opens the connections, so it decides on TLS and on the addresses that may be reached. Redirects are returned, not
-//! followed, and proxies from the environment are not used.
+//! followed. A [`Proxy`] is used only where a setting names it, never because of a variable such as HTTP_PROXY.
 //!
 //! No type here is generic and the futures are boxed, so that hyper's client is compiled once for all callers.
 
 mod coding;
+mod proxy;
 mod validators;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use tokio::time::{Instant, timeout_at};
 use tower_service::Service;
 
 use crate::coding::Decoder;
+pub use crate::proxy::{BadProxy, Proxy};
 pub use crate::validators::Validators;
 
 /// RFC 9110 section 10.1.5. Web firewalls refuse requests without it.
@@ -102,6 +104,15 @@ struct Deadlines {
 impl HttpClient {
     pub fn new(connector: Connector) -> HttpClient {
         let connect = move |uri| connector.clone().connect(uri).err_into().boxed();
+        HttpClient::connecting_by(connect, ConnectionLimits::default())
+    }
+
+    /// As [`Self::new`], with each connection through `proxy`.
+    pub fn through(proxy: Proxy, connector: Connector) -> HttpClient {
+        let connect = move |uri| {
+            let (proxy, connector) = (proxy.clone(), connector.clone());
+            async move { Ok(proxy.connect(&connector, &uri).await?) }.boxed()
+        };
         HttpClient::connecting_by(connect, ConnectionLimits::default())
     }
 
@@ -235,6 +246,11 @@ impl Service<Uri> for Connect {
     fn call(&mut self, uri: Uri) -> Self::Future {
         (self.0)(uri).map_ok(TokioIo::new).boxed()
     }
+}
+
+/// Returns the port of a URL, or else that of its scheme.
+pub fn port_of(uri: &Uri) -> u16 {
+    uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 })
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use http_client::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use http_client::http::{self, Request};
-use http_client::{Bytes, HttpClient, HttpRequest, Method, StatusCode, Timeouts, Uri};
+use http_client::{BadProxy, Bytes, HttpClient, HttpRequest, Method, Proxy, StatusCode, Timeouts, Uri};
 pub use mapping::{Deny, Mapping};
 use proto::v1::AuthoriseResponse;
 use serde::Deserialize;
@@ -82,6 +82,9 @@ pub struct Config {
     #[serde(default)]
     pub login: Option<Login>,
     pub answer: Mapping,
+    /// The URL of a forward proxy for the requests and the login.
+    #[serde(default)]
+    pub proxy: Option<String>,
 }
 
 /// Why the settings are invalid.
@@ -116,11 +119,14 @@ pub enum BadConfig {
     TokenUnused,
     #[error("`auth.http.answer` needs a `password`, an `ha1_md5`, an `ha1_sha256` or an `ha1_sha512_256`")]
     NoSecret,
+    #[error("`auth.http.proxy`: {0}")]
+    Proxy(BadProxy),
 }
 
 pub struct HttpJson {
     client: JsonClient,
     connector: BillingConnector,
+    proxy: Option<Proxy>,
     /// The configured URL.
     origin: String,
     method: Method,
@@ -171,14 +177,16 @@ impl HttpJson {
         }
         let body = Template::parse(&config.body, Escape::Json)
             .map_err(|name| BadConfig::Placeholder("body", name))?;
+        let proxy = config.proxy.as_deref().map(Proxy::parse).transpose().map_err(BadConfig::Proxy)?;
+        let client = match proxy.clone() {
+            Some(proxy) => HttpClient::through(proxy, connector.connector(Protocol::Http)),
+            None => HttpClient::new(connector.connector(Protocol::Http)),
+        };
         let mut http = HttpJson {
             origin: config.url.clone(),
-            client: JsonClient {
-                client: HttpClient::new(connector.connector(Protocol::Http)),
-                fault,
-                has_faults_in_success,
-            },
+            client: JsonClient { client, fault, has_faults_in_success },
             connector,
+            proxy,
             method: Method::from_bytes(config.method.to_ascii_uppercase().as_bytes())
                 .map_err(|_| BadConfig::Method("method", config.method.clone()))?,
             url: url(&config.url)?,
@@ -330,7 +338,11 @@ impl Backend for HttpJson {
     }
 
     async fn reach(&self) -> std::io::Result<()> {
-        self.connector.reach(&self.origin, Protocol::Http).await
+        let Some(proxy) = &self.proxy else {
+            return self.connector.reach(&self.origin, Protocol::Http).await;
+        };
+        let uri = Uri::try_from(self.url.sample()).map_err(std::io::Error::other)?;
+        proxy.connect(&self.connector.connector(Protocol::Http), &uri).await.map(drop)
     }
 
     /// The system reports no changes: answers are cached for their lifetime.
@@ -419,11 +431,37 @@ mod tests {
             (url, "headers = { \"X Y\" = \"z\" }", "`auth.http.headers`: \"X Y\" cannot be sent"),
             (url, "body = '{token}'", "add that table"),
             (url, "login = { url = \"http://b.test\", token = \"/t\" }", "write {token} where it belongs"),
+            (url, "proxy = \"socks5://proxy.test\"", "`auth.http.proxy`: a proxy with the scheme socks5"),
             (url, "fault = \"code\"", "\"code\" is not a JSON pointer"),
         ] {
             let refusal = refusal(url, rest);
             assert!(refusal.contains(expected) && refusal.lines().count() == 1, "{refusal:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn requests_and_the_check_of_the_server_pass_through_the_proxy() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut socket, _)) = listener.accept().await {
+                let _ = socket.write_all(b"HTTP/1.1 403 Forbidden\r\n\r\n").await;
+                let _ = socket.read_to_end(&mut Vec::new()).await;
+            }
+        });
+        let url = format!("http://{address}/account");
+        let text = format!("url = \"{url}\"\nproxy = \"{address}\"\n[answer]\npassword = \"/pw\"");
+        let http = HttpJson::new(config(&text), ExternalTlsFiles::default(), Duration::ZERO).unwrap();
+
+        let reached = http.reach().await.unwrap_err().to_string();
+        let sent = http.client.send(Request::get(url).body(Bytes::new()).unwrap()).await;
+
+        assert!(
+            reached.starts_with(&format!("the proxy answers 403 Forbidden to CONNECT {address}")),
+            "{reached}"
+        );
+        assert!(matches!(sent, Err(Failure::Unanswered(reason)) if reason == reached));
     }
 
     #[test]
