@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use tls::{BadFiles, ExternalTls};
 
 use crate::connector::Connector;
-use crate::guard::{Client, Guard, SystemLookup};
+use crate::guard::{Client, Guard, ProxyRules, SystemLookup};
 use crate::settings::{BadSettings, Settings};
 use crate::stored::{BadRequest, StoredConnector};
 
@@ -18,6 +18,18 @@ pub struct Connectors {
     all: Vec<(Settings, Connector)>,
     /// `None` if this system trusts no CA.
     clients: Option<Clients>,
+}
+
+/// How connectors and calendars reach their servers.
+#[derive(Clone, Debug, Default)]
+pub struct Network {
+    /// Networks that are not public and to which the connectors of operators may connect.
+    pub connector_networks: Vec<IpNet>,
+    /// Networks that are not public and have calendars of users.
+    pub calendar_networks: Vec<IpNet>,
+    /// A PEM file of CAs that are trusted beside the system's.
+    pub ca: Option<PathBuf>,
+    pub proxy: Option<ProxyRules>,
 }
 
 #[derive(Clone)]
@@ -45,14 +57,8 @@ pub enum BadConnectors {
 }
 
 impl Connectors {
-    /// `permitted` are networks that are not public and to which connectors may connect, `calendars` those with calendars of users.
-    /// `ca` is a PEM file of CAs that are trusted beside the system's.
-    pub fn new(
-        settings: Vec<Settings>,
-        permitted: Vec<IpNet>,
-        calendars: Vec<IpNet>,
-        ca: Option<PathBuf>,
-    ) -> Result<Connectors, BadConnectors> {
+    pub fn new(settings: Vec<Settings>, network: Network) -> Result<Connectors, BadConnectors> {
+        let Network { connector_networks, calendar_networks, ca, proxy } = network;
         let mut names = BTreeSet::new();
         if let Some(twice) = settings.iter().find(|one| !names.insert(one.name.as_str())) {
             return Err(BadConnectors::SameName(twice.name.clone()));
@@ -63,11 +69,11 @@ impl Connectors {
             Err(_) if settings.is_empty() && !has_ca => return Ok(Connectors::default()),
             tls => tls?,
         };
-        let client = |guard| Client::new(tls.clone(), guard, SystemLookup);
-        let operators = client(Guard::new(permitted));
+        let client = |guard| Client::new(tls.clone(), guard, SystemLookup, proxy.clone());
+        let operators = client(Guard::new(connector_networks));
         let made = settings.into_iter().map(|one| Ok((one.clone(), Connector::new(one, operators.clone())?)));
         let all = made.collect::<Result<_, BadSettings>>()?;
-        let (tenants, calendars) = (client(Guard::for_tenants()), client(Guard::new(calendars)));
+        let (tenants, calendars) = (client(Guard::for_tenants()), client(Guard::new(calendar_networks)));
         Ok(Connectors { all, clients: Some(Clients { operators, tenants, calendars, tls }) })
     }
 
@@ -112,7 +118,7 @@ mod tests {
 
     #[test]
     fn metrics_name_the_connectors_of_operators_and_not_those_of_tenants() {
-        let connectors = Connectors::new(Vec::new(), Vec::new(), Vec::new(), None).unwrap();
+        let connectors = Connectors::new(Vec::new(), Network::default()).unwrap();
         let sent = br#"{"kind": "http", "url": "https://a.test"}"#;
         let domains = ["acme.test".to_owned()];
         for (author, label) in [(Author::Operator, "acme-crm"), (Author::Tenant(&domains), "(tenants)")] {
@@ -127,8 +133,7 @@ mod tests {
         let one = "name = \"a\"\nkind = \"webhook\"\nurl = \"https://a.test\"\nsecret = \"\"";
         let settings: Settings = toml::from_str(one).unwrap();
 
-        let error =
-            Connectors::new(vec![settings.clone(), settings], Vec::new(), Vec::new(), None).unwrap_err();
+        let error = Connectors::new(vec![settings.clone(), settings], Network::default()).unwrap_err();
 
         assert!(matches!(error, BadConnectors::SameName(name) if name == "a"));
     }

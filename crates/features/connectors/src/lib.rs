@@ -32,7 +32,7 @@ mod webhook;
 use std::time::Duration;
 
 pub use connector::{Connector, normalized};
-pub use connectors::{BadConnectors, Connectors};
+pub use connectors::{BadConnectors, Connectors, Network};
 pub use deliveries::{
     Counts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, Full, OwnStates,
 };

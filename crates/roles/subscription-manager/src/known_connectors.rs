@@ -126,7 +126,7 @@ impl KnownConnectors {
 
 #[cfg(test)]
 pub mod tests {
-    use connectors::Author;
+    use connectors::{Author, Network};
 
     use super::*;
 
@@ -145,7 +145,7 @@ pub mod tests {
             let stored = StoredConnector::read(&webhook(name, "https://file.test")).unwrap();
             stored.settings().unwrap()
         });
-        KnownConnectors::new(Connectors::new(settings.collect(), Vec::new(), Vec::new(), None).unwrap())
+        KnownConnectors::new(Connectors::new(settings.collect(), Network::default()).unwrap())
     }
 
     fn names(known: &KnownConnectors) -> Vec<String> {

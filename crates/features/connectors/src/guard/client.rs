@@ -18,7 +18,7 @@ use tls::{ExternalTls, Protocol, Stream};
 use tokio::time::{Instant, timeout};
 use url::Url;
 
-use super::{Forbidden, Guard, Host};
+use super::{Forbidden, Guard, Host, ProxyRules};
 
 /// The addresses of one host that are tried, and the time for each.
 const MAX_ADDRESSES: usize = 3;
@@ -30,8 +30,8 @@ const CONNECTIONS: ConnectionLimits =
 
 /// Sends requests to permitted servers only.
 ///
-/// Redirects are returned, not followed: a caller that follows one sends a new request, whose URL is checked as well. Proxies
-/// from the environment are not used. Cheap to clone; clones share their connections.
+/// Redirects are returned, not followed: a caller that follows one sends a new request, whose URL is checked as well.
+/// Cheap to clone; clones share their connections.
 #[derive(Clone)]
 pub struct Client {
     http: HttpClient,
@@ -98,13 +98,20 @@ struct Connect {
     tls: Arc<ExternalTls>,
     guard: Arc<Guard>,
     hosts: Arc<dyn HostLookup>,
+    proxy: Option<Arc<ProxyRules>>,
 }
 
 impl Client {
     /// The caller runs [`ExternalTls::keep_fresh`]. `tls` should have no client certificate, which any server could request.
-    pub fn new(tls: Arc<ExternalTls>, guard: Guard, hosts: impl HostLookup) -> Client {
+    pub fn new(
+        tls: Arc<ExternalTls>,
+        guard: Guard,
+        hosts: impl HostLookup,
+        proxy: Option<ProxyRules>,
+    ) -> Client {
         let guard = Arc::new(guard);
-        let connect = Connect { tls, guard: guard.clone(), hosts: Arc::new(hosts) };
+        let connect =
+            Connect { tls, guard: guard.clone(), hosts: Arc::new(hosts), proxy: proxy.map(Arc::new) };
         let connect = move |uri| connect.clone().connect(uri).err_into().boxed();
         Client { http: HttpClient::connecting_by(connect, CONNECTIONS), guard }
     }
@@ -175,14 +182,20 @@ impl Client {
 
 impl Connect {
     async fn connect(self, uri: Uri) -> Result<Stream, ConnectError> {
-        let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
-        let found = match Host::of(uri.host().unwrap_or_default())? {
-            Host::Address(address) => vec![address],
-            Host::Name(name) => match self.hosts.lookup(name).await {
+        let mut found = match (Host::of(uri.host().unwrap_or_default())?, &self.proxy) {
+            (Host::Address(address), _) => vec![address],
+            (Host::Name(name), Some(rules)) if rules.passes_name(name) => {
+                return Ok(rules.proxy.connect(&self.tls.connector(Protocol::Http), &uri).await?);
+            }
+            (Host::Name(name), _) => match self.hosts.lookup(name).await {
                 Err(_) if self.guard.hides_inner_hosts => Vec::new(),
                 found => found?,
             },
         };
+        if self.proxy.is_some() {
+            // The resolver's order suits the routes of this host, and many proxies have no IPv6.
+            found.sort_by_key(IpAddr::is_ipv6);
+        }
         let missing = if self.guard.hides_inner_hosts {
             "the host has no public address"
         } else {
@@ -198,9 +211,7 @@ impl Connect {
                 }
                 continue;
             }
-            // The checked address and not the name, which may have another address at the next query.
-            let connector = self.tls.connector(Protocol::Http).at(SocketAddr::new(address, port));
-            match timeout(CONNECT_TIMEOUT, connector.connect(uri.clone())).await {
+            match timeout(CONNECT_TIMEOUT, self.connect_at(address, &uri)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(failed)) => error = failed.into(),
                 Err(_) => error = io::Error::from(io::ErrorKind::TimedOut).into(),
@@ -211,6 +222,17 @@ impl Connect {
             }
         }
         Err(error)
+    }
+
+    /// Connects to the checked address and not to the name, which may have another address at the next query.
+    async fn connect_at(&self, address: IpAddr, uri: &Uri) -> io::Result<Stream> {
+        let connector = self.tls.connector(Protocol::Http);
+        match &self.proxy {
+            Some(rules) if rules.passes_address(uri.host().unwrap_or_default(), address) => {
+                rules.proxy.connect_at(&address.to_string(), &connector, uri).await
+            }
+            _ => connector.at(SocketAddr::new(address, http_client::port_of(uri))).connect(uri.clone()).await,
+        }
     }
 }
 

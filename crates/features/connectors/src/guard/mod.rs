@@ -2,9 +2,10 @@
 //!
 //! A server inside of the provider's network trusts what comes from there, so a URL must not lead to it: not by its address in
 //! any spelling, not by DNS, and not by a redirect. [`Guard`] has the rules, without I/O. [`Client`] applies them: it checks the
-//! addresses that DNS returns, connects to the checked ones, and treats the target of a redirect like any URL.
+//! addresses that DNS returns, connects to the checked ones, also through a proxy, and treats the target of a redirect like any URL.
 
 mod client;
+mod proxy;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -13,6 +14,7 @@ pub use client::{Client, Failure, Fetched, HostLookup, Lookup, Reply, RequestLim
 use http_client::Uri;
 pub use http_client::Validators;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+pub use proxy::{BadProxyRules, ProxyRules};
 
 /// The rules for addresses. Public addresses are permitted, all others are not.
 #[derive(Clone, Debug, Default)]

@@ -186,7 +186,7 @@ async fn a_tenant_does_not_learn_which_inner_hosts_exist() {
     let authority = Authority::new();
     let hosts = Hosts::of("db.inner.test", &["127.0.0.1"]);
     hosts.0.lock().unwrap().insert("unknown.inner.test", Vec::new());
-    let client = Client::new(tls(&authority), Guard::for_tenants(), hosts);
+    let client = Client::new(tls(&authority), Guard::for_tenants(), hosts, None);
 
     let mut failures = Vec::new();
     for host in ["db.inner.test", "unknown.inner.test"] {

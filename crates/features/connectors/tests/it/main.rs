@@ -2,6 +2,7 @@
 
 mod graph;
 mod guard;
+mod proxy;
 mod server;
 mod webhook;
 
@@ -58,7 +59,7 @@ fn tls(authority: &Authority) -> Arc<ExternalTls> {
 }
 
 fn client(authority: &Authority, hosts: Hosts) -> Client {
-    Client::new(tls(authority), Guard::new(vec![PERMITTED.parse().unwrap()]), hosts)
+    Client::new(tls(authority), Guard::new(vec![PERMITTED.parse().unwrap()]), hosts, None)
 }
 
 /// A running connector.

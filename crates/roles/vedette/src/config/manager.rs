@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig};
-use connectors::Connectors;
+use connectors::guard::ProxyRules;
+use connectors::{Connectors, Network};
 use placement::host_port;
 use presence_agent::Tenants;
 use presence_agent::config::AgentLimits;
@@ -45,9 +46,15 @@ pub struct Manager {
     pub connector_networks: Vec<String>,
     /// Addresses and networks besides public ones from which the calendars of users are read.
     pub calendar_networks: Vec<String>,
-    /// The CA of the TLS certificates of both, a PEM file; the default is the system's CAs.
+    /// CAs that both trust beside the system's, a PEM file.
     #[serde(deserialize_with = "home::setting")]
     pub connector_ca: Option<PathBuf>,
+    /// The URL of a forward proxy for both. It may contain a password.
+    pub connector_proxy: Option<connectors::Secret>,
+    /// Domains, addresses and networks that are reached without the proxy.
+    pub connector_no_proxy: Vec<String>,
+    /// Host names that the proxy looks up, so that their addresses are not checked.
+    pub connector_proxy_names: Vec<String>,
     /// The PBXs of domains.
     pub pbxs: Vec<pbx::PbxSettings>,
     /// The CA of their AMI over TLS, a PEM file; the default is the system's CAs.
@@ -85,6 +92,9 @@ impl Default for Manager {
             connector_networks: Vec::new(),
             calendar_networks: Vec::new(),
             connector_ca: None,
+            connector_proxy: None,
+            connector_no_proxy: Vec::new(),
+            connector_proxy_names: Vec::new(),
             pbxs: Vec::new(),
             ami_ca: None,
             kubernetes: None,
@@ -173,10 +183,25 @@ impl Settings {
 }
 
 fn connectors(own: &Manager) -> anyhow::Result<Connectors> {
-    let permitted = networks("manager.connector_networks", &own.connector_networks)?;
-    let calendars = networks("manager.calendar_networks", &own.calendar_networks)?;
-    Connectors::new(own.connectors.clone(), permitted, calendars, own.connector_ca.clone())
-        .context("`manager.connectors`")
+    let network = Network {
+        connector_networks: networks("manager.connector_networks", &own.connector_networks)?,
+        calendar_networks: networks("manager.calendar_networks", &own.calendar_networks)?,
+        ca: own.connector_ca.clone(),
+        proxy: proxy(own)?,
+    };
+    Connectors::new(own.connectors.clone(), network).context("`manager.connectors`")
+}
+
+/// Variables such as HTTPS_PROXY are not used: hosts set them for other programs, and the proxy would get the states of users.
+fn proxy(own: &Manager) -> anyhow::Result<Option<ProxyRules>> {
+    let (direct, trusted) = (&own.connector_no_proxy, &own.connector_proxy_names);
+    match &own.connector_proxy {
+        Some(url) => Ok(Some(ProxyRules::new(url.reveal(), direct, trusted)?)),
+        None if direct.is_empty() && trusted.is_empty() => Ok(None),
+        None => bail!(
+            "`manager.connector_no_proxy` and `manager.connector_proxy_names` have no effect without `manager.connector_proxy`: set it, or remove them"
+        ),
+    }
 }
 
 /// Returns where managers authorise requests.
