@@ -41,7 +41,6 @@ pub struct Graph {
     url: String,
     application: String,
     user: Template,
-    /// The statuses that are shown; all if empty.
     shown: BTreeSet<Status>,
     expiration: Duration,
     users: Mutex<BTreeMap<String, User>>,
@@ -66,7 +65,11 @@ impl Graph {
         });
         let mut shown = shown.collect::<Result<BTreeSet<_>, _>>()?;
         // The name `busy` stands for both.
-        shown.extend(shown.contains(&Status::OnThePhone).then_some(Status::Occupied));
+        let has_busy = settings.statuses.iter().any(|name| name.trim().eq_ignore_ascii_case("busy"));
+        shown.extend(has_busy.then_some(Status::Occupied));
+        if shown.is_empty() {
+            shown.extend(session::SHOWN);
+        }
         let url = settings.url.trim_end_matches('/').to_owned();
         let uri = client.guard().check_url(&url)?;
         Ok(Graph {
@@ -91,9 +94,7 @@ impl Graph {
     ) -> Result<DeliveryResult, DeliveryResult> {
         let state = delivery.state();
         let session = match delivery {
-            Delivery::Send(state) if self.shown.is_empty() || self.shown.contains(&state.status) => {
-                Session::of(state.status)
-            }
+            Delivery::Send(state) if self.shown.contains(&state.status) => Session::of(state.status),
             _ => Session::None,
         };
         let unknown = || DeliveryResult::Rejected { reason: "Microsoft Graph has no such user".into() };

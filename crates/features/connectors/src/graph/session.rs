@@ -11,6 +11,11 @@ pub const EXPIRATIONS: RangeInclusive<u64> = 5..=240;
 /// An available session becomes inactive 5 minutes after the last request, whatever its lifetime.
 const AVAILABLE: Duration = Duration::from_secs(4 * 60);
 
+/// The statuses that Teams shows unless `statuses` names others. A registered phone is `Available` all night, and an available session
+/// outweighs the "away" of an idle Teams client. A session cannot be busy without a call, so `Occupied` and `Chat` have no true pair.
+pub const SHOWN: [Status; 5] =
+    [Status::DoNotDisturb, Status::Ringing, Status::OnThePhone, Status::InConference, Status::Away];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Session {
     Set {
@@ -26,6 +31,8 @@ impl Session {
     pub fn of(status: Status) -> Session {
         let (availability, activity) = match status.graph() {
             ("Offline", _) => return Session::None,
+            // Colleagues in Teams can write to this user.
+            _ if status == Status::Chat => ("Available", "Available"),
             ("DoNotDisturb", _) => ("DoNotDisturb", "Presenting"),
             ("Busy", "InAConferenceCall") => ("Busy", "InAConferenceCall"),
             ("Busy", _) => ("Busy", "InACall"),
@@ -64,7 +71,8 @@ mod tests {
             match Session::of(status) {
                 Session::Set { availability, activity } => {
                     assert!(SUPPORTED.contains(&(availability, activity)), "{status:?}");
-                    assert_eq!(availability, status.graph().0);
+                    let expected = if status == Status::Chat { "Available" } else { status.graph().0 };
+                    assert_eq!(availability, expected);
                 }
                 Session::None => assert_eq!(status, Status::Unreachable),
             }

@@ -109,7 +109,7 @@ async fn an_expired_token_is_replaced_and_the_request_repeated() {
     action(&mut server, "t2", ALICE, "setPresence").await.answer(200);
 
     // The second token has expired by its lifetime, and is not sent again.
-    connector.send(state("alice", Status::Available, 2)).await;
+    connector.send(state("alice", Status::OnThePhone, 2)).await;
     log_in(&mut server, "t3", 3599).await;
     action(&mut server, "t3", ALICE, "setPresence").await.answer(200);
     connector.stop().await;
@@ -142,7 +142,7 @@ async fn an_unknown_user_is_not_looked_up_again_at_once() {
     server.next().await.answer_with(404, &[], error("Request_ResourceNotFound"));
 
     connector.send(state("alice", Status::Available, 2)).await;
-    connector.send(state("bob", Status::Available, 3)).await;
+    connector.send(state("bob", Status::Away, 3)).await;
 
     find(&mut server, "bob", BOB).await;
     action(&mut server, "t1", BOB, "setPresence").await.answer(200);
@@ -172,5 +172,34 @@ async fn a_state_from_graph_ends_the_session_and_hidden_statuses_have_none() {
     action(&mut server, "t1", ALICE, "clearPresence").await.answer(200);
     connector.send(state("alice", Status::Available, 3)).await;
     action(&mut server, "t1", ALICE, "clearPresence").await.answer(200);
+    connector.stop().await;
+}
+
+#[tokio::test]
+async fn a_status_that_teams_would_show_falsely_has_no_session() {
+    let (mut server, connector) = begun(Status::Available, "").await;
+    action(&mut server, "t1", ALICE, "clearPresence").await.answer(200);
+
+    for (offset, status) in (2..).zip([Status::Chat, Status::Occupied, Status::Custom]) {
+        connector.send(state("alice", status, offset)).await;
+
+        action(&mut server, "t1", ALICE, "clearPresence").await.answer(200);
+    }
+    connector.stop().await;
+}
+
+#[tokio::test]
+async fn listed_statuses_are_shown_and_chat_is_no_call() {
+    let (mut server, connector) =
+        begun(Status::Occupied, r#"statuses = ["available", "chat", "on-the-phone"]"#).await;
+    action(&mut server, "t1", ALICE, "clearPresence").await.answer(200);
+
+    for (offset, status) in (2..).zip([Status::Available, Status::Chat]) {
+        connector.send(state("alice", status, offset)).await;
+
+        let request = action(&mut server, "t1", ALICE, "setPresence").await;
+        assert_eq!(request.json()["activity"], "Available", "{status:?}");
+        request.answer(200);
+    }
     connector.stop().await;
 }
