@@ -97,17 +97,17 @@ impl Connector {
 
     pub(crate) async fn deliver(&self, delivery: &Delivery) -> DeliveryResult {
         let now = Date::now();
-        let request = match &*self.service {
-            Service::Graph(graph) => return graph.deliver(delivery, &self.client).await,
-            Service::Webhook(webhook) => webhook.request(delivery.state(), now),
+        match &*self.service {
+            Service::Graph(graph) => graph.deliver(delivery, &self.client).await,
+            // By Standard Webhooks the status alone decides.
+            Service::Webhook(webhook) => {
+                reply::result(self.client.send(webhook.request(delivery.state(), now), LIMITS).await, now)
+            }
             Service::Http(service) => match service.request(delivery.state()) {
-                Some(request) => request,
-                None => {
-                    return DeliveryResult::Rejected { reason: "the state does not fit into `url`".into() };
-                }
+                Some(request) => service.result(self.client.send(request, LIMITS).await, now),
+                None => DeliveryResult::Rejected { reason: "the state does not fit into `url`".into() },
             },
-        };
-        reply::result(self.client.send(request, LIMITS).await, now)
+        }
     }
 }
 

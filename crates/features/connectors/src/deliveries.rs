@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+pub use outcomes::Outcomes;
 use placement::PresentityKey;
+use refusals::Refusals;
 use sip::Instant;
 
 use crate::state::State;
 
+mod outcomes;
+mod refusals;
 #[cfg(test)]
 mod tests;
 
@@ -22,19 +26,24 @@ mod tests;
 /// 3. Pass the result of each delivery to [`Self::handle_result`].
 /// 4. After each of these, and at the time of [`Self::poll_timeout`], continue with 2.
 ///
-/// If the server is unavailable, all deliveries pause. After the pause one is tried; if it is answered, the others follow.
+/// If the server is unavailable, all deliveries pause. After the pause one is tried; if it is answered, the others follow. If it
+/// refuses the states of all presentities, one is tried at a time: see [`Refusals`].
 #[derive(Debug)]
 pub struct Deliveries {
     rules: DeliveryRules,
     presentities: BTreeMap<PresentityKey, Presentity>,
     /// States that are not delivered, in the order in which they are sent.
     changes: BTreeSet<Turn>,
+    /// Those of `changes` that the server has not refused.
+    not_refused: BTreeSet<Turn>,
     /// Delivered states that the server forgets. They are sent again when no change is due.
     renewals: BTreeSet<Turn>,
     in_progress: usize,
     outage: Option<Outage>,
     /// The number of outages. A result from before the last one says nothing about its end.
     outages: u64,
+    refusals: Refusals,
+    outcomes: Outcomes,
     last_failure: Option<String>,
     last_delivery: Option<Instant>,
     next_number: u64,
@@ -116,6 +125,9 @@ pub struct Description {
     pub renewed: usize,
     /// The time until the next attempt, if the server is unavailable.
     pub paused: Option<Duration>,
+    /// The server refuses the states of all presentities.
+    pub is_refused: bool,
+    pub outcomes: Outcomes,
     /// The reason of the last failure, if no delivery succeeded since.
     pub last_failure: Option<String>,
     pub last_delivery: Option<Instant>,
@@ -175,10 +187,13 @@ impl Deliveries {
             rules,
             presentities: BTreeMap::new(),
             changes: BTreeSet::new(),
+            not_refused: BTreeSet::new(),
             renewals: BTreeSet::new(),
             in_progress: 0,
             outage: None,
             outages: 0,
+            refusals: Refusals::default(),
+            outcomes: Outcomes::default(),
             last_failure: None,
             last_delivery: None,
             next_number: 0,
@@ -220,8 +235,11 @@ impl Deliveries {
                 Phase::Waiting(turn) => {
                     self.counts.replaced += 1;
                     self.changes.remove(turn);
+                    self.not_refused.remove(turn);
                     // A state that is due keeps its place, so that frequent changes do not delay the presentity.
-                    place = Some(turn.clone()).filter(|turn| turn.at <= now);
+                    // During a back-off the newest state is the first.
+                    place =
+                        Some(turn.clone()).filter(|turn| turn.at <= now && !self.refusals.is_backing_off());
                 }
                 Phase::Delivered(turn) => drop(self.renewals.remove(turn)),
             }
@@ -240,11 +258,15 @@ impl Deliveries {
             return None;
         }
         let is_due = |turn: &&Turn| turn.at <= now;
-        let change = self.changes.first().filter(is_due).cloned();
-        let is_renewal = change.is_none();
-        let turn = change.or_else(|| self.renewals.first().filter(is_due).cloned())?;
-        let turns = if is_renewal { &mut self.renewals } else { &mut self.changes };
-        turns.remove(&turn);
+        let (change, renewal) = (self.changes.first().filter(is_due), self.renewals.first().filter(is_due));
+        let turn = match self.refusals.is_backing_off() {
+            true => self.not_refused.iter().rfind(is_due).or(renewal).or(change),
+            false => change.or(renewal),
+        };
+        let turn = turn?.clone();
+        let is_renewal = self.renewals.remove(&turn);
+        self.changes.remove(&turn);
+        self.not_refused.remove(&turn);
 
         let presentity = self.presentities.get_mut(&turn.key).expect("a turn belongs to a presentity");
         presentity.phase = Phase::InProgress { is_renewal, outages: self.outages, next: Next::Same };
@@ -268,9 +290,12 @@ impl Deliveries {
         let Phase::InProgress { is_renewal, outages, next } = phase else { return };
         self.in_progress -= 1;
         self.note_availability(&result, outages, now);
+        let is_repeat = failures.refused_since.is_some();
+        self.outcomes.record(&result, is_repeat, now);
 
         let repeat_at = match result {
             DeliveryResult::Delivered { renew } => {
+                self.refusals = Refusals::default();
                 self.last_failure = None;
                 self.last_delivery = Some(now);
                 self.counts.renewed += u64::from(is_renewal);
@@ -282,11 +307,13 @@ impl Deliveries {
                 None
             }
             DeliveryResult::Rejected { reason } => {
+                self.refusals.record_drop(now);
                 self.last_failure = Some(reason);
                 self.counts.rejected += 1;
                 None
             }
             DeliveryResult::Refused { reason, retry_after } => {
+                self.refusals.record(&key, is_repeat, now);
                 self.last_failure = Some(reason);
                 failures.count += 1;
                 let since = *failures.refused_since.get_or_insert(now);
@@ -319,11 +346,17 @@ impl Deliveries {
 
     /// Returns when to call [`Self::poll_due`] at the latest. `None`: after the next state or result.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        if self.in_progress >= self.rules.connections {
+        let is_backing_off = self.refusals.is_backing_off();
+        if self.in_progress >= if is_backing_off { 1 } else { self.rules.connections } {
             return None;
         }
-        let first = [&self.changes, &self.renewals].into_iter().filter_map(BTreeSet::first);
-        let first = first.map(|turn| turn.at).min()?;
+        let (attempt, repeat) = match is_backing_off {
+            true => (self.refusals.next_attempt(&self.rules), self.refusals.next_repeat(&self.rules)),
+            false => Default::default(),
+        };
+        let turns = [(&self.not_refused, attempt), (&self.renewals, attempt), (&self.changes, repeat)];
+        let first =
+            turns.into_iter().filter_map(|(turns, earliest)| Some(turns.first()?.at.max(earliest))).min()?;
         match &self.outage {
             Some(outage) if outage.is_probing => None,
             Some(outage) => Some(first.max(outage.until)),
@@ -341,6 +374,8 @@ impl Deliveries {
             in_progress: self.in_progress,
             renewed: self.renewals.len(),
             paused: self.outage.as_ref().map(|outage| outage.until - now),
+            is_refused: self.refusals.is_backing_off(),
+            outcomes: self.outcomes.clone(),
             last_failure: self.last_failure.clone(),
             last_delivery: self.last_delivery,
         }
@@ -374,6 +409,9 @@ impl Deliveries {
 
     fn wait(&mut self, turn: Turn, delivery: Delivery, failures: Failures) {
         self.changes.insert(turn.clone());
+        if failures.refused_since.is_none() {
+            self.not_refused.insert(turn.clone());
+        }
         let presentity = Presentity { delivery, phase: Phase::Waiting(turn.clone()), failures };
         self.presentities.insert(turn.key, presentity);
     }

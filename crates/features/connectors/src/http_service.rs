@@ -5,12 +5,16 @@ use std::collections::BTreeMap;
 use http_client::Bytes;
 use http_client::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use http_client::http::{Method, Request, Uri};
+use jiff::Timestamp as Date;
 use presence::status::Status;
 
-use crate::guard::Guard;
+use crate::deliveries::DeliveryResult;
+use crate::guard::{Failure, Guard, Reply};
+use crate::reply;
 use crate::secret::Secret;
 use crate::settings::{Flaw, HttpSettings};
 use crate::state::State;
+use crate::success::Success;
 use crate::template::{JsonTemplate, Template, Values, form};
 
 const METHODS: [Method; 5] = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
@@ -35,6 +39,7 @@ pub struct HttpService {
     body: Body,
     /// The names of the other system for statuses.
     statuses: BTreeMap<Status, String>,
+    success: Success,
 }
 
 enum Body {
@@ -67,6 +72,7 @@ impl HttpService {
             headers: headers.collect::<Result<_, _>>()?,
             body,
             statuses: statuses.collect::<Result<_, Flaw>>()?,
+            success: Success::new(settings.success.as_ref()),
         })
     }
 
@@ -101,6 +107,18 @@ impl HttpService {
         (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) =
             (self.method.clone(), uri, headers);
         Some(request)
+    }
+
+    /// Returns what the status and the body of the response mean.
+    pub fn result(&self, reply: Result<Reply, Failure>, now: Date) -> DeliveryResult {
+        if let Ok(reply) = &reply
+            && reply.status.is_success()
+            && let Err(reason) = self.success.check(reply.body.as_deref())
+        {
+            let reason = format!("HTTP {}, but {reason}", reply.status);
+            return DeliveryResult::Refused { reason, retry_after: reply::retry_after(&reply.headers, now) };
+        }
+        reply::result(reply, now)
     }
 }
 

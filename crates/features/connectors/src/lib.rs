@@ -8,6 +8,7 @@
 //! | `deliveries` | order, repeats, pauses and limits | pure |
 //! | `state`, `template` | the values of a state, and their places in a request | pure |
 //! | `webhook`, `http_service` | the requests of these connectors | pure |
+//! | `reply`, `success` | what the status and the body of a response mean | pure |
 //! | `graph` | Microsoft Graph, with its login | |
 //! | `guard` | servers that a URL may lead to, and an HTTP client for such URLs | |
 //! | `stored` | connectors that came through the API, and their secrets | pure |
@@ -26,6 +27,7 @@ mod secret;
 mod settings;
 mod state;
 mod stored;
+mod success;
 mod template;
 mod webhook;
 
@@ -34,7 +36,7 @@ use std::time::Duration;
 pub use connector::{Connector, normalized};
 pub use connectors::{BadConnectors, Connectors, Network};
 pub use deliveries::{
-    Counts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, Full, OwnStates,
+    Counts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, Full, Outcomes, OwnStates,
 };
 pub use run::run;
 pub use secret::Secret;

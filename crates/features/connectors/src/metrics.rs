@@ -12,14 +12,16 @@ metric_list! {
         "Presentities that a connector remembers, by `connector` and `phase`: waiting (for a delivery), in_progress, renewed (delivered, and sent again from time to time).";
     gauge UNAVAILABLE = "vedette_connector_unavailable"
         "1 for each running connector whose other system is unavailable, so that its deliveries pause, by `connector`.";
+    gauge REFUSED = "vedette_connector_refused"
+        "1 for each running connector whose other system refuses the states of all users, so that it tries one at a time, by `connector`.";
 }
 
 /// Publishes the numbers of one running connector. Several may have the same name, so only changes are added.
 pub(crate) struct Published {
     counters: [Counter; 7],
-    gauges: [Gauge; 4],
+    gauges: [Gauge; 5],
     counted: [u64; 7],
-    gauged: [f64; 4],
+    gauged: [f64; 5],
 }
 
 impl Published {
@@ -34,9 +36,10 @@ impl Published {
                 phase("in_progress"),
                 phase("renewed"),
                 gauge!(UNAVAILABLE, "connector" => name.to_owned()),
+                gauge!(REFUSED, "connector" => name.to_owned()),
             ],
             counted: [0; 7],
-            gauged: [0.0; 4],
+            gauged: [0.0; 5],
         }
     }
 
@@ -46,12 +49,12 @@ impl Published {
         for ((counter, new), old) in self.counters.iter().zip(counts).zip(&mut self.counted) {
             counter.increment(new - std::mem::replace(old, new));
         }
-        let Description { waiting, in_progress, renewed, paused, .. } = description;
-        let paused = f64::from(u8::from(paused.is_some()));
-        self.gauge([*waiting as f64, *in_progress as f64, *renewed as f64, paused]);
+        let Description { waiting, in_progress, renewed, paused, is_refused, .. } = description;
+        let [paused, refused] = [paused.is_some(), *is_refused].map(f64::from);
+        self.gauge([*waiting as f64, *in_progress as f64, *renewed as f64, paused, refused]);
     }
 
-    fn gauge(&mut self, values: [f64; 4]) {
+    fn gauge(&mut self, values: [f64; 5]) {
         for ((gauge, new), old) in self.gauges.iter().zip(values).zip(&mut self.gauged) {
             gauge.increment(new - std::mem::replace(old, new));
         }
@@ -60,6 +63,6 @@ impl Published {
 
 impl Drop for Published {
     fn drop(&mut self) {
-        self.gauge([0.0; 4]);
+        self.gauge([0.0; 5]);
     }
 }

@@ -54,7 +54,7 @@ impl From<Failure> for DeliveryResult {
 }
 
 /// Returns the pause of Retry-After: seconds, with a fraction in Microsoft's responses, or a date.
-fn retry_after(headers: &HeaderMap, now: Date) -> Option<Duration> {
+pub fn retry_after(headers: &HeaderMap, now: Date) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     let pause = match text.parse::<f64>() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok()?,

@@ -44,7 +44,7 @@ pub async fn run(
     let mut deliveries = Deliveries::new(connector.rules().clone());
     let mut requests = JoinSet::new();
     let mut published = Published::new(connector.label());
-    let (mut next, mut is_open, mut is_available) = (None, true, true);
+    let (mut next, mut is_open, mut is_available, mut is_refused) = (None, true, true, false);
     loop {
         if let Some(state) = next.take() {
             next = deliveries.handle_state(state, now()).err().map(|Full(state)| *state);
@@ -61,6 +61,17 @@ pub async fn run(
                     info!(connector = connector.name(), %description, "The other system is available again")
                 }
                 false => warn!(connector = connector.name(), %description, "Another system is unavailable"),
+            }
+        }
+        if is_refused != description.is_refused {
+            is_refused = !is_refused;
+            match is_refused {
+                true => {
+                    warn!(connector = connector.name(), %description, "Another system refuses all states")
+                }
+                false => {
+                    info!(connector = connector.name(), %description, "The other system accepts states again")
+                }
             }
         }
         connector.describe(|| description);

@@ -88,7 +88,7 @@ pub struct GraphSettings {
     /// A template of the user principal name or the object id.
     #[serde(default = "principal_name")]
     pub user: String,
-    /// The statuses that Teams shows; all if empty. Others remove the state of this server.
+    /// The statuses that Teams shows; if empty, those that it shows truly. Others remove the state of this server.
     #[serde(default)]
     pub statuses: Vec<String>,
     /// The time for which a state remains if this server fails. It is renewed before.
@@ -121,6 +121,9 @@ pub struct HttpSettings {
     /// The value of `{status}` for each status; its own name by default.
     #[serde(default)]
     pub statuses: BTreeMap<String, String>,
+    /// The values that the JSON of a 2xx response has after a success, by field or JSON pointer. Without it only `"ok": false` is a refusal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub success: Option<BTreeMap<String, Value>>,
 }
 
 /// Why settings are invalid. Contains no secret.

@@ -85,6 +85,7 @@ const KINDS: [(&str, &[&str]); 3] = [
             "json",
             "form",
             "statuses",
+            "success",
         ],
     ),
 ];
@@ -137,6 +138,11 @@ impl StoredConnector {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
+    /// Returns whether managers of level 2 can run it: they refuse the setting `success`.
+    pub fn runs_at_level_2(&self) -> bool {
+        !self.settings.contains_key("success")
+    }
+
     pub fn by_operator(&self) -> bool {
         self.by_operator
     }
@@ -154,6 +160,8 @@ impl StoredConnector {
             // In a settings file an empty value means the default, but in a template it is one.
             if let Target::Http(http) = &mut settings.target {
                 http.json = self.settings.get("json").filter(|json| !json.is_null()).cloned();
+                let success = self.settings.get("success").and_then(Value::as_object);
+                http.success = success.map(|values| values.clone().into_iter().collect());
             }
             settings
         });

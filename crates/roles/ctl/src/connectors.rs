@@ -48,21 +48,26 @@ fn list(Connectors { connectors }: &Connectors) -> String {
         ("NAME", Align::Left),
         ("KIND", Align::Left),
         ("DOMAINS", Align::Left),
+        ("HEALTH", Align::Left),
         ("WAITING", Align::Right),
         ("LAST DELIVERY", Align::Left),
         ("PROBLEM", Align::Left),
     ]);
     for connector in connectors {
-        let ConnectorState { problem, waiting, last_delivery, last_error, .. } = &connector.state;
+        let ConnectorState { problem, waiting, last_delivery, last_error, health, .. } = &connector.state;
+        let failure = health.last_error.as_ref().filter(|_| health.status == "failing");
+        let remark = problem.as_ref().or(failure).or(health.passed_over.first()).or(last_error.as_ref());
         let domains = connector.settings.get("domains").and_then(Value::as_array);
         let domains: Vec<_> = domains.into_iter().flatten().filter_map(Value::as_str).collect();
         table.row([
             connector.name().to_owned(),
             connector.settings.get("kind").and_then(Value::as_str).unwrap_or_default().to_owned(),
             if domains.is_empty() { "all".to_owned() } else { domains.join(" ") },
+            // An older API has no health.
+            if health.status.is_empty() { "-".to_owned() } else { health.status.clone() },
             waiting.to_string(),
             last_delivery.clone().unwrap_or_else(|| "-".to_owned()),
-            problem.as_ref().or(last_error.as_ref()).cloned().unwrap_or_default(),
+            remark.cloned().unwrap_or_default(),
         ]);
     }
     table.render()
@@ -89,7 +94,7 @@ mod tests {
             all["url"] = json!("https://a.test");
             serde_json::from_value(all).unwrap()
         };
-        let failed = json!({ "defined_in": "api", "waiting": 3, "last_error": "HTTP 503" });
+        let failed = json!({ "defined_in": "api", "waiting": 3, "health": { "status": "failing", "last_error": "HTTP 503" } });
         let works = json!({ "defined_in": "file", "waiting": 0, "last_delivery": "2026-01-01T00:00:00Z" });
         let connectors = vec![
             connector("helpdesk", json!(["acme.test", "acme.example"]), failed),
@@ -99,9 +104,9 @@ mod tests {
         let shown = list(&Connectors { connectors });
 
         let expected = "\
-NAME      KIND     DOMAINS                 WAITING  LAST DELIVERY         PROBLEM
-helpdesk  webhook  acme.test acme.example        3  -                     HTTP 503
-teams     webhook  all                           0  2026-01-01T00:00:00Z
+NAME      KIND     DOMAINS                 HEALTH   WAITING  LAST DELIVERY         PROBLEM
+helpdesk  webhook  acme.test acme.example  failing        3  -                     HTTP 503
+teams     webhook  all                     -              0  2026-01-01T00:00:00Z
 ";
         assert_eq!(shown, expected);
     }

@@ -10,6 +10,7 @@ use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
 use presence::position::Position;
+use presence_agent::shard::Level;
 use proto::v1::connectors_server::Connectors;
 use proto::v1::{
     Connector, ConnectorList, ConnectorRemoved, ConnectorRights, ListConnectorsRequest,
@@ -118,6 +119,11 @@ fn checked(
     let author = if rights.is_operator { Author::Operator } else { Author::Tenant(&rights.domains) };
     let stored = StoredConnector::new(name, settings, before, author).map_err(bad_request)?;
     let typed = stored.settings().map_err(bad_request)?;
+    if !stored.runs_at_level_2() && Level::new(api.directory.borrow().level) < Level::THIRD {
+        let error = "`success` needs level 3, and the upgrade of the cluster is not finished".to_owned();
+        let hint = "leave it out, or ask the operator to run `vedette ctl upgrade finish`";
+        return Err(refused(Code::FailedPrecondition, error, hint));
+    }
     let is_served = |domain: &&String| !api.domains.contains(&connectors::normalized(domain));
     if let Some(foreign) = typed.domains.iter().find(is_served).filter(|_| rights.is_operator) {
         let served = api.domains.join(", ");
@@ -192,7 +198,10 @@ fn listed(
 }
 
 fn shown(settings: &Settings, is_in_file: bool, problem: String, delivered: Option<&Delivered>) -> Connector {
-    let Delivered { waiting, last, failure } = delivered.cloned().unwrap_or_default();
+    let Delivered { waiting, last, failure, mut health } = delivered.cloned().unwrap_or_default();
+    if !problem.is_empty() {
+        health.failed(crate::work::now(), &problem);
+    }
     Connector {
         name: settings.name.clone(),
         settings: serde_json::to_vec(settings).unwrap_or_default().into(),
@@ -201,6 +210,7 @@ fn shown(settings: &Settings, is_in_file: bool, problem: String, delivered: Opti
         waiting: waiting as u64,
         last_delivery: last.0,
         last_error: failure.unwrap_or_default(),
+        health: Some(health),
     }
 }
 
@@ -209,6 +219,7 @@ fn add(sum: &mut Delivered, other: Delivered) {
     sum.waiting += other.waiting;
     sum.last = sum.last.max(other.last);
     sum.failure = other.failure.or(sum.failure.take());
+    sum.health.add(&other.health);
 }
 
 fn bad_request(bad: BadRequest) -> Status {
@@ -272,6 +283,7 @@ mod tests {
         };
 
         assert!(stored.problem.contains("the settings file") && stored.waiting == 0, "{stored:?}");
+        assert!(stored.health.as_ref().is_some_and(|health| health.is_failing()), "{stored:?}");
         let all = listed(&known, &operator(), &delivered);
         assert_eq!(all.iter().map(|one| one.waiting).collect::<Vec<_>>(), [2, 0]);
     }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cluster::Group;
-use connectors::{Description, State};
+use connectors::{Description, Outcomes, State};
 use facts::Fact;
 use placement::Slot;
 use presence::time::Timestamp;
 use presence_agent::Agent;
 use presence_agent::jobs::{JobInput, JobOutput, Report, Room};
+use proto::v1::Health;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -50,6 +51,7 @@ pub struct Delivered {
     pub last: Timestamp,
     /// Why the last delivery failed.
     pub failure: Option<String>,
+    pub health: Health,
 }
 
 /// States on their way to a connector. The others wait in the agent.
@@ -131,12 +133,14 @@ impl JobLink {
     /// Returns the deliveries of each running connector.
     pub fn delivered(&self) -> BTreeMap<String, Delivered> {
         let delivered = |running: &Running| {
-            let Description { waiting, in_progress, last_delivery, last_failure, .. } =
+            let Description { waiting, in_progress, last_delivery, last_failure, outcomes, .. } =
                 running.description.borrow().clone();
+            let last = last_delivery.map_or(Timestamp(0), |at| Timestamp(at.0));
             Delivered {
                 waiting: running.in_agent + running.queued() + waiting + in_progress,
-                last: last_delivery.map_or(Timestamp(0), |at| Timestamp(at.0)),
+                last,
                 failure: last_failure,
+                health: health(&outcomes, last),
             }
         };
         self.running.iter().map(|(name, running)| (name.clone(), delivered(running))).collect()
@@ -186,6 +190,23 @@ impl Running {
     fn queued(&self) -> usize {
         self.states.max_capacity() - self.states.capacity()
     }
+}
+
+fn health(outcomes: &Outcomes, last_delivery: Timestamp) -> Health {
+    let mut health = Health::default();
+    let fail =
+        |health: &mut Health| outcomes.failure.iter().for_each(|(at, reason)| health.failed(at.0, reason));
+    // The order of these calls decides the status.
+    if !outcomes.is_failing {
+        fail(&mut health);
+    }
+    if last_delivery > Timestamp(0) {
+        health.succeeded(last_delivery.0, outcomes.passed_over());
+    }
+    if outcomes.is_failing {
+        fail(&mut health);
+    }
+    health
 }
 
 fn state(Report { presentity, status, note, position, at, origin }: Report) -> State {

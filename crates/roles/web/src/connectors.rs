@@ -57,4 +57,7 @@ fn combine(connector: &mut v1::Connector, all: &[&v1::Connector]) {
     connector.last_delivery = all.iter().map(|one| one.last_delivery).max().unwrap_or_default();
     let failed = all.iter().map(|one| &one.last_error).find(|error| !error.is_empty());
     connector.last_error = failed.cloned().unwrap_or_default();
+    let mut health = v1::Health::default();
+    all.iter().flat_map(|one| &one.health).for_each(|of_manager| health.add(of_manager));
+    connector.health = Some(health);
 }

@@ -188,6 +188,96 @@ fn an_unavailable_server_pauses_all_and_is_tried_with_one_delivery() {
     assert_eq!(deliveries.describe(at(34)).paused, None);
 }
 
+/// Answers each delivery at once until `end`: those of `accepted` with a success, the others with a refusal. Returns their names.
+fn refuse_until(deliveries: &mut Deliveries, mut now: Instant, end: Instant, accepted: &str) -> Vec<String> {
+    let mut sent = Vec::new();
+    while let Some(next) = deliveries.poll_timeout().filter(|next| *next <= end) {
+        now = now.max(next);
+        let delivery = deliveries.poll_due(now).expect("a delivery is due at the time-out");
+        let is_accepted = name(&delivery).starts_with(accepted);
+        deliveries.handle_result(&delivery, if is_accepted { delivered() } else { refused(None) }, now);
+        sent.push(name(&delivery));
+    }
+    sent
+}
+
+fn with_users(count: u32) -> Deliveries {
+    let states: Vec<_> = (0..count).map(|number| away(&format!("user{number}-"), 1)).collect();
+    deliveries(DeliveryRules { presentities: 1000, ..rules() }, &states)
+}
+
+#[test]
+fn a_server_that_refuses_everybody_gets_each_state_once_and_then_one_repeat_per_pause() {
+    let mut deliveries = with_users(100);
+
+    let at_first = refuse_until(&mut deliveries, at(0), at(10), "nobody");
+    let once = refuse_until(&mut deliveries, at(10), at(95), "nobody");
+    let repeats = refuse_until(&mut deliveries, at(95), at(700), "nobody");
+
+    assert_eq!((at_first.len(), once.len(), repeats.len()), (15, 85, 15));
+    let description = deliveries.describe(at(700));
+    assert!(description.is_refused && description.outcomes.is_failing && description.waiting == 100);
+
+    assert_eq!(refuse_until(&mut deliveries, at(700), at(760), "user").len(), 100);
+    assert!(!deliveries.describe(at(760)).is_refused);
+}
+
+#[test]
+fn a_change_of_an_accepted_user_ends_the_back_off_within_a_second() {
+    let mut deliveries = with_users(100);
+    refuse_until(&mut deliveries, at(0), at(10), "nobody");
+
+    deliveries.handle_state(away("user20-", 2), at(10)).unwrap();
+
+    assert_eq!(due(&mut deliveries, at(11)), ["user20-2"]);
+    finish(&mut deliveries, "user20-", delivered(), at(11));
+    assert_eq!(due(&mut deliveries, at(11)).len(), 2);
+}
+
+#[test]
+fn a_renewal_does_not_wait_for_the_repeats_of_a_back_off() {
+    let mut deliveries = with_users(0);
+    deliveries.handle_state(away("alice", 1), at(0)).unwrap();
+    due(&mut deliveries, at(0));
+    finish(&mut deliveries, "alice", DeliveryResult::Delivered { renew: Some(240 * SECOND) }, at(0));
+    for user in ["a", "b", "c", "d", "e"] {
+        deliveries.handle_state(away(user, 2), at(0)).unwrap();
+    }
+    refuse_until(&mut deliveries, at(0), at(239), "nobody");
+
+    assert_eq!(due(&mut deliveries, at(240)), ["alice1"]);
+}
+
+#[test]
+fn users_that_the_server_does_not_know_are_passed_over_and_begin_no_back_off_at_night() {
+    let mut deliveries = with_users(10);
+    refuse_until(&mut deliveries, at(0), at(10), "nobody");
+    deliveries.handle_state(away("alice", 2), at(10)).unwrap();
+
+    refuse_until(&mut deliveries, at(10), at(3000), "alice");
+
+    let Description { is_refused, outcomes, .. } = deliveries.describe(at(3000));
+    assert!(!is_refused && !outcomes.is_failing);
+    assert_eq!(outcomes.passed_over().collect::<Vec<_>>(), ["the states of some users: HTTP 500"]);
+}
+
+#[test]
+fn a_dropped_state_is_a_failure_only_until_another_one_is_delivered() {
+    let mut deliveries = with_users(0);
+    let rejected = || DeliveryResult::Rejected { reason: "no such user".into() };
+
+    let failing =
+        [rejected(), delivered(), rejected(), refused(None), delivered(), unavailable(None)].map(|result| {
+            let offset = deliveries.next_number as u32 + 1;
+            deliveries.handle_state(away("alice", offset), at(0)).unwrap();
+            due(&mut deliveries, at(0));
+            finish(&mut deliveries, "alice", result, at(0));
+            deliveries.describe(at(0)).outcomes.is_failing
+        });
+
+    assert_eq!(failing, [true, false, false, true, false, true]);
+}
+
 #[test]
 fn a_result_from_before_an_outage_does_not_end_it() {
     let mut deliveries = deliveries(rules(), &[away("alice", 1), away("bob", 2), away("carol", 3)]);

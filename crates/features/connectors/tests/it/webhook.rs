@@ -191,3 +191,17 @@ async fn invalid_settings_are_refused_with_the_name_of_the_connector() {
         assert!(refusal.contains(expected), "{refusal}");
     }
 }
+
+#[tokio::test]
+async fn a_state_that_is_answered_with_200_and_ok_false_is_repeated() {
+    let mut server = Server::start().await;
+    let connector = Running::start(&format!("kind = \"http\"\nurl = \"http://{}/{{id}}\"", server.address));
+
+    connector.send(state("alice", Status::Away, 1)).await;
+    let first = server.next().await;
+    let line = first.line.clone();
+    first.answer_with(200, &[], r#"{"ok": false, "error": "invalid_auth"}"#);
+
+    assert_eq!(server.next().await.line, line);
+    connector.stop().await;
+}

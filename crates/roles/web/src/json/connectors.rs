@@ -74,6 +74,8 @@ pub(crate) struct ConnectorFields {
     form: Option<BTreeMap<String, String>>,
     /// Of `graph`: an array of the statuses that Teams shows. Of `http`: an object with other names for statuses.
     statuses: Option<Value>,
+    /// Of `http`: the values that the JSON of a successful answer has, by field or JSON pointer. Without it only `"ok": false` is a refusal.
+    success: Option<BTreeMap<String, Value>>,
     #[schema(nullable = false)]
     state: Option<ConnectorState>,
 }
@@ -96,6 +98,8 @@ pub struct ConnectorState {
     /// Why the last delivery failed. Removed by the next success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
+    #[serde(default)]
+    pub health: super::Health,
 }
 
 impl Connector {
@@ -106,7 +110,9 @@ impl Connector {
 
 impl From<v1::Connector> for Connector {
     fn from(known: v1::Connector) -> Connector {
-        let v1::Connector { settings, is_in_file, problem, waiting, last_delivery, last_error, .. } = known;
+        let v1::Connector {
+            settings, is_in_file, problem, waiting, last_delivery, last_error, health, ..
+        } = known;
         let some = |text: String| (!text.is_empty()).then_some(text);
         let state = ConnectorState {
             defined_in: if is_in_file { "file" } else { "api" }.to_owned(),
@@ -114,6 +120,7 @@ impl From<v1::Connector> for Connector {
             waiting,
             last_delivery: (last_delivery > 0).then(|| Timestamp(last_delivery).date().to_string()),
             last_error: some(last_error),
+            health: health.unwrap_or_default().into(),
         };
         Connector { settings: serde_json::from_slice(&settings).unwrap_or_default(), state }
     }

@@ -29,6 +29,12 @@ async fn the_deliveries_are_those_of_all_managers() {
             "waiting": 3,
             "last_delivery": "1970-01-01T00:00:02Z",
             "last_error": "HTTP 503",
+            "health": {
+                "status": "failing",
+                "last_success": "1970-01-01T00:00:02Z",
+                "last_failure": "1970-01-01T00:00:03Z",
+                "last_error": "HTTP 503",
+            },
         },
     }] });
     assert_eq!(all, expected);

@@ -497,6 +497,12 @@ impl Connectors for Fake {
             waiting: self.node,
             last_delivery: 1_000 * self.node,
             last_error: if self.node == 2 { "HTTP 503".into() } else { String::new() },
+            health: Some(proto::v1::Health {
+                last_success: 1_000 * self.node,
+                last_failure: if self.node == 2 { 3_000 } else { 0 },
+                last_error: if self.node == 2 { "HTTP 503".into() } else { String::new() },
+                passed_over: Vec::new(),
+            }),
             ..Connector::default()
         };
         Ok(Response::new(ConnectorList { connectors: vec![helpdesk] }))
