@@ -4,25 +4,20 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use futures_util::FutureExt;
 use http_client::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
-use http_client::{
-    BoxError, ConnectionLimits, HttpClient, HttpError, HttpRequest, HttpResponse, Method, StatusCode,
-    Timeouts, Uri, http,
-};
+use http_client::{HttpClient, HttpError, HttpRequest, HttpResponse, Method, StatusCode, Timeouts, http};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tls::{InternalTls, Stream};
-use tokio::net::lookup_host;
-use tokio::time::timeout;
 use url::{Position, Url};
 use web::json;
 
+pub use self::route::Route;
 use super::failure::Failure;
-use super::token::{self, Token};
+use super::token::{Token, TokenSource};
 
-const CONNECT_TIME: Duration = Duration::from_secs(3);
+mod route;
+
 /// The server answers within 5 s, at least with an error.
 const ANSWER: Timeouts = Timeouts::total(Duration::from_secs(10));
 /// Event streams, exports and backups have data at least every 10 s.
@@ -36,28 +31,36 @@ pub struct Client {
     http: HttpClient,
     api: Url,
     /// Sent with every request if there is one; some servers require it for reads.
-    token: Result<Token, String>,
+    token: TokenSource,
 }
 
 impl Client {
     pub fn new(api: &str) -> Result<Client, Failure> {
+        Client::by(&Route::default(), api)
+    }
+
+    /// `api` may have a path, below which a reverse proxy serves the API.
+    pub fn by(route: &Route, api: &str) -> Result<Client, Failure> {
         let usage = |reason: &str| Failure::Usage(format!("--api {api}: {reason}"));
-        let api = Url::parse(api).map_err(|_| usage("write it as http://HOST:PORT"))?;
-        if api.scheme() != "http" || api.host_str().is_none() {
-            return Err(usage("only http:// is supported; write it as http://HOST:PORT"));
+        let api = Url::parse(api).map_err(|_| usage("write it as http://HOST:PORT or https://HOST/PATH"))?;
+        if !matches!(api.scheme(), "http" | "https") || api.host_str().is_none() {
+            return Err(usage("only HTTP is supported; write it as http://HOST:PORT or https://HOST/PATH"));
         }
-        let http = HttpClient::connecting_by(|uri| connect(uri).boxed(), ConnectionLimits::default());
-        let token = token::find(&api);
-        Ok(Client { http, api, token })
+        Ok(Client { http: route.client()?, token: TokenSource::of(&api), api })
     }
 
     /// Replaces the token.
     pub fn with_token(self, text: String) -> Client {
-        Client { token: Ok(Token { text, origin: "this process".to_owned() }), ..self }
+        Client { token: TokenSource::Fixed(Token { text, origin: "this process".to_owned() }), ..self }
+    }
+
+    #[cfg(test)]
+    pub fn with_token_file(self, file: std::path::PathBuf) -> Client {
+        Client { token: TokenSource::File(file), ..self }
     }
 
     pub fn has_token(&self) -> bool {
-        self.token.is_ok()
+        self.token.read().is_ok()
     }
 
     /// Returns the URL for messages.
@@ -275,7 +278,7 @@ impl Client {
     }
 
     fn require_token(&self) -> Result<(), Failure> {
-        self.token.as_ref().map(drop).map_err(|missing| Failure::Usage(missing.clone()))
+        self.token.read().map(drop).map_err(Failure::Usage)
     }
 
     /// Returns the response if it is a success.
@@ -304,11 +307,17 @@ impl Client {
         }
         let mut failure = self.refusal(response).await;
         if let Failure::Refused { status: 401, hint, .. } = &mut failure {
-            *hint = match &self.token {
+            *hint = match self.token.read() {
+                _ if url.origin() != self.api.origin() => {
+                    format!(
+                        "--api redirects to {}, which gets no token; use that server",
+                        url.origin().ascii_serialization()
+                    )
+                }
                 Ok(Token { origin, .. }) => {
                     format!("the token is from {origin}; set VEDETTE_TOKEN to a token of this server")
                 }
-                Err(missing) => missing.clone(),
+                Err(missing) => missing,
             };
         }
         Err(failure)
@@ -316,7 +325,7 @@ impl Client {
 
     /// Credentials go to the server of `--api` only.
     fn request(&self, method: &Method, url: &Url, json: &str) -> Result<HttpRequest, Failure> {
-        let without_user = format!("http://{}", &url[Position::BeforeHost..Position::AfterQuery]);
+        let without_user = format!("{}://{}", url.scheme(), &url[Position::BeforeHost..Position::AfterQuery]);
         let mut request = http::Request::builder().method(method).uri(without_user);
         if !json.is_empty() {
             request = request.header(CONTENT_TYPE, "application/json");
@@ -328,7 +337,7 @@ impl Client {
                 let user: Vec<u8> = percent_decode_str(&user).collect();
                 request = request.header(AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(user)));
             }
-            if let Ok(token) = &self.token {
+            if let Ok(token) = self.token.read() {
                 request = request.header(AUTHORIZATION, format!("Bearer {}", token.text));
             }
         }
@@ -358,6 +367,10 @@ impl Client {
     }
 
     fn unreachable(&self, error: &HttpError) -> Failure {
+        if tls::is_untrusted(error) {
+            let api = self.api.origin().ascii_serialization();
+            return Failure::Usage(format!("{api}: {error}; name the file of its CA with --api-ca"));
+        }
         Failure::Unreachable { api: self.api().into(), reason: error.to_string() }
     }
 
@@ -387,24 +400,7 @@ fn answered(status: StatusCode) -> String {
     format!("it answered {status}")
 }
 
-/// Tries each address of the host for its share of the time, so that one that drops packets does not hide the others.
-async fn connect(uri: Uri) -> Result<Stream, BoxError> {
-    let host = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
-    let found = timeout(CONNECT_TIME, lookup_host(host)).await.map_err(|_| HttpError::TimedOut)??;
-    let addresses: Vec<_> = found.collect();
-    let mut result = Err("the host has no address".into());
-    for address in &addresses {
-        let connection = InternalTls::plain().connector().at(*address).connect(uri.clone());
-        result = match timeout(CONNECT_TIME / addresses.len() as u32, connection).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(HttpError::TimedOut.into()),
-        };
-    }
-    result
-}
-
-/// Returns where a redirect leads, if it keeps the method of the request (RFC 9110 section 15.4).
+/// Returns where a redirect leads, if it keeps the method of the request (RFC 9110 section 15.4) and does not leave TLS.
 fn redirect(method: &Method, from: &Url, response: &HttpResponse) -> Option<Url> {
     let is_followed = match response.status.as_u16() {
         307 | 308 => true,
@@ -413,7 +409,9 @@ fn redirect(method: &Method, from: &Url, response: &HttpResponse) -> Option<Url>
         _ => false,
     };
     let location = response.headers.get(LOCATION).filter(|_| is_followed)?;
-    from.join(location.to_str().ok()?).ok().filter(|to| to.scheme() == "http")
+    from.join(location.to_str().ok()?)
+        .ok()
+        .filter(|to| to.scheme() == "https" || to.scheme() == from.scheme())
 }
 
 #[cfg(test)]
@@ -433,6 +431,17 @@ mod tests {
         let url = client.url(&["v1", "presence", "sip:a/b?c@vedette.test"]).unwrap();
 
         assert_eq!(url.as_str(), "http://127.0.0.1:8080/v1/presence/sip:a%2Fb%3Fc@vedette.test");
+    }
+
+    #[test]
+    fn a_request_keeps_the_scheme_and_the_path_of_the_api() {
+        for api in ["https://vedette.test/tools/presence", "https://vedette.test/tools/presence/"] {
+            let client = Client::new(api).unwrap();
+
+            let request = client.request(&Method::GET, &client.url(&["v1", "status"]).unwrap(), "").unwrap();
+
+            assert_eq!(request.uri(), "https://vedette.test/tools/presence/v1/status");
+        }
     }
 
     #[tokio::test]
@@ -484,7 +493,7 @@ mod tests {
 
     #[test]
     fn an_api_that_is_no_http_url_is_wrong_usage() {
-        for api in ["127.0.0.1:8080", "localhost:8080", "https://vedette.test", "", "http://"] {
+        for api in ["127.0.0.1:8080", "localhost:8080", "ftp://vedette.test", "", "http://"] {
             assert!(matches!(Client::new(api), Err(Failure::Usage(_))), "{api}");
         }
     }

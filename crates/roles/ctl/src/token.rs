@@ -8,6 +8,14 @@ use url::Url;
 
 const VARIABLE: &str = "VEDETTE_TOKEN";
 
+pub enum TokenSource {
+    Fixed(Token),
+    /// Read for each request, because `vedette up` writes another token at each start.
+    File(PathBuf),
+    Missing,
+}
+
+#[derive(Clone)]
 pub struct Token {
     pub text: String,
     /// The variable or the file, for the message when the server refuses the token.
@@ -20,20 +28,29 @@ pub fn token_file(api: &str) -> Option<PathBuf> {
     file_of(&Url::parse(api).ok()?)
 }
 
-/// Returns the token, or a message how to provide one.
-pub fn find(api: &Url) -> Result<Token, String> {
-    if let Some(text) = env::var(VARIABLE).ok().filter(|text| !text.trim().is_empty()) {
-        return Ok(Token { text: text.trim().to_owned(), origin: VARIABLE.to_owned() });
+impl TokenSource {
+    pub fn of(api: &Url) -> TokenSource {
+        match env::var(VARIABLE).ok().filter(|text| !text.trim().is_empty()) {
+            Some(text) => {
+                TokenSource::Fixed(Token { text: text.trim().to_owned(), origin: VARIABLE.to_owned() })
+            }
+            None => file_of(api).map_or(TokenSource::Missing, TokenSource::File),
+        }
     }
-    let Some(file) = file_of(api) else {
-        return Err(format!("the server requires a token: set {VARIABLE}"));
-    };
-    match std::fs::read_to_string(&file) {
-        Ok(text) => Ok(Token { text: text.trim().to_owned(), origin: file.display().to_string() }),
-        Err(error) => Err(format!(
-            "the server requires a token: set {VARIABLE}, or run this as the user of `vedette up`, who has it in {} ({error})",
-            file.display()
-        )),
+
+    /// Returns the token, or a message how to provide one.
+    pub fn read(&self) -> Result<Token, String> {
+        match self {
+            TokenSource::Fixed(token) => Ok(token.clone()),
+            TokenSource::File(file) => match std::fs::read_to_string(file) {
+                Ok(text) => Ok(Token { text: text.trim().to_owned(), origin: file.display().to_string() }),
+                Err(error) => Err(format!(
+                    "the server requires a token: set {VARIABLE}, or run this as the user of `vedette up`, who has it in {} ({error})",
+                    file.display()
+                )),
+            },
+            TokenSource::Missing => Err(format!("the server requires a token: set {VARIABLE}")),
+        }
     }
 }
 

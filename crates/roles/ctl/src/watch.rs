@@ -15,6 +15,8 @@ use super::view;
 
 /// The time between two attempts to reconnect.
 const RETRY: Duration = Duration::from_secs(1);
+/// The 401s after which reconnecting ends. A restarted `vedette up` may answer before it has written its new token.
+const MAX_UNAUTHORISED: usize = 5;
 
 /// Follows `uri` until Ctrl-C, which is no error.
 pub async fn until_interrupted(
@@ -41,10 +43,12 @@ async fn follow(client: &Client, uri: &str, as_json: bool, out: &mut impl Write)
 }
 
 async fn again(client: &Client, uri: &str) -> Result<HttpResponse, Failure> {
+    let mut unauthorised = 1..MAX_UNAUTHORISED;
     loop {
         tokio::time::sleep(RETRY).await;
         match client.events(uri).await {
             Err(failure) if failure.may_pass() => {}
+            Err(Failure::Refused { status: 401, .. }) if unauthorised.next().is_some() => {}
             answered => return answered,
         }
     }
@@ -122,6 +126,10 @@ mod tests {
             2 => states(&["1.0", "2.0"]),
             _ => (StatusCode::NOT_FOUND, r#"{"error": "gone", "hint": "for good"}"#).into_response(),
         });
+        serve(events).await
+    }
+
+    async fn serve(events: axum::routing::MethodRouter) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(axum::serve(listener, Router::new().route("/v1/events", events)).into_future());
@@ -142,6 +150,31 @@ mod tests {
         let events: Vec<_> =
             positions.iter().map(|p| Event::default().json_data(state(p)).unwrap()).collect();
         Sse::new(stream::iter(events.into_iter().map(Ok::<_, Infallible>))).into_response()
+    }
+
+    #[tokio::test]
+    async fn a_watch_reconnects_with_the_token_that_the_restarted_server_has_written() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "first").unwrap();
+        let (asked, path) = (Arc::new(AtomicUsize::new(0)), file.path().to_owned());
+        let events = get(async move |headers: axum::http::HeaderMap| {
+            let refusal = r#"{"error": "refused", "hint": ""}"#;
+            match (asked.fetch_add(1, Ordering::Relaxed), headers["authorization"].to_str().unwrap()) {
+                (0, "Bearer first") => states(&["1.0"]),
+                (1, "Bearer first") => {
+                    std::fs::write(&path, "second").unwrap();
+                    (StatusCode::UNAUTHORIZED, refusal).into_response()
+                }
+                (2, "Bearer second") => states(&["2.0"]),
+                _ => (StatusCode::NOT_FOUND, refusal).into_response(),
+            }
+        });
+        let client = Client::new(&serve(events).await).unwrap().with_token_file(file.path().to_owned());
+        let mut out = Vec::new();
+
+        follow(&client, "alice@vedette.test", true, &mut out).await.unwrap_err();
+
+        assert_eq!(String::from_utf8(out).unwrap().lines().count(), 2);
     }
 
     #[tokio::test]

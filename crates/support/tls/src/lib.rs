@@ -51,7 +51,7 @@ pub use internal::{InternalTls, InternalTlsFiles};
 pub use log_limit::LogLimit;
 pub use peer::PeerTls;
 pub use phone::PhoneTls;
-pub use reason::innermost;
+pub use reason::{innermost, is_untrusted};
 pub use stream::{ReadHalf, Stream, WriteHalf};
 pub use watched::BadFiles;
 

@@ -14,6 +14,13 @@ pub fn innermost(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), innermost)
 }
 
+/// Returns whether a connection failed because no trusted CA has signed the server's certificate.
+pub fn is_untrusted(error: &(dyn std::error::Error + 'static)) -> bool {
+    let reason =
+        error.downcast_ref().and_then(io::Error::get_ref).and_then(|inner| inner.downcast_ref::<Reason>());
+    reason.is_some_and(|reason| reason.cause == "issuer") || error.source().is_some_and(is_untrusted)
+}
+
 /// `cause` is a label of metrics; the text is for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
@@ -113,7 +120,7 @@ impl std::error::Error for Reason {}
 
 impl From<Reason> for io::Error {
     fn from(reason: Reason) -> io::Error {
-        io::Error::new(io::ErrorKind::ConnectionAborted, reason.text)
+        io::Error::new(io::ErrorKind::ConnectionAborted, reason)
     }
 }
 
