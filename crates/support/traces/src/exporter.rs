@@ -1,40 +1,33 @@
 //! Sends spans to the collector in batches.
 //!
-//! Supports the standard variables OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES and OTEL_EXPORTER_OTLP_HEADERS.
+//! Supports the standard variables OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_EXPORTER_OTLP_HEADERS and
+//! OTEL_EXPORTER_OTLP_CERTIFICATE.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use proto::otlp::trace_service_client::TraceServiceClient;
 use proto::otlp::{ExportTraceServiceRequest, KeyValue, Resource, ResourceSpans, Scope, ScopeSpans, Span};
-use tls::{ExternalTls, ExternalTlsFiles, InternalTls, Protocol};
+use tls::{ExternalTls, InternalTls, Protocol};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Request, Status};
 use tracing::{info, warn};
 
-use crate::{AttributeValue, Source, attribute, metrics};
+use crate::destination::{BadCollector, Destination, option};
+use crate::{AttributeValue, Source, attribute, metrics, retry};
 
-/// The longest time a span waits for others of its batch; also the pause between two attempts.
+/// The longest time a span waits for others of its batch.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
 const MAX_BATCH: usize = 512;
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-const MAX_ATTEMPTS: u32 = 3;
 
 pub enum Item {
     Span(Arc<Source>, Span),
     /// Sends all spans before it without delay.
     Flush(oneshot::Sender<()>),
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum BadCollector {
-    #[error("{0:?} is not the URL of a collector: write it as http://collector:4317")]
-    Url(String),
-    #[error("TLS to the collector: {0}")]
-    Tls(#[from] tls::BadFiles),
 }
 
 pub struct Exporter {
@@ -47,20 +40,16 @@ pub struct Exporter {
     is_failing: bool,
 }
 
-pub fn endpoint(url: &str) -> Result<Endpoint, BadCollector> {
-    let endpoint = tls::grpc_endpoint(url).filter(|endpoint| endpoint.uri().port().is_some());
-    endpoint.ok_or_else(|| BadCollector::Url(url.to_owned()))
-}
-
 impl Exporter {
-    pub fn new(url: &str) -> Result<Exporter, BadCollector> {
-        let endpoint = endpoint(url)?.connect_timeout(CALL_TIMEOUT);
+    pub fn new(Destination { url, endpoint }: Destination) -> Result<Exporter, BadCollector> {
+        let variable = |name: &str| std::env::var(name).unwrap_or_default();
+        let endpoint = endpoint.connect_timeout(CALL_TIMEOUT);
+        let ca = option(&variable, "CERTIFICATE").map(|(_, file)| file.into());
         let connector = match url.starts_with("https://") {
-            true => ExternalTls::new("collector", ExternalTlsFiles::default())?.connector(Protocol::Grpc),
+            true => ExternalTls::adding_to_system("collector", ca)?.connector(Protocol::Grpc),
             false => InternalTls::plain().connector(),
         };
-        let variable = |name| std::env::var(name).unwrap_or_default();
-        let headers = variable("OTEL_EXPORTER_OTLP_HEADERS");
+        let (_, headers) = option(&variable, "HEADERS").unwrap_or_default();
         let headers = pairs(&headers).filter_map(|(key, value)| {
             let key = key.to_ascii_lowercase().parse().ok()?;
             Some((key, value.parse().ok()?))
@@ -68,7 +57,7 @@ impl Exporter {
         let attributes = variable("OTEL_RESOURCE_ATTRIBUTES");
         let attributes = pairs(&attributes).map(|(key, value)| attribute(&key, AttributeValue::Text(value)));
         Ok(Exporter {
-            url: url.to_owned(),
+            url,
             client: TraceServiceClient::new(endpoint.connect_with_connector_lazy(connector)),
             service: Some(variable("OTEL_SERVICE_NAME")).filter(|name| !name.is_empty()),
             attributes: attributes.collect(),
@@ -106,7 +95,7 @@ impl Exporter {
     async fn send(&mut self, spans: Vec<(Arc<Source>, Span)>) {
         let count = spans.len();
         let message = ExportTraceServiceRequest { resource_spans: self.by_source(spans) };
-        for attempt in 1..=MAX_ATTEMPTS {
+        for attempt in 1.. {
             let mut request = Request::new(message.clone());
             for (key, value) in &self.headers {
                 request.metadata_mut().insert(key.clone(), value.clone());
@@ -124,7 +113,11 @@ impl Exporter {
                     }
                     return;
                 }
-                Err(status) if attempt == MAX_ATTEMPTS => {
+                Err(status) => {
+                    if let Some(pause) = retry::pause(&status, attempt) {
+                        sleep(pause).await;
+                        continue;
+                    }
                     metrics::lost(count);
                     if !std::mem::replace(&mut self.is_failing, true) {
                         let reason = proto::reason(&status);
@@ -133,8 +126,8 @@ impl Exporter {
                             reason, "The collector accepts no traces: they are lost until it does"
                         );
                     }
+                    return;
                 }
-                Err(_) => sleep(BATCH_DELAY).await,
             }
         }
     }
@@ -188,13 +181,5 @@ mod tests {
 
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         assert_eq!(read, [pair("k8s.pod.name", "vedette-0"), pair("a", "b,c")]);
-    }
-
-    #[test]
-    fn a_collector_is_named_by_a_url_with_its_port() {
-        assert!(endpoint("http://collector:4317").is_ok() && endpoint("https://[::1]:4317/").is_ok());
-        for url in ["collector:4317", "http://collector", "", "grpc://collector:4317", "http://"] {
-            assert!(endpoint(url).unwrap_err().to_string().contains("write it as"), "{url}");
-        }
     }
 }

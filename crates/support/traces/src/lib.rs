@@ -6,15 +6,17 @@
 //!
 //! [`Traces::record`] never blocks: spans go into a bounded queue, and those that do not fit are counted and dropped.
 
+mod destination;
 mod exporter;
 pub mod metrics;
 mod open_requests;
+mod retry;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-pub use exporter::BadCollector;
+pub use destination::{BadCollector, Destination};
 use exporter::{Exporter, Item};
 pub use open_requests::OpenRequests;
 pub use proto::otlp::SpanKind;
@@ -94,17 +96,12 @@ impl Default for TraceLimits {
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Collector {
-    /// Connects with the first batch. `url`: http://HOST:4317, or https:// with a certificate that the system trusts.
-    pub fn at(url: &str, ratio: f64, limits: TraceLimits) -> Result<Collector, BadCollector> {
-        let exporter = Exporter::new(url)?;
+    /// Connects with the first batch.
+    pub fn at(destination: Destination, ratio: f64, limits: TraceLimits) -> Result<Collector, BadCollector> {
+        let exporter = Exporter::new(destination)?;
         let (items, queued) = mpsc::channel(limits.spans.max(1));
         tokio::spawn(exporter.run(queued));
         Ok(Collector(Some(Queue { items, sampling: Sampling::of(ratio) })))
-    }
-
-    /// Checks the URL of a collector.
-    pub fn check(url: &str) -> Result<(), BadCollector> {
-        exporter::endpoint(url).map(drop)
     }
 
     /// Returns the recorder of a role of this process.
