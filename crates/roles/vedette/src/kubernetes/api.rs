@@ -1,7 +1,7 @@
 //! Reads the StatefulSet from the Kubernetes API server with the pod's service account.
 //!
 //! The address is in KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT; the CA, the namespace and the token are files in each pod.
-//! The token is replaced while the pod runs, so it is read for each request.
+//! The token and the CA are replaced while the pod runs, so both are read for each request.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use tls::{ExternalTls, ExternalTlsFiles, Protocol};
 use super::scale::Scale;
 
 pub struct Api {
-    client: HttpClient,
+    ca: PathBuf,
     /// The StatefulSet.
     url: String,
     token: PathBuf,
@@ -31,13 +31,13 @@ impl Api {
     /// `server`: `host:port` of the API server; `account`: the folder of the service account.
     pub fn new(server: &str, account: &Path, set: &str) -> anyhow::Result<Api> {
         let ca = account.join("ca.crt");
-        let outside = ExternalTls::new("kubernetes", ExternalTlsFiles { ca: Some(ca), own: None })?;
+        // An unusable file ends the start.
+        client(&ca)?;
         let namespace = account.join("namespace");
         let namespace = std::fs::read_to_string(&namespace)
             .with_context(|| format!("cannot read {}", namespace.display()))?;
         let url = format!("https://{server}/apis/apps/v1/namespaces/{}/statefulsets/{set}", namespace.trim());
-        let client = HttpClient::new(outside.connector(Protocol::Http));
-        Ok(Api { client, url, token: account.join("token") })
+        Ok(Api { ca, url, token: account.join("token") })
     }
 
     pub async fn scale(&self) -> anyhow::Result<Scale> {
@@ -52,7 +52,9 @@ impl Api {
             .header(AUTHORIZATION, format!("Bearer {}", token.trim()))
             .header(ACCEPT, "application/json")
             .body(Bytes::new())?;
-        let answer = self.client.send(request, Timeouts::default()).await;
+        let ca = self.ca.clone();
+        let client = tokio::task::spawn_blocking(move || client(&ca)).await??;
+        let answer = client.send(request, Timeouts::default()).await;
         let mut answer = answer.map_err(|error| anyhow!("no answer: {error}"))?;
         let body =
             answer.read(LARGEST).await.map_err(|error| anyhow!("the answer is incomplete: {error}"))?;
@@ -64,4 +66,9 @@ impl Api {
             status => bail!("the API server answered {status}"),
         }
     }
+}
+
+fn client(ca: &Path) -> anyhow::Result<HttpClient> {
+    let tls = ExternalTls::new("kubernetes", ExternalTlsFiles { ca: Some(ca.to_owned()), own: None })?;
+    Ok(HttpClient::new(tls.connector(Protocol::Http)))
 }

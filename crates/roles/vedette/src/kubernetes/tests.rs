@@ -60,6 +60,20 @@ async fn the_number_of_replicas_is_read_with_the_token_of_the_service_account() 
 }
 
 #[tokio::test]
+async fn a_ca_that_is_replaced_while_the_pod_runs_is_used_at_once() {
+    let (kubernetes, account) = server(OF_THREE, "m-0").await;
+    let (api, file) = (kubernetes.unwrap().api, account.path().join("ca.crt"));
+    let of_server = std::fs::read(&file).unwrap();
+
+    std::fs::write(&file, Authority::new().pem).unwrap();
+    let with_another = api.scale().await;
+    std::fs::write(&file, of_server).unwrap();
+
+    assert!(with_another.unwrap_err().to_string().contains("not signed by the trusted CA"));
+    assert!(api.scale().await.is_ok());
+}
+
+#[tokio::test]
 async fn a_manager_whose_name_is_no_pod_of_the_set_is_refused_with_the_remedy() {
     let refused = server(OF_THREE, "manager-1").await.0.err().unwrap().to_string();
 
