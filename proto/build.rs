@@ -25,5 +25,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let descriptors = protox::compile(&files, ["."])?;
     tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
+    let mut api = protox::Compiler::new(["."])?;
+    api.include_imports(true).include_source_info(true);
+    api.open_files(["vedette/v1/presence.proto", "vedette/v1/call_policy.proto"])?;
+    let folder = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
+    std::fs::write(folder.join("api.descriptors"), api.encode_file_descriptor_set())?;
     Ok(())
 }

@@ -8,6 +8,9 @@ mod pbx_link;
 
 pub use failure::reason;
 
+/// The `FileDescriptorSet` of the services on the port of the API, with their comments, for gRPC reflection.
+pub const API_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/api.descriptors"));
+
 /// Package `vedette.v1`.
 pub mod v1 {
     #![allow(clippy::large_enum_variant, clippy::doc_markdown)]

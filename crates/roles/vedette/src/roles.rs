@@ -176,7 +176,7 @@ async fn serve_http(
     let (ready, stop) = (shutdown::ready_until(signal, ready), stop.clone());
     if settings.http.managers.is_empty() {
         let server = web::server::Server::bind(listen).await?;
-        let router = web::health::router(ready, metrics);
+        let router = web::health::router(ready, metrics, &[], stop.clone());
         return Ok(tokio::spawn(async move { server.serve(router, stop).await }));
     }
     let (needs_manager, draining) = (api == Api::Needed, signal.clone());

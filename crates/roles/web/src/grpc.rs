@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use axum::http::{HeaderMap, header};
 use axum::routing::{MethodRouter, any};
 use facts::Fact;
 use futures_util::stream::{self, BoxStream};
@@ -29,11 +30,17 @@ use crate::gate::Operation;
 use crate::service::Service;
 use crate::{metrics, refusals};
 
+pub const SERVICES: [&str; 2] = ["vedette.v1.Presence", "vedette.v1.CallPolicy"];
 /// The paths of the methods.
 pub const PATH: &str = "/vedette.v1.Presence/{*method}";
 pub const CALL_POLICY_PATH: &str = "/vedette.v1.CallPolicy/{*method}";
 /// The longest `SetDocument`, in bytes: the largest document, and the other fields of its message.
 const MAX_DOCUMENT_MESSAGE: usize = Fact::MAX_BYTES + 4096;
+
+/// Returns whether a request is a gRPC call, whose client needs a gRPC status in every response.
+pub fn is_call(headers: &HeaderMap) -> bool {
+    headers.get(header::CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
+}
 
 pub struct Grpc(Arc<Service>);
 

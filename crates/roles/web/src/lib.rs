@@ -9,7 +9,7 @@
 //! | `service` | the operations of the API, with their checks |
 //! | `api` | the routes and handlers of HTTP |
 //! | `connectors`, `pbxs`, `operations` | the operations about connectors, about PBXs, and about the cluster |
-//! | `grpc` | the gRPC server, on the same port |
+//! | `grpc`, `reflection` | the gRPC server, on the same port, and its description |
 //! | `pages` | web pages: "My status", the wallboard, and pages for operators |
 //! | `events` | follows presentities, across failures of managers |
 //! | `caller`, `tokens`, `rights` | authentication of clients, and the rights of a token |
@@ -22,7 +22,7 @@
 //! | `writes` | the repeat key and the deadline of every write |
 //! | `json` | the JSON types, which `vedette ctl` uses too |
 //! | `openapi` | the OpenAPI document |
-//! | `health` | `/healthz`, `/readyz`, `/metrics`, which every role offers |
+//! | `health` | `/healthz`, `/readyz`, `/metrics` and gRPC's health service, which every role offers |
 //! | `server` | the HTTP server with limits, which every role uses |
 
 mod address_selection;
@@ -46,6 +46,7 @@ mod pages;
 mod pbxs;
 mod proxies;
 mod readers;
+mod reflection;
 mod refusals;
 mod rights;
 pub mod server;
@@ -157,7 +158,8 @@ impl Web {
             .merge(pages)
             .layer(from_fn(writes::record_begin))
             .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
-            .merge(health::router(ready, config.metrics))
+            .merge(reflection::router(shutdown.clone()))
+            .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
             .layer(from_fn_with_state(config.draining, server::close_while_draining));
         tokio::select! {
             () = server.serve(router, shutdown) => {}

@@ -17,9 +17,9 @@ use crate::{between, phone};
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
 /// The files of the HTTP role that add routes whose path is no literal. `api/mod.rs` and `health.rs` add those of the OpenAPI
-/// document, `lib.rs` the gRPC services, and `xcap.rs` the XCAP root.
-const OTHER_ROUTERS: [(&str, usize); 4] =
-    [("api/mod.rs", 1), ("health.rs", 3), ("lib.rs", 2), ("xcap.rs", 1)];
+/// document, `lib.rs`, `health.rs` and `reflection.rs` the gRPC services, and `xcap.rs` the XCAP root.
+const OTHER_ROUTERS: [(&str, usize); 5] =
+    [("api/mod.rs", 1), ("health.rs", 4), ("lib.rs", 2), ("reflection.rs", 2), ("xcap.rs", 1)];
 
 #[test]
 fn every_route_grpc_method_and_event_package_is_a_door() {

@@ -100,6 +100,8 @@ pub const MY_LIST: &str = "list-of-{me}";
 
 const PRESENT_USERS: Readers =
     &[&[Owner, OwnersToken, OtherTenant, OtherTenantInDomain], FRIENDS, RESTRICTED];
+/// The request of gRPC reflection with an empty field 7, `list_services`.
+const LIST_SERVICES: &str = "\x3a\0";
 const EVENTLIST: &str = "Supported: eventlist\r\n";
 const LIST_IN_BODY: &str = "Supported: eventlist\r\nRequire: recipient-list-subscribe\r\n\
     Content-Disposition: recipient-list\r\nContent-Type: application/resource-lists+xml\r\n";
@@ -268,6 +270,10 @@ fn of_server() -> Vec<Door> {
         get("/healthz", &[]),
         get("/readyz", &[]),
         get("/metrics", &[]),
+        standard_grpc("grpc.health.v1.Health/Check", ""),
+        door("gRPC Watch of the health", "grpc.health.v1.Health/Watch", Way::Elsewhere, &[]),
+        standard_grpc("grpc.reflection.v1.ServerReflection/ServerReflectionInfo", LIST_SERVICES),
+        standard_grpc("grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", LIST_SERVICES),
         get("/v1/status", &[]),
         get("/v1/members", &[]),
         get("/v1/upgrade", &[]),
@@ -464,6 +470,18 @@ fn form(path: &str, fields: &str) -> Door {
 
 fn grpc(call: Call, about: &str, shows: &'static [Thing]) -> Door {
     door(&format!("gRPC {call:?} of {about}"), &call.method(), Way::Grpc(call, about.into()), shows)
+}
+
+/// Returns a method of a service that gRPC defines. `message` is encoded, and shorter than 128 bytes.
+fn standard_grpc(method: &str, message: &str) -> Door {
+    let body = format!("\0\0\0\0{}{message}", char::from(message.len() as u8));
+    let request = http::Request::new("POST", &format!("/{method}"), &body);
+    door(
+        &format!("gRPC {method}"),
+        method,
+        Way::Http(request.with("Content-Type: application/grpc\r\n")),
+        &[],
+    )
 }
 
 pub fn subscribe(event: &str, to: &str, headers: &str, body: &str) -> phone::Request {

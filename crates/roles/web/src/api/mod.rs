@@ -23,18 +23,19 @@ use std::time::Duration;
 
 use ::presence::format::pidf::DEFAULT_DOCUMENT_BYTES;
 use axum::extract::{DefaultBodyLimit, Request};
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 pub use call_state::CallState;
 pub use routes::routes;
+use tonic::Status;
 
 use crate::error::ApiError;
 use crate::refusals::Route;
 use crate::server::Peer;
 use crate::service::Service;
-use crate::{metrics, refusals};
+use crate::{grpc, metrics, refusals};
 
 pub const REQUEST_TIME: Duration = Duration::from_secs(5);
 /// Lists, rules and calendars have a higher limit.
@@ -56,8 +57,13 @@ pub fn router(service: Arc<Service>, call_state: CallState) -> Router {
         .with_state(service)
 }
 
-async fn no_such_path() -> ApiError {
+async fn no_such_path(headers: HeaderMap) -> Response {
+    if grpc::is_call(&headers) {
+        let known = grpc::SERVICES.join(" and ");
+        return Status::unimplemented(format!("this port has no such service; it has {known}")).into_http();
+    }
     ApiError::new(StatusCode::NOT_FOUND, "there is nothing at this path", "`GET /` lists the paths")
+        .into_response()
 }
 
 async fn no_such_method() -> ApiError {
@@ -66,8 +72,10 @@ async fn no_such_method() -> ApiError {
 }
 
 pub async fn in_time(request: Request, next: Next) -> Response {
+    let is_grpc = grpc::is_call(request.headers());
     match tokio::time::timeout(REQUEST_TIME, next.run(request)).await {
         Ok(response) => response,
+        Err(_) if is_grpc => Status::from(ApiError::timed_out()).into_http(),
         Err(_) => ApiError::timed_out().into_response(),
     }
 }

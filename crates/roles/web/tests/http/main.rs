@@ -10,6 +10,7 @@ mod documents;
 mod events;
 mod fake;
 mod grpc;
+mod grpc_tools;
 mod history;
 mod members;
 mod openapi;
