@@ -32,7 +32,7 @@ pub struct Config {
     pub open_reads: Option<bool>,
     #[serde(skip)]
     pub rates: Rates,
-    /// The reverse proxies whose X-Forwarded-For is used.
+    /// The reverse proxies whose X-Forwarded-For or Forwarded is used.
     #[serde(skip)]
     pub trusted_proxies: Vec<IpNet>,
     #[serde(rename = "*", with = "CallStateKeys")]

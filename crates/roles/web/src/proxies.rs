@@ -3,7 +3,7 @@
 //! Limits apply to source addresses. Behind a load balancer all clients would share one, and one client that guesses
 //! passwords would block the others. So X-Forwarded-For is used, but only from configured proxies: each appends the
 //! address of its client, and the last one that is not a configured proxy is the source. From other clients the
-//! header is ignored, because they can forge it.
+//! header is ignored, because they can forge it. A request without X-Forwarded-For may have the same list in Forwarded (RFC 7239).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -17,11 +17,12 @@ use ipnet::IpNet;
 
 use crate::server::Peer;
 
+const FORWARDED: &str = "forwarded";
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";
 /// Headers that show that a proxy has forwarded the request.
 const OF_PROXIES: [&str; 6] =
-    [FORWARDED_FOR, FORWARDED_PROTO, "x-forwarded-host", "x-real-ip", "forwarded", "via"];
+    [FORWARDED_FOR, FORWARDED_PROTO, "x-forwarded-host", "x-real-ip", FORWARDED, "via"];
 
 /// The client is connected to a configured proxy with TLS. An extension of the request.
 #[derive(Clone, Copy)]
@@ -53,19 +54,23 @@ pub async fn use_client_address(
 }
 
 fn is_https(peer: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> bool {
-    let scheme = headers.get(FORWARDED_PROTO).and_then(|scheme| scheme.to_str().ok()).unwrap_or_default();
     // The first of several proxies is connected to the client.
-    let scheme = scheme.split(',').next().unwrap_or_default().trim();
-    scheme.eq_ignore_ascii_case("https") && is_proxy(peer.ip(), proxies)
+    let scheme = || match headers.get(FORWARDED_PROTO) {
+        Some(schemes) => schemes.to_str().ok()?.split(',').next(),
+        None => forwarded_values(headers, "proto").flatten().last(),
+    };
+    is_proxy(peer.ip(), proxies) && scheme().is_some_and(|scheme| scheme.trim().eq_ignore_ascii_case("https"))
 }
 
 /// A forwarded request is local only if a configured proxy names its client, and all addresses on the way are on loopback.
 fn is_local_client(peer: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> bool {
     let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
     let is_forwarded = OF_PROXIES.iter().any(|name| headers.contains_key(*name));
+    // A proxy that writes one of the two headers may pass on the other one from its client.
+    let mut clients = x_forwarded_for(headers).chain(forwarded_for(headers)).peekable();
     let names_local_client = is_proxy(peer.ip(), proxies)
-        && headers.contains_key(FORWARDED_FOR)
-        && forwarded_for(headers).all(|address| address.is_some_and(is_loopback));
+        && clients.peek().is_some()
+        && clients.all(|address| address.is_some_and(is_loopback));
     is_loopback(peer) && (!is_forwarded || names_local_client)
 }
 
@@ -94,7 +99,8 @@ fn source(peer: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> SocketAdd
         return peer;
     }
     let mut last = peer;
-    for address in forwarded_for(headers) {
+    let standard = forwarded_for(headers).filter(|_| !headers.contains_key(FORWARDED_FOR));
+    for address in x_forwarded_for(headers).chain(standard) {
         // A configured proxy writes only addresses, so the rest was written by a client.
         let Some(address) = address else { break };
         last = address;
@@ -106,17 +112,47 @@ fn source(peer: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> SocketAdd
 }
 
 /// Returns the entries of X-Forwarded-For, the last one first; `None` for an entry that is no address.
-fn forwarded_for(headers: &HeaderMap) -> impl Iterator<Item = Option<SocketAddr>> {
+fn x_forwarded_for(headers: &HeaderMap) -> impl Iterator<Item = Option<SocketAddr>> {
     let lists = headers.get_all(FORWARDED_FOR).iter().rev();
-    lists
-        .flat_map(|list| list.to_str().unwrap_or_default().rsplit(','))
-        .map(|address| forwarded(address.trim()))
+    lists.flat_map(|list| list.to_str().unwrap_or_default().rsplit(',')).map(|entry| node(entry.trim()))
 }
 
-/// Some proxies append the port.
-fn forwarded(text: &str) -> Option<SocketAddr> {
-    let alone = || text.parse::<IpAddr>().ok().map(|address| SocketAddr::new(address, 0));
-    text.parse().ok().or_else(alone)
+/// Returns the same for Forwarded.
+fn forwarded_for(headers: &HeaderMap) -> impl Iterator<Item = Option<SocketAddr>> {
+    forwarded_values(headers, "for").map(|value| node(value?))
+}
+
+/// Returns the value of a parameter in each element of Forwarded, the last element first.
+fn forwarded_values<'a>(headers: &'a HeaderMap, name: &'a str) -> impl Iterator<Item = Option<&'a str>> {
+    let lists = headers.get_all(FORWARDED).iter().rev();
+    lists.flat_map(|list| rsplit_unquoted(list.to_str().unwrap_or_default(), b',')).map(move |element| {
+        let mut pairs = rsplit_unquoted(element, b';').filter_map(|pair| pair.trim().split_once('='));
+        pairs.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim_matches('"'))
+    })
+}
+
+/// Splits at separators outside quotes. Begins at the end, so that an open quote of a client cannot hide what a proxy has appended.
+fn rsplit_unquoted(text: &str, separator: u8) -> impl Iterator<Item = &str> {
+    let mut rest = Some(text);
+    std::iter::from_fn(move || {
+        let (text, mut is_quoted) = (rest.take()?, false);
+        for (at, byte) in text.bytes().enumerate().rev() {
+            if byte == b'"' {
+                let backslashes = text[..at].bytes().rev().take_while(|byte| *byte == b'\\').count();
+                is_quoted ^= backslashes % 2 == 0;
+            } else if byte == separator && !is_quoted {
+                rest = Some(&text[..at]);
+                return Some(&text[at + 1..]);
+            }
+        }
+        Some(text)
+    })
+}
+
+/// Parses an address, which may have brackets, a port, or an obfuscated port such as `:_a1` (RFC 7239 section 6).
+fn node(text: &str) -> Option<SocketAddr> {
+    let host = text.split_once(":_").map_or(text, |(host, _)| host).trim_matches(['[', ']']);
+    text.parse().ok().or_else(|| Some(SocketAddr::new(host.parse().ok()?, 0)))
 }
 
 #[cfg(test)]
@@ -143,6 +179,36 @@ mod tests {
     }
 
     #[test]
+    fn forwarded_names_the_source_and_tls_as_the_older_headers_do() {
+        let proxies = ["10.0.0.0/8".parse().unwrap()];
+        let seen = |peer: &str, headers: &[(&str, &str)]| {
+            let headers = headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            let (peer, headers) = (peer.parse().unwrap(), headers.collect());
+            (source(peer, &headers, &proxies).ip().to_string(), is_https(peer, &headers, &proxies))
+        };
+
+        for (value, address, is_https) in [
+            ("for=192.0.2.7;proto=https;by=10.0.0.1", "192.0.2.7", true),
+            (r#"Proto="HTTPS"; For="[2001:db8::7]:4711", for=10.0.0.2;proto=http"#, "2001:db8::7", true),
+            (r#"for=203.0.113.9, for="[2001:db8::7]""#, "2001:db8::7", false),
+            (r#"for="192.0.2.7:_a1""#, "192.0.2.7", false),
+            (r#"for="203.0.113.9, for=192.0.2.7"#, "192.0.2.7", false),
+            (r#"for=192.0.2.7;host="a\";for=203.0.113.9,for=203.0.113.9;""#, "192.0.2.7", false),
+            ("for=203.0.113.9, for=_hidden", "10.0.0.1", false),
+            ("for=203.0.113.9, by=10.0.0.1", "10.0.0.1", false),
+        ] {
+            assert_eq!(seen("10.0.0.1:80", &[(FORWARDED, value)]), (address.to_owned(), is_https), "{value}");
+            assert_eq!(
+                seen("192.0.2.1:80", &[(FORWARDED, value)]),
+                ("192.0.2.1".to_owned(), false),
+                "{value}"
+            );
+        }
+        let both = [(FORWARDED, "for=203.0.113.9"), (FORWARDED_FOR, "10.0.0.2")];
+        assert_eq!(seen("10.0.0.1:80", &both).0, "10.0.0.2");
+    }
+
+    #[test]
     fn only_a_trusted_proxy_reports_tls() {
         let proxies = ["10.0.0.0/8".parse().unwrap()];
         let seen = |peer: &str, scheme: &str| {
@@ -164,6 +230,9 @@ mod tests {
 
         assert!(is_local("127.0.0.1:9", &[]) && is_local("[::ffff:127.0.0.2]:9", &[]));
         assert!(is_local("127.0.0.1:9", &[(FORWARDED_FOR, "::1"), (FORWARDED_PROTO, "https")]));
+        assert!(is_local("127.0.0.1:9", &[(FORWARDED, "for=127.0.0.1")]));
+        assert!(!is_local("127.0.0.1:9", &[(FORWARDED, "for=192.0.2.7"), (FORWARDED_FOR, "127.0.0.1")]));
+        assert!(!is_local("127.0.0.1:9", &[(FORWARDED, "for=127.0.0.1"), (FORWARDED_FOR, "192.0.2.7")]));
         assert!(!is_local("192.0.2.7:9", &[]));
         assert!(!is_local("127.0.0.2:9", &[(FORWARDED_FOR, "127.0.0.1")]), "this proxy is not listed");
         for clients in ["192.0.2.7", "127.0.0.1, 192.0.2.7", "192.0.2.7, 127.0.0.1", "unknown", ""] {

@@ -31,7 +31,7 @@ pub struct Http {
     pub open_reads: Option<bool>,
     #[serde(with = "RatesKeys")]
     pub rate: Rates,
-    /// Reverse proxies, as addresses or networks, whose X-Forwarded-For is used.
+    /// Reverse proxies, as addresses or networks, whose X-Forwarded-For or Forwarded is used.
     pub trusted_proxies: Vec<String>,
     /// How long the port serves after SIGTERM, while load balancers switch to others. The default is 8, or 0 on loopback or without
     /// `managers`.
