@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 use tokio_util::sync::CancellationToken;
 
-use crate::{CallState, Rates, Token, health};
+use crate::{BasePath, CallState, Rates, Token, health};
 
 /// The settings of the role. A field without `skip` is a key of `[http]`; `"*"` stands for the keys of another struct.
 #[derive(Clone, Deserialize)]
@@ -35,6 +35,8 @@ pub struct Config {
     /// The reverse proxies whose X-Forwarded-For or Forwarded is used.
     #[serde(skip)]
     pub trusted_proxies: Vec<IpNet>,
+    /// The path under which a reverse proxy offers this port.
+    pub base_path: BasePath,
     #[serde(rename = "*", with = "CallStateKeys")]
     pub call_state: CallState,
     /// The presentities that the event streams of one process follow. Beyond the limit the answer is 503.
@@ -74,6 +76,7 @@ impl Default for Config {
             open_reads: None,
             rates: Rates::default(),
             trusted_proxies: Vec::new(),
+            base_path: BasePath::default(),
             call_state: CallState::default(),
             event_streams: 1024,
             domains: Vec::new(),

@@ -17,7 +17,7 @@
 //! | `readers` | asks managers for the owners of addresses, for sessions, and for the views of users |
 //! | `throttle` | limits of requests |
 //! | `refusals` | logs refused requests |
-//! | `proxies` | the client's address behind a reverse proxy |
+//! | `proxies`, `base_path` | the client's address and the path of this port behind a reverse proxy |
 //! | `managers`, `address_selection` | the gRPC client, with failover between managers |
 //! | `writes` | the repeat key and the deadline of every write |
 //! | `json` | the JSON types, which `vedette ctl` uses too |
@@ -27,6 +27,7 @@
 
 mod address_selection;
 mod api;
+mod base_path;
 mod caller;
 mod checks;
 mod config;
@@ -65,6 +66,7 @@ use ipnet::IpNet;
 use tokio_util::sync::CancellationToken;
 
 pub use crate::api::CallState;
+pub use crate::base_path::{BadBasePath, BasePath};
 use crate::caller::{Access, OpenReads};
 pub use crate::config::*;
 use crate::managers::Managers;
@@ -162,7 +164,7 @@ impl Web {
             .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
             .layer(from_fn_with_state(config.draining, server::close_while_draining));
         tokio::select! {
-            () = server.serve(router, shutdown) => {}
+            () = server.serve(config.base_path.serve(router), shutdown) => {}
             () = managers.probe() => {}
         }
     }

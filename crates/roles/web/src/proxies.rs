@@ -15,11 +15,14 @@ use axum::middleware::Next;
 use axum::response::Response;
 use ipnet::IpNet;
 
+use crate::BasePath;
 use crate::server::Peer;
 
 const FORWARDED: &str = "forwarded";
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";
+/// The path that the proxy has removed from the request.
+const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
 /// Headers that show that a proxy has forwarded the request.
 const OF_PROXIES: [&str; 6] =
     [FORWARDED_FOR, FORWARDED_PROTO, "x-forwarded-host", "x-real-ip", FORWARDED, "via"];
@@ -32,7 +35,8 @@ pub struct Https;
 #[derive(Clone, Copy)]
 pub struct Local;
 
-/// Replaces the proxy's address by the client's, and marks the requests that were sent with TLS or from this machine.
+/// Replaces the proxy's address by the client's, and marks the requests that were sent with TLS or from this machine. Uses the
+/// proxy's base path unless one is configured.
 pub async fn use_client_address(
     Shared(proxies): Shared<Arc<[IpNet]>>,
     mut request: Request,
@@ -49,8 +53,18 @@ pub async fn use_client_address(
             request.extensions_mut().insert(Local);
         }
         request.extensions_mut().insert(Peer(source));
+        if let Some(base) =
+            base_path(peer, request.headers(), &proxies).filter(|_| BasePath::current().is_root())
+        {
+            return base.scope(request, next).await;
+        }
     }
     next.run(request).await
+}
+
+fn base_path(peer: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> Option<BasePath> {
+    let prefix = headers.get(FORWARDED_PREFIX).filter(|_| is_proxy(peer.ip(), proxies))?;
+    BasePath::try_from(prefix.to_str().ok()?.to_owned()).ok()
 }
 
 fn is_https(peer: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> bool {

@@ -184,7 +184,10 @@ pub fn unix_now() -> u64 {
 
 fn set_cookie(value: &str, lifetime: u64, secure: bool) -> String {
     let secure = if secure { "; Secure" } else { "" };
-    format!("{COOKIE}={value}; Path=/; Max-Age={lifetime}; HttpOnly; SameSite=Lax{secure}")
+    // Other programs behind the same proxy do not get the cookie.
+    let base = crate::BasePath::current();
+    let path = if base.is_root() { "/".to_owned() } else { base.to_string() };
+    format!("{COOKIE}={value}; Path={path}; Max-Age={lifetime}; HttpOnly; SameSite=Lax{secure}")
 }
 
 fn value(cookies: &str) -> Option<&str> {

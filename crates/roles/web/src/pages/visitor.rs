@@ -17,6 +17,7 @@ use tracing::info;
 
 use super::Pages;
 use super::session::{Session, User, escape, has_cookie, unix_now};
+use crate::BasePath;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::managers::NO_ANSWER;
@@ -296,5 +297,5 @@ pub fn rendered(page: &impl Template) -> Html<String> {
 
 /// Redirects after a form, so that reloading the page does not send it again.
 pub fn see_other(path: &str) -> Response {
-    Redirect::to(path).into_response()
+    Redirect::to(&format!("{}{path}", BasePath::current())).into_response()
 }

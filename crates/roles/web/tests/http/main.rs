@@ -16,6 +16,7 @@ mod members;
 mod openapi;
 mod pages;
 mod probes;
+mod proxies;
 mod rates;
 mod readers;
 mod rights;

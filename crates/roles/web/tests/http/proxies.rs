@@ -1,0 +1,50 @@
+//! The port under a path of a reverse proxy, and for scripts of other sites.
+
+use web::Config;
+
+use crate::client::Client;
+use crate::fake::{Api, FakeManager, PASSWORD, TOKEN, config};
+use crate::pages::Browser;
+
+#[tokio::test]
+async fn every_link_redirect_and_cookie_of_the_pages_has_the_base_path() {
+    let manager = FakeManager::start(1).await;
+    let base_path = "/presence".to_owned().try_into().unwrap();
+    let api = Api::start_with(Config { base_path, ..config(&[&manager.address]) }).await;
+    let (mut user, mut operator) = (Browser::new(&api), Browser::new(&api));
+
+    assert_eq!(user.get("/presence/me").await.headers()["location"], "/presence/login?next=%2Fme");
+    let mut pages = vec![user.text("/presence/login").await];
+    let logged_in = user.log_in(PASSWORD).await;
+    operator.log_in_with(TOKEN).await;
+    pages.push(user.text("/presence/me").await);
+    pages.push(user.send_as("/presence/me/status", "forged", &[]).await.text().await.unwrap());
+    for page in ["/wall?of=alice", "/operator?of=alice", "/operator/person?of=alice", "/operator/why"] {
+        pages.push(operator.text(&format!("/presence{page}")).await);
+    }
+
+    assert_eq!(logged_in.headers()["location"], "/presence/me");
+    assert!(logged_in.headers()["set-cookie"].to_str().unwrap().contains("; Path=/presence;"));
+    for page in pages {
+        let links: Vec<_> = page.split("=\"/").skip(1).collect();
+        assert!(links.len() > 3 && links.iter().all(|link| link.starts_with("presence/")), "{page}");
+    }
+    for path in ["/presence/v1/presence/alice@vedette.test", "/v1/presence/alice@vedette.test", "/healthz"] {
+        assert_eq!(api.get(path).await.status(), 200, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_trusted_proxy_names_the_base_path() {
+    let manager = FakeManager::start(1).await;
+    for (proxy, expected) in
+        [("127.0.0.1/32", "/sip/login?next=%2Fme"), ("192.0.2.1/32", "/login?next=%2Fme")]
+    {
+        let trusted_proxies = vec![proxy.parse().unwrap()];
+        let api = Api::start_with(Config { trusted_proxies, ..config(&[&manager.address]) }).await;
+
+        let response = Client::new().get(api.url("/me")).header("x-forwarded-prefix", "/sip/").send().await;
+
+        assert_eq!(response.unwrap().headers()["location"], expected);
+    }
+}
