@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 use tokio_util::sync::CancellationToken;
 
-use crate::{BasePath, CallState, Rates, Token, health};
+use crate::{BasePath, CallState, CorsOrigin, Rates, Token, health};
 
 /// The settings of the role. A field without `skip` is a key of `[http]`; `"*"` stands for the keys of another struct.
 #[derive(Clone, Deserialize)]
@@ -37,6 +37,8 @@ pub struct Config {
     pub trusted_proxies: Vec<IpNet>,
     /// The path under which a reverse proxy offers this port.
     pub base_path: BasePath,
+    /// The sites whose scripts may call the API in a browser.
+    pub cors_origins: Vec<CorsOrigin>,
     #[serde(rename = "*", with = "CallStateKeys")]
     pub call_state: CallState,
     /// The presentities that the event streams of one process follow. Beyond the limit the answer is 503.
@@ -77,6 +79,7 @@ impl Default for Config {
             rates: Rates::default(),
             trusted_proxies: Vec::new(),
             base_path: BasePath::default(),
+            cors_origins: Vec::new(),
             call_state: CallState::default(),
             event_streams: 1024,
             domains: Vec::new(),

@@ -18,6 +18,7 @@
 //! | `throttle` | limits of requests |
 //! | `refusals` | logs refused requests |
 //! | `proxies`, `base_path` | the client's address and the path of this port behind a reverse proxy |
+//! | `cors` | calls by scripts of other sites |
 //! | `managers`, `address_selection` | the gRPC client, with failover between managers |
 //! | `writes` | the repeat key and the deadline of every write |
 //! | `json` | the JSON types, which `vedette ctl` uses too |
@@ -32,6 +33,7 @@ mod caller;
 mod checks;
 mod config;
 mod connectors;
+mod cors;
 mod error;
 mod events;
 mod gate;
@@ -69,6 +71,7 @@ pub use crate::api::CallState;
 pub use crate::base_path::{BadBasePath, BasePath};
 use crate::caller::{Access, OpenReads};
 pub use crate::config::*;
+pub use crate::cors::{BadCorsOrigin, CorsOrigin};
 use crate::managers::Managers;
 pub use crate::rights::Rights;
 use crate::server::Server;
@@ -154,15 +157,15 @@ impl Web {
             .layer(from_fn(api::in_time));
         let documents = xcap::router(service.clone()).layer(from_fn(api::in_time));
         let pages = pages::router(service.clone(), sessions);
-        let router = api::router(service, config.call_state)
-            .merge(calls)
-            .merge(documents)
-            .merge(pages)
-            .layer(from_fn(writes::record_begin))
-            .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
-            .merge(reflection::router(shutdown.clone()))
-            .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
-            .layer(from_fn_with_state(config.draining, server::close_while_draining));
+        let router =
+            cors::share(api::router(service, config.call_state).merge(documents), &config.cors_origins)
+                .merge(calls)
+                .merge(pages)
+                .layer(from_fn(writes::record_begin))
+                .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
+                .merge(reflection::router(shutdown.clone()))
+                .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
+                .layer(from_fn_with_state(config.draining, server::close_while_draining));
         tokio::select! {
             () = server.serve(config.base_path.serve(router), shutdown) => {}
             () = managers.probe() => {}

@@ -1,5 +1,6 @@
 //! The port under a path of a reverse proxy, and for scripts of other sites.
 
+use http_client::Method;
 use web::Config;
 
 use crate::client::Client;
@@ -46,5 +47,40 @@ async fn only_a_trusted_proxy_names_the_base_path() {
         let response = Client::new().get(api.url("/me")).header("x-forwarded-prefix", "/sip/").send().await;
 
         assert_eq!(response.unwrap().headers()["location"], expected);
+    }
+}
+
+#[tokio::test]
+async fn only_listed_sites_get_responses_of_the_api_and_no_site_gets_pages() {
+    const CRM: &str = "https://crm.test";
+    const ALICE: &str = "/v1/presence/alice@vedette.test";
+    let manager = FakeManager::start(1).await;
+    let cors_origins = vec![CRM.to_owned().try_into().unwrap()];
+    let api = Api::start_with(Config { cors_origins, ..config(&[&manager.address]) }).await;
+    let without = Api::start(&[&manager.address]).await;
+
+    for (api, method, path, origin, is_shared) in [
+        (&api, Method::OPTIONS, "/v1/presence/alice@vedette.test/sources/crm", CRM, true),
+        (&api, Method::GET, ALICE, CRM, true),
+        (&api, Method::GET, "/v1/backup", CRM, true),
+        (&api, Method::GET, "/v1/unknown", CRM, true),
+        (&api, Method::GET, ALICE, "https://other.test", false),
+        (&api, Method::GET, "/login", CRM, false),
+        (&without, Method::GET, ALICE, CRM, false),
+    ] {
+        let request = Client::new().request(method.clone(), api.url(path)).header("origin", origin);
+        let response =
+            request.header("access-control-request-headers", "authorization").send().await.unwrap();
+
+        let headers = response.headers();
+        assert_eq!(
+            headers.contains_key("access-control-allow-origin"),
+            is_shared,
+            "{method} {path} {origin}"
+        );
+        assert!(!headers.contains_key("access-control-allow-credentials"));
+        if method == Method::OPTIONS {
+            assert!(response.status() == 200 && headers["access-control-allow-headers"] == "authorization");
+        }
     }
 }
