@@ -37,8 +37,8 @@ pub struct Args {
     /// The folder of the state [default: a temporary folder]
     #[arg(long, value_name = "DIR", value_parser = home::flag())]
     data: Option<PathBuf>,
-    /// The accounts: a TOML file of [[account]] entries with uri and password or ha1, or a CSV file with the columns user,
-    /// password and domain [default: demo accounts]
+    /// The accounts: a TOML file of [[account]] entries with uri and password or ha1, a CSV or xlsx file with the columns
+    /// user, password and domain, or the extension export of a PBX [default: demo accounts]
     #[arg(long, value_name = "FILE", conflicts_with = "auth", value_parser = home::flag())]
     accounts: Option<PathBuf>,
     /// "open" (no digest, everything allowed) or the URL of an auth-adapter

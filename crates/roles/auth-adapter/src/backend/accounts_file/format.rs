@@ -23,7 +23,7 @@
 //!
 //! `uri` is the main address, under which watchers see the user. The other lists may contain any address of a user.
 //!
-//! A spreadsheet that was saved as CSV contains the same (see `sheet`).
+//! A spreadsheet, as CSV or xlsx, contains the same (see `sheet`).
 //!
 //! An error is one line with the file and its line number, and nothing of the file is used: a server that starts
 //! without one of its accounts is harder to notice than one that does not start.
@@ -36,8 +36,9 @@ use placement::PresentityKey;
 use serde::Deserialize;
 use serde::de::Error;
 use settings::{Problem, Value};
+use sip::digest::{self, Algorithm};
 
-use super::sheet;
+use super::{csv_file, workbook};
 use crate::accounts::{Account, Accounts, BadAccount, Secret, Watchers, logins};
 use crate::response::is_tenant;
 
@@ -96,36 +97,35 @@ enum Approve {
     Ask,
 }
 
-pub(super) fn load(path: &Path) -> Result<Loaded, LoadError> {
+/// `served`: the served domains; empty if unknown.
+pub(super) fn load(path: &Path, served: &[String]) -> Result<Loaded, LoadError> {
     let file = path.display().to_string();
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) => return Err(LoadError::Unreadable { file, error }),
     };
-    read(&file, &bytes)
+    read(&file, &bytes, served)
 }
 
-fn read(file: &str, bytes: &[u8]) -> Result<Loaded, LoadError> {
-    let decoded = settings::decode(bytes).map_err(|problem| LoadError::Unusable(problem.in_file(file)))?;
-    // Phones send a letter with its accent as one character (RFC 7616 section 4); macOS stores it as two.
-    let text = ComposingNormalizerBorrowed::new_nfc().normalize(&decoded.text);
-    let mut warnings = Vec::new();
-    if decoded.assumed {
-        warnings.push("it is not in UTF-8 and is read as Windows-1252: save it as UTF-8".to_owned());
-    }
-    if !is_sheet(file, &text) {
-        return Ok(Loaded { accounts: parse(file, &text)?, warnings });
-    }
-    let sheet = sheet::read(&text).map_err(|problem| LoadError::Unusable(problem.in_file(file)))?;
-    if !sheet.unused.is_empty() {
-        let known = |name: &String| match settings::closest(name, &sheet::KEYS) {
-            Some(known) => format!("{name} (did you mean `{known}`?)"),
-            None => name.clone(),
-        };
-        let unused: Vec<_> = sheet.unused.iter().map(known).collect();
-        warnings.push(format!("no account has these columns: {}", unused.join(", ")));
-    }
-    let accounts = accounts(sheet.accounts).map_err(|problem| LoadError::Unusable(problem.in_file(file)))?;
+fn read(file: &str, bytes: &[u8], served: &[String]) -> Result<Loaded, LoadError> {
+    let (unusable, mut warnings) =
+        (|problem: Problem| LoadError::Unusable(problem.in_file(file)), Vec::new());
+    let sheet = if workbook::is_workbook(bytes) {
+        workbook::read(bytes, served).map_err(unusable)?
+    } else {
+        let decoded = settings::decode(bytes).map_err(unusable)?;
+        // Phones send a letter with its accent as one character (RFC 7616 section 4); macOS stores it as two.
+        let text = ComposingNormalizerBorrowed::new_nfc().normalize(&decoded.text);
+        if decoded.assumed {
+            warnings.push("it is not in UTF-8 and is read as Windows-1252: save it as UTF-8".to_owned());
+        }
+        if !is_sheet(file, &text) {
+            return Ok(Loaded { accounts: parse(file, &text)?, warnings });
+        }
+        csv_file::read(&text, served).map_err(unusable)?
+    };
+    warnings.extend(sheet.warnings);
+    let accounts = accounts(sheet.accounts).map_err(unusable)?;
     match accounts.is_empty() {
         true => Err(LoadError::Empty { file: file.to_owned(), what: "account" }),
         false => Ok(Loaded { accounts, warnings }),
@@ -175,8 +175,25 @@ impl Entry {
         accounts.add(&uri, self.account(&uri)?)
     }
 
+    /// The subscriber table of Kamailio and OpenSIPS has both. Its realm is the domain.
+    fn is_ha1_of_password(&self) -> bool {
+        let (Some(password), Some(ha1), Ok(address)) =
+            (&self.password, &self.ha1, PresentityKey::read(&self.uri))
+        else {
+            return false;
+        };
+        let user = address.user();
+        let usernames = self.login.as_deref().map_or(vec![&*user, address.as_str()], |login| vec![login]);
+        Algorithm::ALL.into_iter().any(|algorithm| {
+            let of = |username: &&str| digest::ha1(algorithm, username, address.domain(), password);
+            usernames.iter().map(of).any(|expected| expected.eq_ignore_ascii_case(ha1))
+        })
+    }
+
     fn account(self, uri: &str) -> Result<Account, BadAccount> {
+        let is_ha1_of_password = self.is_ha1_of_password();
         let secret = match (self.password, self.ha1) {
+            (Some(password), Some(_)) if is_ha1_of_password => Secret::password(uri, password)?,
             (Some(password), None) => Secret::password(uri, password)?,
             (None, Some(ha1)) => Secret::ha1(uri, &ha1)?,
             (None, None) => return Err(BadAccount::NoSecret(uri.to_owned())),

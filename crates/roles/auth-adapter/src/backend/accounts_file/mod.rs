@@ -4,8 +4,11 @@
 //! An invalid file changes nothing. A file that has lost more than a tenth of its accounts may be an incomplete copy:
 //! it is used once it has contained the same accounts for [`SETTLED`], even if it was written again meanwhile.
 
+mod columns;
+mod csv_file;
 mod format;
 mod sheet;
+mod workbook;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -89,7 +92,7 @@ impl AccountsFile {
     /// Reads the file. `served`: a warning names the other domains, because phones of their accounts are refused.
     pub fn open(path: PathBuf, life: Duration, served: Vec<String>) -> Result<AccountsFile, LoadError> {
         let loaded_version = version(&path);
-        let loaded = format::load(&path)?;
+        let loaded = format::load(&path, &served)?;
         let opened = AccountsFile { served, ..AccountsFile::fixed(Accounts::default(), life) };
         opened.log_warnings(&loaded);
         opened.accounts.store(Arc::new(loaded.accounts));
@@ -98,8 +101,8 @@ impl AccountsFile {
 
     /// Reads the file. Logs an error.
     async fn load(&self, path: &Path) -> Option<Loaded> {
-        let file = path.to_owned();
-        match spawn_blocking(move || format::load(&file)).await.ok()? {
+        let (file, served) = (path.to_owned(), self.served.clone());
+        match spawn_blocking(move || format::load(&file, &served)).await.ok()? {
             Ok(loaded) => Some(loaded),
             Err(error) => {
                 error!(%error, "The changed accounts file cannot be used: the previous accounts stay in use");
@@ -169,7 +172,7 @@ impl Shrunk {
 
 /// Returns the domains of the accounts in a file.
 pub fn domains_in(path: &Path) -> Result<Vec<String>, LoadError> {
-    Ok(format::load(path)?.accounts.domains())
+    Ok(format::load(path, &[])?.accounts.domains())
 }
 
 #[tonic::async_trait]

@@ -1,5 +1,5 @@
-//! Reads accounts from a spreadsheet that was saved as CSV: a header row with the names of the columns, then one row
-//! for each account.
+//! Reads accounts from the rows of a spreadsheet: a header row with the names of the columns (see `columns`), then one row for each
+//! account.
 //!
 //! ```csv
 //! user;password;domain
@@ -7,221 +7,208 @@
 //! 101;0123;lab.test
 //! ```
 //!
-//! The columns are `user` or `username` with `domain`, or `uri`; `password` or `ha1`; and the other keys of
-//! `[[account]]`. Their order and case are ignored, as are titles above them, spaces around a value and empty rows.
-//! The separator is `;`, `,`, tab or `|`, as in the header row. An ambiguous row is refused.
+//! Titles above the header row, spaces around a value and empty rows are ignored. A user without a domain is in the served domain, if
+//! there is exactly one.
 //!
 //! A cell with several addresses has commas, semicolons, spaces or line ends between them. One without a domain is in
 //! that of the user.
 
-use csv::{ReaderBuilder, StringRecord};
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
 use placement::PresentityKey;
-use settings::{Kind, Lines, Origin, Problem, Table, Value};
+use settings::{Kind, Origin, Problem, Table, Value};
+
+use super::columns::{Columns, KEYS};
 
 /// The content of a spreadsheet.
 pub struct Sheet {
     /// One table for each account, with the keys of `[[account]]`.
     pub accounts: Vec<Value>,
-    /// Columns that are not a key of an account.
-    pub unused: Vec<String>,
-}
-
-/// Rows that may precede the header row, such as a title, a date and empty rows.
-const ABOVE_NAMES: usize = 20;
-const SEPARATORS: [char; 4] = [';', ',', '\t', '|'];
-/// The columns that are copied unchanged.
-pub const KEYS: [&str; 12] = [
-    "password",
-    "ha1",
-    "blocked",
-    "approve",
-    "allowed",
-    "max_expires",
-    "max_subscriptions",
-    "tenant",
-    "publishes_for_domain",
-    "publishes_for",
-    "login",
-    "addresses",
-];
-/// The columns with several addresses in one cell.
-const LISTS: [&str; 3] = ["allowed", "publishes_for", "addresses"];
-
-/// Reads the accounts of a spreadsheet.
-pub fn read(text: &str) -> Result<Sheet, Problem> {
-    let lines = Lines::of(text);
-    let marked = text.trim_start().get(..4).filter(|mark| mark.eq_ignore_ascii_case("sep="));
-    let marked =
-        marked.and_then(|mark| text.trim_start()[mark.len()..].chars().next()).filter(char::is_ascii);
-    let separators = marked.map_or(SEPARATORS.to_vec(), |marked| vec![marked]);
-    for separator in separators {
-        let mut rows = Rows::of(text, &lines, separator);
-        let names = rows.by_ref().take(ABOVE_NAMES).find_map(|row| Columns::of(&row).transpose());
-        if let Some(columns) = names {
-            return columns?.accounts(rows);
-        }
-    }
-    Err(Problem::new(
-        "no row names the columns `user` and `password`: begin with one such as user,password,domain",
-    ))
+    /// What was passed over, and possible mistakes.
+    pub warnings: Vec<String>,
 }
 
 /// A row that is not empty.
-struct Row<'a> {
-    cells: StringRecord,
-    line: usize,
-    separator: char,
-    /// The text of the row, with its quotes.
-    written: &'a str,
+pub struct Row {
+    /// Counted from 1.
+    pub line: usize,
+    /// The cells that are not empty, by their column: a text, or the damage of a value that cannot be one.
+    pub cells: BTreeMap<usize, Result<String, &'static str>>,
 }
 
-struct Rows<'a> {
-    text: &'a str,
-    lines: &'a Lines,
-    separator: char,
-    /// The byte offset of each row, and its cells.
-    records: std::iter::Peekable<std::vec::IntoIter<(usize, StringRecord)>>,
-}
+/// The columns with several addresses in one cell.
+const LISTS: [&str; 3] = ["allowed", "publishes_for", "addresses"];
+/// The columns with yes or no.
+const FLAGS: [&str; 4] = ["blocked", "publishes_for_domain", "enabled", "disabled"];
+/// Spreadsheets write true and false in their own language, and databases as `t` and `f`.
+const YES: [&str; 12] = ["true", "yes", "on", "1", "y", "t", "x", "ja", "wahr", "vrai", "verdadero", "vero"];
+const NO: [&str; 10] = ["false", "no", "off", "0", "n", "f", "nein", "falsch", "faux", "falso"];
+/// Characters that come with text that was copied from a web page or a document.
+const INVISIBLE: [char; 4] = ['\u{a0}', '\u{202f}', '\u{200b}', '\u{feff}'];
+/// The columns or lines that one warning names.
+const MAX_NAMED: usize = 10;
+pub const SHORTENED: &str =
+    "is a number that the spreadsheet has shortened: format the column as text and enter it again";
 
-impl<'a> Rows<'a> {
-    fn of(text: &'a str, lines: &'a Lines, separator: char) -> Rows<'a> {
-        let mut reader = ReaderBuilder::new()
-            .delimiter(separator as u8)
-            .has_headers(false)
-            .flexible(true)
-            .from_reader(text.as_bytes());
-        let begin = |record: &StringRecord| record.position().map_or(0, |position| position.byte() as usize);
-        // Cannot fail: the text is UTF-8 and rows may have any length.
-        let records = reader.records().flatten().map(|record| (begin(&record), record)).collect::<Vec<_>>();
-        Rows { text, lines, separator, records: records.into_iter().peekable() }
-    }
-}
-
-impl<'a> Iterator for Rows<'a> {
-    type Item = Row<'a>;
-
-    fn next(&mut self) -> Option<Row<'a>> {
-        loop {
-            let (begin, cells) = self.records.next()?;
-            let end = self.records.peek().map_or(self.text.len(), |(next, _)| *next);
-            // A record begins at the end of the previous one, so empty lines may precede its text.
-            let written = self.text[begin..end].trim_start_matches(['\r', '\n']);
-            let line = self.lines.line(end - written.len());
-            let is_fence = cells.get(0).is_some_and(|first| first.trim_start().starts_with("```"));
-            if is_fence || cells.iter().all(|cell| cell.trim().is_empty()) {
+impl Sheet {
+    /// Reads the rows below the header row. `served`: the served domains; empty if unknown.
+    pub fn of(
+        columns: &Columns,
+        rows: impl Iterator<Item = Result<Row, Problem>>,
+        served: &[String],
+    ) -> Result<Sheet, Problem> {
+        let (mut accounts, mut without_password, mut with_decimals) = (Vec::new(), Vec::new(), Vec::new());
+        let mut with_invisible = Vec::new();
+        for row in rows {
+            let row = row?;
+            let secrets = columns.others.iter().filter(|(_, key)| matches!(*key, "password" | "ha1"));
+            let secrets: Vec<_> = secrets.filter_map(|(at, _)| row.cells.get(at)).collect();
+            if secrets.is_empty() && columns.is_export {
+                without_password.push(row.line.to_string());
                 continue;
             }
-            return Some(Row { cells, line, separator: self.separator, written });
+            let secrets = secrets.into_iter().flatten().map(|secret| plain(secret));
+            if secrets.clone().any(|secret| secret.contains(INVISIBLE)) {
+                with_invisible.push(row.line.to_string());
+            }
+            if secrets.clone().any(|secret| without_decimals(secret) != secret) {
+                with_decimals.push(row.line.to_string());
+            }
+            accounts
+                .push(row.account(columns, served).map_err(|reason| Problem::new(reason).on_line(row.line))?);
         }
+        let with_hint = |name: &String| match settings::closest(name, &KEYS).filter(|_| !columns.is_export) {
+            Some(known) => format!("{name} (did you mean `{known}`?)"),
+            None => name.clone(),
+        };
+        let warnings = [
+            ("no account has these columns", columns.unused.iter().map(with_hint).collect()),
+            ("the extensions on these lines have no SIP password, and get no account", without_password),
+            (
+                "the passwords on these lines end with .0, which a program may have added to a number",
+                with_decimals,
+            ),
+            (
+                "the passwords on these lines have a no-break or an invisible space, which a phone's may lack",
+                with_invisible,
+            ),
+        ];
+        Ok(Sheet { accounts, warnings: warnings.into_iter().filter_map(warning).collect() })
     }
 }
 
-/// The columns of the header row.
-struct Columns {
-    /// `user`, or a whole address.
-    user: usize,
-    domain: Option<usize>,
-    others: Vec<(usize, &'static str)>,
-    unused: Vec<String>,
-    /// The number of cells in the header row.
-    width: usize,
-    /// The number of cells that every row needs.
-    needed: usize,
+fn warning((text, named): (&str, Vec<String>)) -> Option<String> {
+    let (first, rest) = named.split_at(named.len().min(MAX_NAMED));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    (!first.is_empty()).then(|| format!("{text}: {}{more}", first.join(", ")))
 }
 
-impl Columns {
-    /// Returns `None` unless the row names both the user and the password.
-    fn of(row: &Row<'_>) -> Result<Option<Columns>, Problem> {
-        let name = |cell: &str| cell.trim().to_ascii_lowercase().replace([' ', '-'], "_");
-        let names: Vec<_> = row.cells.iter().map(name).collect();
-        let of = |known: &[&str]| {
-            let mut found = (0..).zip(&names).filter(|(_, name)| known.contains(&name.as_str()));
-            match (found.next(), found.next()) {
-                (Some((_, first)), Some((_, second))) => {
-                    let reason = format!("the columns `{first}` and `{second}` mean the same: keep one");
-                    Err(Problem::new(reason).on_line(row.line))
-                }
-                (found, _) => Ok(found.map(|(at, _)| at)),
-            }
-        };
-        let (Some(user), true) = (
-            of(&["user", "username", "user_name", "uri"])?,
-            names.iter().any(|name| name == "password" || name == "ha1"),
-        ) else {
-            return Ok(None);
-        };
-        let domain = of(&["domain"])?;
-        let others = KEYS.iter().map(|key| Ok(of(&[key])?.map(|at| (at, *key))));
-        let others: Vec<_> = others.collect::<Result<Vec<_>, Problem>>()?.into_iter().flatten().collect();
-        let is_used =
-            |at: usize| at == user || Some(at) == domain || others.iter().any(|(used, _)| *used == at);
-        let unused = (0..).zip(&names).filter(|(at, name)| !name.is_empty() && !is_used(*at));
-        let unused = unused.map(|(_, name)| name.clone()).collect();
-        let secret = others.first().map_or(0, |(at, _)| *at);
-        let needed = 1 + user.max(secret).max(domain.unwrap_or(0));
-        Ok(Some(Columns { user, domain, unused, width: width(&row.cells), needed, others }))
-    }
-
-    fn accounts(self, rows: Rows<'_>) -> Result<Sheet, Problem> {
-        let accounts = rows.map(|row| self.account(&row)).collect::<Result<_, _>>()?;
-        Ok(Sheet { accounts, unused: self.unused })
-    }
-
-    fn account(&self, row: &Row<'_>) -> Result<Value, Problem> {
-        let refused = |reason: String| Problem::new(reason).on_line(row.line);
-        if let Some(reason) = misquoted(row.written, row.separator) {
-            return Err(refused(reason.to_owned()));
-        }
-        let (found, separator) = (width(&row.cells), row.separator);
-        if found > self.width {
-            return Err(refused(format!(
-                "this row has {found} cells and the names have {}: put a value that holds {separator:?} in quotes, or name the column",
-                self.width
-            )));
-        }
-        if row.cells.len() < self.needed {
-            return Err(refused(format!(
-                "this row has {} cells and needs {}: write all of them, with {separator:?} between",
-                row.cells.len(),
-                self.needed
-            )));
-        }
-        let cell = |at: usize, name: &str| {
-            let cell = plain(row.cells.get(at).unwrap_or_default());
-            match damage(cell).filter(|_| !LISTS.contains(&name)) {
-                Some(damage) => Err(refused(format!("`{name}` {damage}"))),
-                None => Ok(cell),
-            }
-        };
-        let domain = self.domain.map_or(Ok(""), |at| cell(at, "domain"))?;
-        let uri = address(cell(self.user, "user")?, domain).map_err(refused)?;
-        let origin = Origin::Line(row.line);
-        let value = |text: String| Value::new(Kind::Text(text), &origin);
-        let mut account = Table::from([("uri".to_owned(), value(uri))]);
-        for (at, key) in &self.others {
-            let text = cell(*at, key)?;
+impl Row {
+    fn account(&self, columns: &Columns, served: &[String]) -> Result<Value, String> {
+        let user = number(self.text(columns.user, "user")?).map_err(|reason| format!("`user` {reason}"))?;
+        let uri = address(user, self.domain(user, columns, served)?)?;
+        let origin = Origin::Line(self.line);
+        let value = |text: &str| Value::new(Kind::Text(text.to_owned()), &origin);
+        let (mut account, mut is_blocked) = (Table::from([("uri".to_owned(), value(&uri))]), false);
+        for &(at, key) in &columns.others {
+            let (text, in_column) = (self.text(at, key)?, |reason| format!("`{key}` {reason}"));
             if text.is_empty() {
+                // PHP writes false as an empty cell.
+                is_blocked |= key == "enabled" && columns.is_export;
                 continue;
             }
-            let content = if LISTS.contains(key) {
-                let uris = list(text).map_err(|reason| refused(format!("`{key}` {reason}")))?;
+            let content = if LISTS.contains(&key) {
+                let uris = list(text).map_err(in_column)?;
                 Value::new(Kind::List(uris.into_iter().map(value).collect()), &origin)
+            } else if FLAGS.contains(&key) {
+                let is_yes = flag(text).map_err(in_column)?;
+                if key != "publishes_for_domain" {
+                    is_blocked |= is_yes != (key == "enabled");
+                    continue;
+                }
+                Value::new(Kind::Boolean(is_yes), &origin)
+            } else if key == "login" {
+                value(number(text).map_err(in_column)?)
             } else {
-                value(text.to_owned())
+                value(text)
             };
-            account.insert((*key).to_owned(), content);
+            account.insert(key.to_owned(), content);
         }
+        account.insert("blocked".to_owned(), Value::new(Kind::Boolean(is_blocked), &origin));
         Ok(Value::new(Kind::Table(account), &origin))
     }
+
+    /// Returns the domain of the row; empty if it has none, or if only `user` has it.
+    fn domain<'a>(&'a self, user: &str, columns: &Columns, served: &'a [String]) -> Result<&'a str, String> {
+        let domain = columns.domain.map_or(Ok(""), |at| self.text(at, "domain"))?;
+        if !domain.is_empty() || user.contains('@') {
+            return Ok(domain);
+        }
+        let context = columns.context.map_or(Ok(""), |at| self.text(at, "user_context"))?;
+        Ok(match served {
+            [only] => only,
+            [] if context.contains('.') => context,
+            _ => served.iter().find(|domain| domain.eq_ignore_ascii_case(context)).map_or("", String::as_str),
+        })
+    }
+
+    fn text(&self, at: usize, name: &str) -> Result<&str, String> {
+        let text = match self.cells.get(&at) {
+            Some(Ok(text)) => plain(text),
+            Some(Err(damage)) => return Err(format!("`{name}` {damage}")),
+            None => "",
+        };
+        match damage(text).filter(|_| !LISTS.contains(&name)) {
+            Some(damage) => Err(format!("`{name}` {damage}")),
+            None => Ok(text),
+        }
+    }
 }
 
-/// Returns the number of cells up to the last one that is not empty.
-fn width(cells: &StringRecord) -> usize {
-    (0..cells.len()).rfind(|at| !cells[*at].trim().is_empty()).map_or(0, |last| last + 1)
+fn flag(text: &str) -> Result<bool, String> {
+    match &*without_decimals(text).to_lowercase() {
+        word if YES.contains(&word) => Ok(true),
+        word if NO.contains(&word) => Ok(false),
+        _ => Err(format!("is {text:?}, which is neither true nor false: write one of them")),
+    }
+}
+
+/// Removes what a program adds to a name that is a number: the decimals of `101.0`, the apostrophe of `'0101`. Refuses `1,001`.
+fn number(name: &str) -> Result<&str, String> {
+    if let Some(number) = name.strip_prefix('\'').filter(|rest| is_digits(rest.trim_start_matches('+'))) {
+        return Ok(number);
+    }
+    let groups: Vec<_> = without_decimals(name).split([',', '.', '\'', '\u{a0}', '\u{202f}']).collect();
+    match groups.split_first() {
+        Some((first, rest @ [_, ..]))
+            if name.parse::<Ipv4Addr>().is_err()
+                && first.len() <= 3
+                && rest.iter().all(|group| group.len() == 3)
+                && groups.iter().all(|group| is_digits(group)) =>
+        {
+            Err(format!(
+                "holds {name:?}, a number with a separator of thousands: remove it, or write the address with its domain"
+            ))
+        }
+        _ => Ok(without_decimals(name)),
+    }
+}
+
+/// Returns `101` for `101.0` and `101,00`. Three zeros may be thousands.
+fn without_decimals(text: &str) -> &str {
+    match text.rsplit_once(['.', ',']) {
+        Some((whole, "0" | "00")) if is_digits(whole) => whole,
+        _ => text,
+    }
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Splits a cell with several addresses, which may have brackets and quotes as in TOML.
-fn list(cell: &str) -> Result<Vec<String>, String> {
+fn list(cell: &str) -> Result<Vec<&str>, String> {
     let cell = cell.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(cell);
     let mut addresses = Vec::new();
     for part in cell.split([',', ';', '\r', '\n']) {
@@ -237,7 +224,7 @@ fn list(cell: &str) -> Result<Vec<String>, String> {
             if let Some(damage) = damage(word) {
                 return Err(damage.to_owned());
             }
-            addresses.push(word.to_owned());
+            addresses.push(number(word)?);
         }
     }
     Ok(addresses)
@@ -251,44 +238,17 @@ pub(super) fn plain(cell: &str) -> &str {
 
 /// Detects a value that a spreadsheet or an export has damaged.
 pub(super) fn damage(cell: &str) -> Option<&'static str> {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let shortened = cell.split_once("E+").is_some_and(|(number, exponent)| {
-        is_number(exponent) && is_number(&number.replacen([',', '.'], "", 1))
+        is_digits(exponent) && is_digits(&number.replacen([',', '.'], "", 1))
     });
     if shortened {
-        Some("is a number that the spreadsheet has shortened: format the column as text and enter it again")
+        Some(SHORTENED)
     } else if ["#NAME?", "#REF!", "#VALUE!", "#N/A", "#NUM!", "#DIV/0!"].contains(&cell) {
         Some("holds the spreadsheet's own error: format the column as text and enter it again")
     } else if cell.contains(char::is_control) {
         Some("holds a line end or another control character: remove it")
     } else {
         None
-    }
-}
-
-/// Detects quotes that the CSV parser would interpret differently from what was meant.
-fn misquoted(written: &str, separator: char) -> Option<&'static str> {
-    let mut rest = written.trim_end_matches(['\r', '\n']);
-    loop {
-        let cell = rest.trim_start_matches(' ');
-        let behind = match cell.strip_prefix('"') {
-            Some(_) if cell.len() < rest.len() => {
-                return Some("a blank stands before a quote: remove the blank");
-            }
-            Some(quoted) => {
-                let quoted = quoted.replace("\"\"", "  ");
-                let Some(end) = quoted.find('"') else {
-                    return Some("a quote is not closed: write \"\" for a quote within quotes");
-                };
-                &cell[end + 2..]
-            }
-            None => &cell[cell.find(separator).unwrap_or(cell.len())..],
-        };
-        match behind.trim_start_matches(' ').strip_prefix(separator) {
-            Some(next) => rest = next,
-            None if behind.trim().is_empty() => return None,
-            None => return Some("a text follows a closed quote: write \"\" for a quote within quotes"),
-        }
     }
 }
 
@@ -299,7 +259,11 @@ pub(super) fn address(user: &str, domain: &str) -> Result<String, String> {
         return Err("the user is empty: fill the column or remove the row".to_owned());
     }
     let (name, domain) = match (name.rsplit_once('@'), domain) {
-        (None, "") => return Err(format!("{user:?} has no domain: add a column `domain`")),
+        (None, "") => {
+            return Err(format!(
+                "{user:?} has no domain: add a column `domain`, or name exactly one served domain (`domains`, --domain)"
+            ));
+        }
         (None, domain) => (name, domain),
         (Some((name, own)), domain) if domain.is_empty() || own.eq_ignore_ascii_case(domain) => (name, own),
         (Some(_), domain) => {

@@ -3,7 +3,13 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
+use super::super::sheet;
 use super::*;
+
+/// Reads a file without knowing the served domains.
+fn read(file: &str, bytes: &[u8]) -> Result<Loaded, LoadError> {
+    super::read(file, bytes, &[])
+}
 
 fn refusal(text: &str) -> String {
     parse("accounts.toml", text).unwrap_err().to_string()
@@ -128,7 +134,7 @@ fn a_name_of_two_accounts_is_refused_with_both() {
 
 #[test]
 fn the_error_of_an_unreadable_file_names_it() {
-    let refusal = load(Path::new("/nowhere/accounts.toml")).err().unwrap().to_string();
+    let refusal = load(Path::new("/nowhere/accounts.toml"), &[]).err().unwrap().to_string();
 
     assert!(refusal.starts_with("cannot read the accounts file /nowhere/accounts.toml: "), "{refusal}");
 }
@@ -291,6 +297,111 @@ fn a_sheet_without_names_or_accounts_is_refused() {
         let refusal = read("accounts.csv", text.as_bytes()).err().unwrap().to_string();
         assert!(refusal.starts_with(expected) && !refusal.contains("hunter2"), "{refusal}");
     }
+}
+
+/// Returns each account as its names, its password and a mark if it is blocked; and the warnings.
+fn summary(sheet: &str, served: &[&str], names: &[&str]) -> (Vec<String>, Vec<String>) {
+    let served: Vec<_> = served.iter().map(ToString::to_string).collect();
+    let loaded = super::read("a.csv", sheet.as_bytes(), &served).unwrap_or_else(|error| panic!("{error}"));
+    assert_eq!(loaded.accounts.len(), names.len(), "{sheet}");
+    let line = |name: &&str| {
+        let account =
+            loaded.accounts.find(&PresentityKey::read(name).unwrap()).unwrap_or_else(|| panic!("{name}"));
+        let names: Vec<_> = account.names().map(PresentityKey::user).collect();
+        let Secret::Password(password) = &account.secret else { panic!("{name} has no password") };
+        format!("{} {password}{}", names.join("/"), if account.blocked { " blocked" } else { "" })
+    };
+    (names.iter().map(line).collect(), loaded.warnings)
+}
+
+#[test]
+fn the_extension_exports_of_pbxs_are_read_with_their_sip_passwords() {
+    for (sheet, expected) in [
+        ("user,password\n101,a\n102,b\n", ["101 a", "102 b"]),
+        ("extension,password,tech,user,secret\n101,77,pjsip,none,a\n102,,sip,102,b\n", ["101 a", "102 b"]),
+        (
+            "Extension,Voicemail Password,SIP/IAX Password,AuthID,User Password\n101,77,a,,web\n102,78,b,desk,web\n",
+            ["101 a", "102/desk b"],
+        ),
+        (
+            "Number,MobileNumber,AuthID,AuthPassword,Disabled\n101,,xK3,a,0\n102,,102,b,1\n",
+            ["101/xK3 a", "102 b blocked"],
+        ),
+        (
+            "extension,number_alias,password,user_context,enabled\n101,201,a,default,true\n102,,b,default,false\n",
+            ["101/201 a", "102 b blocked"],
+        ),
+        ("extension,password,enabled\n101,a,1\n102,b,\n", ["101 a", "102 b blocked"]),
+        (
+            "user,password,enabled,extension,secret\n101,a,,7,c\n102,b,FALSCH,8,d\n",
+            ["101 a", "102 b blocked"],
+        ),
+    ] {
+        assert_eq!(summary(sheet, &["lab.test"], &["101@lab.test", "102@lab.test"]).0, expected, "{sheet}");
+    }
+}
+
+#[test]
+fn an_exported_extension_without_a_password_gets_no_account_and_a_warning() {
+    let sheet = "extension,password,tech,secret\n101,,pjsip,a\n600,77,virtual,\n";
+
+    let (_, warnings) = summary(sheet, &["lab.test"], &["101@lab.test"]);
+
+    assert_eq!(warnings[1], "the extensions on these lines have no SIP password, and get no account: 3");
+}
+
+#[test]
+fn a_user_without_a_domain_is_never_put_into_one_of_several_by_a_guess() {
+    let contexts = "extension,password,user_context\n101,a,a.test\n101,b,B.test\n";
+    let two = ["a.test".to_owned(), "c.test".to_owned()];
+
+    for served in [&[][..], &["a.test", "b.test"]] {
+        assert_eq!(summary(contexts, served, &["101@a.test", "101@b.test"]).0, ["101 a", "101 b"]);
+    }
+    assert_eq!(summary("user,password\n101@b.test,b\n", &["a.test"], &["101@b.test"]).0, ["101 b"]);
+    for sheet in [contexts, "user,password\n101,a\n"] {
+        let refusal = super::read("a.csv", sheet.as_bytes(), &two).err().unwrap().to_string();
+        assert!(refusal.contains("\"101\" has no domain"), "{refusal}");
+    }
+}
+
+#[test]
+fn a_password_may_stand_beside_its_own_ha1_only() {
+    let sheet =
+        |ha1: String| format!("username,domain,password,ha1\nann,lab.test,a,{}\n", ha1.to_uppercase());
+
+    for algorithm in Algorithm::ALL {
+        let equal = sheet(digest::ha1(algorithm, "ann", "lab.test", "a"));
+        assert_eq!(summary(&equal, &[], &["ann@lab.test"]).0, ["ann a"]);
+    }
+    let other = sheet(digest::ha1(Algorithm::Md5, "ann", "lab.test", "b"));
+    assert!(read("a.csv", other.as_bytes()).err().unwrap().to_string().contains("keep one"));
+}
+
+#[test]
+fn what_programs_add_to_a_number_is_no_part_of_a_name() {
+    let sheet =
+        "user;password;login;addresses;enabled\n101.0;0123;901,00;201.0, '+4930;1.0\n'0102;55.0;;;0.0\n";
+
+    let (accounts, warnings) = summary(sheet, &["lab.test"], &["101@lab.test", "0102@lab.test"]);
+
+    assert_eq!(accounts, ["101/+4930/201/901 0123", "0102 55.0 blocked"]);
+    assert!(warnings[0].contains("end with .0") && warnings[0].ends_with(": 3"), "{warnings:?}");
+    for (row, expected) in
+        [("1.001;a;a.test;", "separator of thousands"), ("1;a;a.test;soon", "neither true nor")]
+    {
+        let sheet = format!("user;password;domain;enabled\n{row}\n");
+        let refusal = read("a.csv", sheet.as_bytes()).err().unwrap().to_string();
+        assert!(refusal.starts_with("a.csv:2: ") && refusal.contains(expected), "{refusal}");
+    }
+}
+
+#[test]
+fn a_password_with_a_no_break_space_is_kept_with_a_warning() {
+    let (accounts, warnings) = summary("user,password\n101,a\u{a0}b\n", &["lab.test"], &["101@lab.test"]);
+
+    assert_eq!(accounts, ["101 a\u{a0}b"]);
+    assert!(warnings[0].contains("no-break") && warnings[0].ends_with(": 2"), "{warnings:?}");
 }
 
 fn users_and_passwords() -> impl Strategy<Value = BTreeMap<String, String>> {
