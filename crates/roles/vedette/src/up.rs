@@ -2,6 +2,7 @@
 //! loopback sockets.
 
 use std::ffi::OsString;
+use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use subscription_manager::Manager;
 use tempfile::TempPath;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tracing::info;
 use web::Web;
 
 use crate::config::{self, Problems, Settings, domain, home};
@@ -67,7 +69,7 @@ const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 const START: Duration = Duration::from_secs(30);
 /// Logs refused requests, which show new users what is wrong with the settings of a phone or a program.
 const LOG: &str = "warn,openraft=off,sled=error,h2=error,subscription_manager::refusals=info,\
-    subscription_manager::auth_link=info,web::refusals=info";
+    subscription_manager::auth_link=info,web::refusals=info,vedette::up=info";
 
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let mut settings = config::load(args.config.as_ref(), &[])?;
@@ -87,7 +89,9 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
 
     let (managers, edge) = (CancellationToken::new(), CancellationToken::new());
     let (mut tasks, auth) = (JoinSet::new(), CancellationToken::new());
-    let dispatcher = Dispatcher::bind(settings.connect_dispatcher().await?).await?;
+    let config = settings.connect_dispatcher().await?;
+    roles::warn_of_own_upstreams(&settings, &config.listeners);
+    let dispatcher = Dispatcher::bind(config).await?;
     let ready = shutdown::ready_until(&shutdown, roles::cluster_ready(&dispatcher));
     let draining = shutdown.clone();
     let config = web::Config { ready: ready.clone(), metrics, draining, ..settings.web_config(http)? };
@@ -122,6 +126,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
                 bail!("the cluster did not get ready within {} s: {reason}", START.as_secs());
             }
             print!("{}", banner(&args, &settings, minted.then_some(&token), &folder));
+            log_start(&args, &settings, &folder);
             tokio::select! {
                 () = drained.cancelled() => {}
                 ended = &mut serving => ended.context("dispatcher")?,
@@ -252,15 +257,8 @@ fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Fo
     let http = settings.http.listen.unwrap_or(HTTP);
     let api = if http == HTTP { String::new() } else { format!(" --api http://{http}") };
     let domain = settings.domains.first().map_or("vedette.test", String::as_str);
-    let accounts = match (&args.auth, &args.accounts) {
-        (Some(auth), _) if auth == "open" => {
-            "NO AUTHENTICATION (--auth open): all requests are allowed".to_owned()
-        }
-        (Some(url), _) => format!("from the auth-adapter at {url}"),
-        (None, Some(file)) => format!("from {}", file.display()),
-        (None, None) if settings.auth.named() => "from the source in [auth]".into(),
-        (None, None) => DEMO.map(|name| format!("{name} / {name}pw")).join(", "),
-    };
+    let demo = || DEMO.map(|name| format!("{name} / {name}pw")).join(", ");
+    let accounts = source_of_accounts(args, settings).unwrap_or_else(demo);
     let has_own_accounts = args.accounts.is_some() || settings.auth.named();
     let user = if has_own_accounts { "USER" } else { DEMO[0] };
     let build =
@@ -280,12 +278,40 @@ fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Fo
          In a browser: http://{http}/me with an account, /wall and /operator with the token.\n\n\
          Stop it with Ctrl-C.\n",
         args.managers,
-        reached_at(&settings.dispatcher),
+        reached_at(&settings.dispatcher).join("\n            "),
         settings.domains.join(", "),
         http,
         minted.map_or("that of `http.token`", String::as_str),
         build_info::NAME,
     )
+}
+
+/// Logs the facts of the banner without its secrets, unless a terminal shows the banner. The packaged service discards the banner.
+fn log_start(args: &Args, settings: &Settings, folder: &Folder) {
+    if std::io::stdout().is_terminal() {
+        return;
+    }
+    info!(
+        version = build_info::VERSION,
+        sip = reached_at(&settings.dispatcher).join(", "),
+        http = %settings.http.listen.unwrap_or(HTTP),
+        domains = settings.domains.join(", "),
+        accounts = source_of_accounts(args, settings).as_deref().unwrap_or("the demo accounts"),
+        data = %folder.path().display(),
+        "Vedette is serving"
+    );
+}
+
+/// Returns `None` for the demo accounts.
+fn source_of_accounts(args: &Args, settings: &Settings) -> Option<String> {
+    match (&args.auth, args.accounts.as_ref().or(settings.auth.accounts.as_ref())) {
+        (Some(auth), _) if auth == "open" => {
+            Some("NO AUTHENTICATION (--auth open): all requests are allowed".to_owned())
+        }
+        (Some(url), _) => Some(format!("from the auth-adapter at {url}")),
+        (None, Some(file)) => Some(format!("from {}", file.display())),
+        (None, None) => settings.auth.named().then(|| "from the source in [auth]".to_owned()),
+    }
 }
 
 /// Returns a command that starts this program from any folder: its name if it is in PATH, otherwise its path.
@@ -301,13 +327,14 @@ fn command(me: &Path, path: Option<OsString>) -> String {
     if command.chars().all(is_plain) { command } else { format!("'{}'", command.replace('\'', "'\\''")) }
 }
 
-/// Returns the addresses for phones, one per line.
-fn reached_at(dispatcher: &config::Dispatcher) -> String {
+/// Returns the addresses for phones.
+fn reached_at(dispatcher: &config::Dispatcher) -> Vec<String> {
     let listen = dispatcher.listen.iter().map(|address| (*address, ListenerProtocol::UdpAndTcp));
     let listeners = dispatcher.listeners.iter().map(|each| (each.bind, each.transport));
-    let places =
-        listen.chain(listeners).map(|(address, protocol)| format!("{address} over {}", spoken(protocol)));
-    places.collect::<Vec<_>>().join("\n            ")
+    listen
+        .chain(listeners)
+        .map(|(address, protocol)| format!("{address} over {}", spoken(protocol)))
+        .collect()
 }
 
 fn spoken(protocol: ListenerProtocol) -> &'static str {

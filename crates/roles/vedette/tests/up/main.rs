@@ -14,4 +14,5 @@ mod ports;
 mod released;
 mod restart;
 mod server;
+mod start;
 mod watching;
