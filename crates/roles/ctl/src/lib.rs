@@ -65,9 +65,11 @@ A URI needs no `sip:`. The token is read from VEDETTE_TOKEN, or from the file th
 always need one, reads only on some servers. Tables are at most 100 characters wide, or COLUMNS. Exits with 1 if the server refused, and
 with 2 if it was not reached.")]
 pub struct Args {
-    /// The URL of the HTTP API [default: the managers in the settings, or http://127.0.0.1:8080]
+    /// The URL of the HTTP API, also https:// or with a path [default: the managers in the settings, or http://127.0.0.1:8080]
     #[arg(long, value_name = "URL", global = true, env = "VEDETTE_API")]
     api: Option<String>,
+    #[command(flatten)]
+    route: client::Route,
     /// The settings file of a role on this host
     #[arg(long, value_name = "FILE", global = true, env = CONFIG_VARIABLE, value_parser = path_flag())]
     pub config: Option<PathBuf>,
@@ -276,7 +278,7 @@ pub fn run(args: Args, local: Option<LocalApi>) -> LocalBoxFuture<'static, ExitC
         let done = async {
             let client = match local {
                 Some(local) => Client::new(&format!("http://{}", local.address))?.with_token(local.token),
-                None => Client::new(args.api.as_deref().unwrap_or(API))?,
+                None => Client::by(&args.route, args.api.as_deref().unwrap_or(API))?,
             };
             perform(&client, command, args.json, &mut std::io::stdout()).await
         };

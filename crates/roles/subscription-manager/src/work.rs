@@ -49,11 +49,7 @@ pub fn now() -> u64 {
 
 async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
     let groups = join_all(api.drivers.keys().map(|group| link.ask(*group, Input::Deliveries))).await;
-    let running = groups.into_iter().flatten().flatten().map(|(name, delivered)| {
-        let mut health = Health { last_success: delivered.last.0, ..Health::default() };
-        delivered.failure.into_iter().for_each(|reason| health.failed(now(), reason));
-        (name, health)
-    });
+    let running = groups.into_iter().flatten().flatten().map(|(name, delivered)| (name, delivered.health));
     let stopped = api
         .connectors
         .stored()
