@@ -75,14 +75,13 @@ impl Segments {
         for number in numbers(folder)? {
             let path = path(folder, number);
             let file = Arc::new(File::open(&path)?);
-            // A process may have ended between a write and its sync. From now on that batch counts as stored.
-            file.sync_data()?;
             index.segments.insert(number, Segment::new(file));
-            let mut at = 0;
-            for batch in batch::decode_all(&fs::read(&path)?, Some(number)) {
-                index.apply(&batch, number, at);
-                at += batch::encoded_size(&batch) as u64;
+            let (bytes, mut last) = (fs::read(&path)?, 0..0);
+            for batch in batch::decode_all(&bytes, Some(number)) {
+                last = last.end..last.end + batch::encoded_size(&batch);
+                index.apply(&batch, number, last.start as u64);
             }
+            write_again(&path, &bytes[last.clone()], last.start as u64)?;
         }
         let next = index.segments.last_key_value().map_or(1, |(last, _)| last + 1);
         let end = End::begin(folder, next)?;
@@ -254,6 +253,14 @@ impl End {
     }
 }
 
+/// Stores the last batch of a segment, which counts as stored from now on. The process may have ended before its sync, or
+/// because its sync failed. Then Linux keeps the pages in its cache as clean, and another sync alone would not write them.
+fn write_again(path: &Path, batch: &[u8], at: u64) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    file.write_all_at(batch, at)?;
+    file.sync_data()
+}
+
 /// Returns the numbers of the segments, oldest first.
 fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
     atomic_file::numbers(folder, |name| u64::from_str_radix(name, 16).ok().filter(|_| name.len() >= 8))
@@ -291,6 +298,21 @@ mod tests {
         let expected = [(1, 1), (2, 2), (3, 3)];
         assert_eq!(present(&again, GROUP), expected);
         assert_eq!(present(&Segments::open(folder.path()).unwrap(), GROUP), expected);
+    }
+
+    #[test]
+    fn a_start_writes_the_last_batch_again_because_its_sync_may_have_failed() {
+        let folder = tempfile::tempdir().unwrap();
+        let segments = Segments::open(folder.path()).unwrap();
+        (1..=2).for_each(|index| segments.append(&[put(GROUP, index, 1)]).unwrap());
+        let path = path(folder.path(), 1);
+        let before = fs::read(&path).unwrap();
+        File::open(&path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+
+        Segments::open(folder.path()).unwrap();
+
+        assert!(fs::metadata(&path).unwrap().modified().unwrap() > std::time::UNIX_EPOCH);
+        assert_eq!(fs::read(&path).unwrap(), before);
     }
 
     #[test]
