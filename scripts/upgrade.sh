@@ -3,6 +3,8 @@
 # manager is downgraded in between. If the newer release has a higher level, the older one must refuse to start after the upgrade is
 # finished. With equal levels there is nothing to finish, and all processes go back. After each step every manager must accept every
 # entity-tag, and every watcher must have the newest state.
+#
+# Then all managers of a second cluster crash before its upgrade is finished. The older release must have every acknowledged change.
 set -euo pipefail
 
 readonly ARGUMENTS="OLD_BINARY NEW_BINARY" PAUSE=${PAUSE:-10}
@@ -33,6 +35,9 @@ main() {
   if ((new_level > old_level)); then end_at_higher_level; else end_at_same_level; fi
 
   finish
+  "$here/cluster/local.sh" stop
+  # f011ab3 needs a clean stop.
+  ((old_level < 2)) || crash_and_roll_back
 }
 
 end_at_higher_level() {
@@ -57,6 +62,44 @@ end_at_same_level() {
     replace "$process" "$old" "runs the older release again"
   done
   may_begin
+}
+
+crash_and_roll_back() {
+  local manager writer note
+  rm -rf "$DIR"
+  BIN=$old "$here/cluster/local.sh" start 3 >/dev/null || cannot "the second cluster did not start; see $DIR"
+  for manager in 1 2 3 dispatcher; do
+    BIN=$new "$here/cluster/local.sh" restart "$manager" || cannot "$manager did not start; see $DIR"
+  done
+  ctl policy alice@vedette.test block eve@vedette.test >/dev/null
+  # So the older release reads a snapshot of the newer one, and entries after it.
+  ctl backup "$DIR/vedette.backup" >/dev/null
+  publish_notes >"$DIR/acknowledged" 2>/dev/null &
+  writer=$!
+  sleep "$PAUSE"
+  for manager in 1 2 3; do "$here/cluster/local.sh" kill "$manager"; done
+  wait "$writer"
+  "$here/cluster/local.sh" stop
+
+  BIN=$old "$here/cluster/local.sh" start >/dev/null || fail "the older release did not start after the crash"
+  ! compgen -G "$DIR/manager-*/quarantine-*" >/dev/null || fail "the older release moved data to quarantine"
+  [[ -s $DIR/acknowledged ]] || fail "no change was acknowledged before the crash"
+  ctl history alice@vedette.test --limit 10000 --format ndjson >"$DIR/history" || true
+  while read -r note; do
+    grep -qF "\"$note\"" "$DIR/history" || fail "the change $note is lost"
+  done <"$DIR/acknowledged"
+  [[ $(ctl policy alice@vedette.test) == *eve@* ]] || fail "the rule is lost"
+  ((failed == 0)) || exit 1
+  say "all managers crashed and went back: the older release has all $(wc -l <"$DIR/acknowledged") changes"
+}
+
+# Prints the note of each acknowledged change, until one fails.
+publish_notes() {
+  local number
+  for ((number = 1; number < 10000; number++)); do
+    ctl publish alice@vedette.test away --note "note-$number" >/dev/null || break
+    echo "note-$number"
+  done
 }
 
 # --- steps ------------------------------------------------------------------------------------------------------------
