@@ -30,9 +30,10 @@ mod snapshots;
 mod store;
 mod supervisor;
 
+pub use backup::contents::RecordFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
-pub use backup::restore::{Founded, Founder, GroupStart, NotRestored, restore};
-pub use backup::take::{BackupInProgress, Backups};
+pub use backup::restore::{Founded, Founder, GroupStart, LostGroup, NotRestored, restore, restore_folder};
+pub use backup::take::{BackupInProgress, BackupOrder, Backups};
 pub use config::{
     BadConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, Limits, NodeConfig, Timings,
 };
@@ -40,7 +41,7 @@ pub use disk_space::{DiskSpace, keep_reserve};
 pub use events::{CaptureReply, Entry, Event, GroupEvents, SnapshotChunks, Submitted};
 pub use groups::{Group, GroupStatus, Leading, QueueFull, Role};
 pub use membership::bootstrap::StartRefusal;
-pub use membership::data_folder::empty_folder;
+pub use membership::data_folder::{BACKUP_HEALTH, RECORD, empty_folder};
 pub use membership::member_changes::{MemberAction, NotChanged};
 pub use membership::members::{MemberState, MemberStatus, Members, MembersStatus};
 pub use membership::secrets::Keys;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use bytes::{Buf, Bytes, BytesMut};
 use placement::{Directory, GroupId};
 use prost::Message;
-use proto::v1::{self, BackupEnd, BackupGroup, backup_part::Kind};
+use proto::v1::{self, BackupEnd, BackupEntry, BackupFilePiece, BackupGroup, backup_part::Kind};
 
 use crate::directory::wire;
 
@@ -21,23 +21,35 @@ const NAME: &[u8] = MAGIC.split_at(7).0;
 const HEAD: usize = 4 + 4;
 /// Far above the largest chunk of a snapshot. Limits the memory that a damaged length can cause to be used.
 const MAX_PART: usize = 32 * 1024 * 1024;
+/// The chunk that comes with a file piece: an empty header of a snapshot. Release ff99d2f ignores the piece, and replaces this
+/// header by the real one, which follows. So its `ctl backup` and `restore` accept a backup with a record.
+const EMPTY_CHUNK: Bytes = Bytes::from_static(&[0x0a, 0]);
 
 /// The first part of a backup.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupBegin {
     pub directory: Directory,
     /// By the clock of the manager that wrote it, in milliseconds since the Unix epoch.
     pub taken_at: u64,
     /// The release of that manager.
     pub release: String,
+    /// The manager had no majority, so the others may have continued since its last entries.
+    pub without_majority: bool,
+    /// What the backup may lack, for an operator.
+    pub lacks: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupPart {
     Begin(BackupBegin),
+    /// Its `chunks` do not count the file pieces.
     Group(BackupGroup),
+    /// The next bytes of a file of the record. Its name is no path.
+    File(BackupFilePiece),
     /// A chunk of the preceding group.
     Chunk(Bytes),
+    /// An entry of the log after the snapshot of the preceding group.
+    Entry(BackupEntry),
     End,
 }
 
@@ -65,30 +77,37 @@ pub struct BackupEncoder {
 impl BackupEncoder {
     /// The first part must be `Begin`, the last one `End`.
     pub fn part(&mut self, part: BackupPart) -> Bytes {
-        self.encoded(Some(match part {
-            BackupPart::Begin(BackupBegin { directory, taken_at, release }) => Kind::Begin(v1::BackupBegin {
-                directory: Some(wire::record(&directory)),
-                taken_at_ms: taken_at,
-                release,
+        let kind = match part {
+            BackupPart::Begin(begin) => Kind::Begin(v1::BackupBegin {
+                directory: Some(wire::record(&begin.directory)),
+                taken_at_ms: begin.taken_at,
+                release: begin.release,
+                without_majority: begin.without_majority,
+                lacks: begin.lacks,
             }),
-            BackupPart::Group(group) => Kind::Group(group),
+            BackupPart::Group(group) => {
+                Kind::Group(BackupGroup { chunks: group.chunks + group.file_pieces, ..group })
+            }
+            BackupPart::File(piece) => return self.encoded(Some(Kind::Chunk(EMPTY_CHUNK)), Some(piece)),
             BackupPart::Chunk(chunk) => Kind::Chunk(chunk),
+            BackupPart::Entry(entry) => Kind::Entry(entry),
             BackupPart::End => Kind::End(BackupEnd {}),
-        }))
+        };
+        self.encoded(Some(kind), None)
     }
 
     /// Ends the backup with the reason why it is incomplete.
     pub fn failed(&mut self, reason: String) -> Bytes {
-        self.encoded(Some(Kind::Failed(reason)))
+        self.encoded(Some(Kind::Failed(reason)), None)
     }
 
     /// Returns an empty part, which shows the reader that the backup continues.
     pub fn keep_alive(&mut self) -> Bytes {
-        self.encoded(None)
+        self.encoded(None, None)
     }
 
-    fn encoded(&mut self, kind: Option<Kind>) -> Bytes {
-        let part = v1::BackupPart { kind };
+    fn encoded(&mut self, kind: Option<Kind>, file: Option<BackupFilePiece>) -> Bytes {
+        let part = v1::BackupPart { kind, file };
         let length = part.encoded_len();
         let magic = if self.next == 0 { MAGIC.as_slice() } else { &[] };
         let mut bytes = BytesMut::with_capacity(magic.len() + HEAD + length);
@@ -117,6 +136,9 @@ pub struct BackupDecoder {
     groups: Option<BTreeSet<GroupId>>,
     /// Chunks of the present group that must still follow.
     chunks: u64,
+    /// Those of them that come with a file piece.
+    file_pieces: u64,
+    has_group: bool,
     has_ended: bool,
 }
 
@@ -201,13 +223,21 @@ impl BackupDecoder {
                     directory,
                     taken_at: begin.taken_at_ms,
                     release: begin.release,
+                    without_majority: begin.without_majority,
+                    lacks: begin.lacks,
                 }))
             }
             (Kind::Group(group), Some(groups)) if self.chunks == 0 => {
                 let is_new = groups.remove(&GroupId(group.group));
-                self.chunks = group.chunks;
-                is_new.then_some(BackupPart::Group(group)).ok_or(damaged)
+                (self.chunks, self.file_pieces, self.has_group) = (group.chunks, group.file_pieces, true);
+                let chunks = group.chunks.checked_sub(group.file_pieces).filter(|_| is_new).ok_or(damaged)?;
+                Ok(BackupPart::Group(BackupGroup { chunks, ..group }))
             }
+            (Kind::Chunk(_), _) if self.file_pieces > 0 => {
+                (self.chunks, self.file_pieces) = (self.chunks - 1, self.file_pieces - 1);
+                part.file.filter(|piece| is_file_name(&piece.name)).map(BackupPart::File).ok_or(damaged)
+            }
+            (Kind::Entry(entry), _) if self.has_group && self.chunks == 0 => Ok(BackupPart::Entry(entry)),
             (Kind::Chunk(chunk), _) if self.chunks > 0 => {
                 self.chunks -= 1;
                 Ok(BackupPart::Chunk(chunk))
@@ -220,6 +250,11 @@ impl BackupDecoder {
             _ => Err(damaged),
         }
     }
+}
+
+/// Returns whether a finished file of the record may have this name.
+pub fn is_file_name(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 fn checksum(number: u64, content: &[u8]) -> u32 {

@@ -26,6 +26,11 @@ impl Moments {
         (founded_at >= taken_at).then_some(Moments { taken_at, founded_at: founded_at.max(taken_at + skew) })
     }
 
+    /// Returns the times for a group that the others may have continued since the log time `stamp`, which is 0 without an entry.
+    pub fn since(self, stamp: u64) -> Moments {
+        if stamp < CLOCK_BEGAN { self } else { Moments { taken_at: self.taken_at.min(stamp), ..self } }
+    }
+
     pub fn since_backup(&self) -> Duration {
         Duration::from_millis(self.founded_at - self.taken_at)
     }
@@ -93,6 +98,14 @@ mod tests {
         let index = Moments::new(NOW, 4_102_444_800_000).unwrap().first_index(0);
 
         assert!(index < 1 << 45);
+    }
+
+    #[test]
+    fn without_a_majority_the_age_of_a_backup_is_that_of_its_last_entry() {
+        let taken = Moments::new(NOW, NOW).unwrap();
+
+        assert_eq!(taken.since(NOW - DAY).since_backup(), taken.since_backup() + Duration::from_millis(DAY));
+        assert_eq!([taken.since(0), taken.since(NOW + DAY)], [taken, taken]);
     }
 
     #[test]

@@ -1,10 +1,14 @@
 //! Backups of a whole cluster, and the restore of a backup as a new cluster.
 //!
-//! A backup is one file (`format`): the directory, and for each presence group a snapshot at a position of its log.
+//! A backup is one file (`format`): the directory, the files of the record of changes, and for each presence group a
+//! snapshot at a position of its log.
 //! Any manager writes it (`take`) from the same snapshots that it writes for itself, so a backup costs the service as
 //! much as a snapshot. It contains every change that was acknowledged before it was requested. The groups are at
 //! different positions; that is harmless, since no group depends on another, except while names move that level 1
 //! stored as they were typed.
+//!
+//! A manager without a majority cannot apply its log, so its backup has the entries after each snapshot too, and the restore
+//! applies them. The data folder of a stopped manager is read as such a backup (`survivor`).
 //!
 //! `restore` writes the data folder of one manager, the only founder of a new cluster: an identity, an initial
 //! directory with this member only, and the snapshots. At its start it completes the bootstrap like any founder; the
@@ -24,16 +28,18 @@
 //! **CSeqs of NOTIFYs** begin above those of the lost cluster because the epoch of every subscription rises with the
 //! time since the backup: see `presence_agent::shard::Founding`, which converts the state chunk by chunk.
 //!
-//! **Ids** of the cluster and its founder are new. So returning members of the lost cluster are rejected, event ids
-//! that programs have stored do not match, and dispatchers must be restarted. The keys that identify copies of a
+//! **Ids** of the cluster and its founder are new. So returning members of the lost cluster are rejected
+//! (`membership::succession`), event ids that programs have stored do not match, and dispatchers must be restarted. The keys that identify copies of a
 //! request contain the cluster's id, so a copy of a request that the lost cluster answered counts as a new request.
 //! Its answer was lost, so the phone accepts the new one.
 //!
 //! The clocks of the machines that take and restore a backup may differ by [`SKEW`].
 
+pub mod contents;
 pub mod format;
 mod founding;
 pub mod restore;
+mod survivor;
 pub mod take;
 
 use std::time::Duration;
@@ -41,3 +47,10 @@ use std::time::Duration;
 /// Maximum difference between the clocks of two machines. A restore that is earlier than its backup by more is
 /// refused.
 const SKEW: Duration = Duration::from_secs(60);
+
+/// Returns what the data of one manager may lack, for an operator.
+fn lack_of_majority(manager: &str) -> String {
+    format!(
+        "it has what {manager} has stored, and lacks any later change that only the other managers stored"
+    )
+}

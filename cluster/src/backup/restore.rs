@@ -1,48 +1,71 @@
-//! Writes the data folder of the manager that founds a new cluster from a backup.
+//! Writes the data folder of the manager that founds a new cluster from a backup, or from the data folder of a survivor.
 //!
 //! The identity is written last: a manager sets a folder with a log but without an identity aside, so it never starts
 //! from an incomplete restore.
 
 use std::fmt::Display;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
 use placement::directory::Member;
 use placement::{ClusterId, Directory, GroupId, NodeId};
-use proto::v1::{BackupGroup, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
+use proto::v1::{BackupFilePiece, BackupGroup, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
 
 use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
 use super::founding::Moments;
+use super::survivor::{self, Survivor};
 use crate::atomic_file::{FileError, existing};
 use crate::config::{LEVEL, is_name};
 use crate::directory::copy;
-use crate::membership::data_folder::Identity;
-use crate::membership::startup;
-use crate::snapshots::format::{SnapshotError, SnapshotWriter};
+use crate::disk_space::release_reserve;
+use crate::entry;
+use crate::events::{Entry, SnapshotChunks};
+use crate::membership::data_folder::{self, Identity, RECORD};
+use crate::membership::{startup, succession};
+use crate::snapshots::format::{self, SnapshotError};
 use crate::snapshots::path_of;
 
 /// Bytes that are read from the file at a time.
 const PIECE: usize = 256 * 1024;
 /// Created by the file system; does not count as data.
 const NO_DATA: &str = "lost+found";
+/// Where the new files are written while the data folder still has the earlier ones.
+const STAGING: &str = "restored.unfinished";
 
 /// The founder of the new cluster and its data folder.
 #[derive(Clone, Copy, Debug)]
 pub struct Founder<'a> {
-    /// The data folder; it must be empty or not exist.
+    /// The data folder; it must be empty or not exist, unless it is the survivor's or `replace` is set.
     pub data: &'a Path,
-    /// `None`: the first name among the members of the lost cluster.
+    /// Files in the data folder are moved to a quarantine folder once the new ones are complete.
+    pub replace: bool,
+    /// `None`: the survivor's name, or the first name among the members of the lost cluster.
     pub name: Option<&'a str>,
     /// By the clock of this machine, in milliseconds since the Unix epoch.
     pub now: u64,
 }
 
+/// A group of the lost cluster.
+pub struct LostGroup {
+    pub id: GroupId,
+    /// The last entry in the snapshot.
+    pub index: u64,
+    /// Of the snapshot; empty if the group had none.
+    pub chunks: Vec<Bytes>,
+    /// The log after the snapshot.
+    pub entries: Vec<Entry>,
+}
+
 /// What the conversion of a group's state needs to know about the new cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GroupStart {
+pub struct GroupStart<'a> {
+    pub lost: ClusterId,
+    pub cluster: ClusterId,
+    /// The folder with the files of the record, if the backup has any.
+    pub record: Option<&'a Path>,
     pub founder: NodeId,
     /// The last index before the new cluster's own entries.
     pub index: u64,
@@ -59,6 +82,9 @@ pub struct Founded {
     /// The name of the founder.
     pub name: String,
     pub backup: BackupBegin,
+    pub has_record: bool,
+    /// Where the earlier files of the data folder are, if it had any.
+    pub set_aside: Option<PathBuf>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -68,8 +94,9 @@ pub enum NotRestored {
     #[error("it cannot be read: {0}")]
     Unread(io::Error),
     #[error(
-        "release {release} wrote it, of a cluster at level {level}, and this build supports level {LEVEL} at most: \
-         restore it with that release or a newer one"
+        "{} wrote it, of a cluster at level {level}, and this build supports level {LEVEL} at most: \
+         restore it with that release or a newer one",
+        if .release.is_empty() { "a later release".to_owned() } else { format!("release {}", .release) }
     )]
     Newer { release: String, level: u32 },
     #[error(
@@ -77,8 +104,14 @@ pub enum NotRestored {
          and positions begin at the time of the restore"
     )]
     Clock { behind: Duration },
-    #[error("{folder} is not empty, it holds {found}: name another folder, or empty this one", folder = .folder.display())]
+    #[error("{folder} is not empty, it holds {found}: name another folder, or add --replace to set its files aside", folder = .folder.display())]
     NotEmpty { folder: PathBuf, found: String },
+    #[error("a manager runs on {}: stop that manager first", .0.display())]
+    Running(PathBuf),
+    #[error(
+        "it has no data of a cluster: name the data folder of a manager, which has the files `node` and `directory`, or a backup file"
+    )]
+    NoCluster,
     #[error("invalid manager name {0:?}: use 1 to 255 bytes without spaces")]
     BadName(String),
     #[error("cannot write {path}: {error}", path = .path.display())]
@@ -91,18 +124,87 @@ pub enum NotRestored {
     State { group: GroupId, reason: String },
 }
 
-/// Founds a new cluster from `backup`. `carry_over` converts each chunk of a group's state for the new cluster, and
-/// `watch` is called with each part that was read. After an error the folder is as it was.
+/// Founds a new cluster from `backup`. `convert` returns the state of each group in the new cluster, and `watch` is called with
+/// each part that was read. After an error the folder is as it was.
 pub fn restore<E: Display>(
     backup: impl Read,
     founder: Founder<'_>,
-    carry_over: impl Fn(Bytes, &GroupStart) -> Result<Bytes, E>,
+    convert: impl FnMut(LostGroup, &GroupStart<'_>) -> Result<SnapshotChunks, E>,
+    watch: impl FnMut(&BackupPart),
+) -> Result<Founded, NotRestored> {
+    in_empty_folder(founder, |founder| {
+        let mut parts =
+            BackupReader { file: backup, decoder: BackupDecoder::default(), piece: vec![0; PIECE] };
+        let Some(BackupPart::Begin(begin)) = parts.next()? else { return Err(BadBackup::Short.into()) };
+        write_folder(begin, std::iter::from_fn(|| parts.next().transpose()), founder, convert, watch)
+    })
+}
+
+/// Does the same with the data folder of a stopped manager. That is only read, unless it is also the founder's folder.
+pub fn restore_folder<E: Display>(
+    folder: &Path,
+    founder: Founder<'_>,
+    convert: impl FnMut(LostGroup, &GroupStart<'_>) -> Result<SnapshotChunks, E>,
+    watch: impl FnMut(&BackupPart),
+) -> Result<Founded, NotRestored> {
+    let _lock = survivor::lock(folder)?;
+    let is_same =
+        founder.data.canonicalize().ok() == Some(folder.canonicalize().map_err(NotRestored::Unread)?);
+    in_empty_folder(Founder { replace: founder.replace || is_same, ..founder }, |founder| {
+        let scratch = fs::create_dir_all(founder.data).and_then(|()| tempfile::tempdir_in(founder.data));
+        let scratch = scratch.map_err(unwritten(founder.data))?;
+        let Survivor { name, begin, contents } = survivor::read(folder, scratch.path())?;
+        drop(scratch);
+        let parts = contents.parts().map(|part| part.map_err(NotRestored::Unread));
+        write_folder(begin, parts, Founder { name: founder.name.or(Some(&name)), ..founder }, convert, watch)
+    })
+}
+
+/// Calls `write` with an empty folder: the data folder, or one whose files then replace those of the data folder.
+fn in_empty_folder(
+    founder: Founder<'_>,
+    write: impl FnOnce(Founder<'_>) -> Result<Founded, NotRestored>,
+) -> Result<Founded, NotRestored> {
+    let data = founder.data;
+    match refuse_data(data) {
+        Err(NotRestored::NotEmpty { .. }) if founder.replace => {}
+        empty => return empty.and_then(|()| write(founder)),
+    }
+    let _lock = survivor::lock(data)?;
+    release_reserve(data);
+    let staging = data.join(STAGING);
+    existing(fs::remove_dir_all(&staging)).map_err(unwritten(&staging))?;
+    let founded =
+        write(Founder { data: &staging, ..founder }).inspect_err(|_| drop(fs::remove_dir_all(&staging)))?;
+    let set_aside = replace_files(data, &staging).map_err(unwritten(data))?;
+    Ok(Founded { set_aside: Some(set_aside), has_record: data.join(RECORD).exists(), ..founded })
+}
+
+/// Returns the quarantine folder. If this is interrupted, that folder can be restored again.
+fn replace_files(data: &Path, staging: &Path) -> io::Result<PathBuf> {
+    let quarantine = data_folder::set_aside(data)?;
+    // The earlier record stays if the backup has none.
+    if staging.join(RECORD).exists() {
+        existing(fs::rename(data.join(RECORD), quarantine.join(RECORD)))?;
+    }
+    File::open(&quarantine)?.sync_all()?;
+    for name in OURS {
+        existing(fs::rename(staging.join(name), data.join(name)))?;
+        File::open(data)?.sync_all()?;
+    }
+    fs::remove_dir_all(staging)?;
+    Ok(quarantine)
+}
+
+/// `parts` are those after `backup`, in a valid order.
+fn write_folder<E: Display>(
+    backup: BackupBegin,
+    parts: impl Iterator<Item = Result<BackupPart, NotRestored>>,
+    founder: Founder<'_>,
+    mut convert: impl FnMut(LostGroup, &GroupStart<'_>) -> Result<SnapshotChunks, E>,
     mut watch: impl FnMut(&BackupPart),
 ) -> Result<Founded, NotRestored> {
-    let Founder { data, name, now } = founder;
-    refuse_data(data)?;
-    let mut parts = BackupReader { file: backup, decoder: BackupDecoder::default(), piece: vec![0; PIECE] };
-    let Some(BackupPart::Begin(backup)) = parts.next()? else { return Err(BadBackup::Short.into()) };
+    let Founder { data, name, now, .. } = founder;
     watch(&BackupPart::Begin(backup.clone()));
     let directory = &backup.directory;
     if directory.level > LEVEL {
@@ -117,34 +219,49 @@ pub fn restore<E: Display>(
         return Err(NotRestored::BadName(name));
     }
 
-    let id = startup::fresh_id();
+    let (id, cluster) = (startup::fresh_id(), succession::successor_id(directory.cluster));
     let unfinished = Unfinished::begin(data)?;
-    let mut group = None;
-    while let Some(part) = parts.next()? {
+    let mut record = RecordFolder { path: data.join(RECORD), last: None };
+    let mut group: Option<ReadGroup> = None;
+    for part in parts {
+        let part = part?;
         watch(&part);
-        match part {
-            BackupPart::Begin(_) | BackupPart::End => {}
-            BackupPart::Group(next) => {
-                finish(group.replace(RestoredGroup::begin(data, &next, id, moments)?))?;
+        if let Some(read) = group.take_if(|_| matches!(part, BackupPart::Group(_) | BackupPart::End)) {
+            let moments = if backup.without_majority { moments.since(read.stamp) } else { moments };
+            let last = read.lost.entries.last().map_or(read.lost.index, |entry| entry.index);
+            let start = GroupStart {
+                lost: directory.cluster,
+                cluster,
+                record: record.sync()?,
+                founder: id,
+                index: moments.first_index(last),
+                founded_at: moments.founded_at(),
+                since_backup: moments.since_backup(),
+            };
+            read.write(data, &start, &mut convert)?;
+        }
+        match (part, &mut group) {
+            (BackupPart::Group(next), _) => group = Some(ReadGroup::begin(&next)),
+            (BackupPart::File(piece), _) => record.append(&piece).map_err(unwritten(&record.path))?,
+            (BackupPart::Chunk(chunk), Some(group)) => group.lost.chunks.push(chunk),
+            (BackupPart::Entry(next), Some(ReadGroup { lost, stamp })) => {
+                let entry = entry::decode(next.term, next.index, next.data);
+                let entry = entry
+                    .map_err(|error| NotRestored::State { group: lost.id, reason: error.to_string() })?;
+                *stamp = entry.stamp;
+                lost.entries.push(entry);
             }
-            BackupPart::Chunk(chunk) => {
-                // The decoder returns no chunk before its group.
-                let Some(RestoredGroup { id, start, snapshot }) = &mut group else { continue };
-                let state = |reason: E| NotRestored::State { group: *id, reason: reason.to_string() };
-                snapshot.write(&carry_over(chunk, start).map_err(state)?)?;
-            }
+            _ => {}
         }
     }
-    finish(group)?;
     let snapshots = data.join("snapshots");
     File::open(&snapshots).and_then(|folder| folder.sync_all()).map_err(unwritten(&snapshots))?;
 
-    let cluster = ClusterId(rand::random_range(1..=u64::MAX));
     copy::write(data, &initial(cluster, id, &name, directory))?;
     Identity { id, name: name.clone(), incarnation: 0, cluster: Some(cluster), set_aside: false }
         .save(data)?;
     unfinished.keep();
-    Ok(Founded { cluster, name, backup })
+    Ok(Founded { cluster, name, backup, has_record: record.last.is_some(), set_aside: None })
 }
 
 /// Returns the directory with the founder only, which adds its address when it starts. Its level is the highest one:
@@ -178,48 +295,84 @@ impl<R: Read> BackupReader<R> {
     }
 }
 
-/// A group whose snapshot is being written.
-struct RestoredGroup {
-    id: GroupId,
-    start: GroupStart,
-    snapshot: SnapshotWriter,
+/// A group whose parts are being read.
+struct ReadGroup {
+    lost: LostGroup,
+    /// The log time of its last entry.
+    stamp: u64,
 }
 
-impl RestoredGroup {
-    fn begin(
+impl ReadGroup {
+    fn begin(group: &BackupGroup) -> ReadGroup {
+        let lost = LostGroup {
+            id: GroupId(group.group),
+            index: group.index,
+            chunks: Vec::new(),
+            entries: Vec::new(),
+        };
+        ReadGroup { lost, stamp: group.stamp_ms }
+    }
+
+    fn write<E: Display>(
+        self,
         data: &Path,
-        group: &BackupGroup,
-        founder: NodeId,
-        moments: Moments,
-    ) -> Result<RestoredGroup, NotRestored> {
-        let (id, index) = (GroupId(group.group), moments.first_index(group.index));
+        start: &GroupStart<'_>,
+        convert: impl FnOnce(LostGroup, &GroupStart<'_>) -> Result<SnapshotChunks, E>,
+    ) -> Result<(), NotRestored> {
+        let group = self.lost.id;
+        let unread = |reason: E| NotRestored::State { group, reason: format!("{reason:#}") };
+        let chunks = convert(self.lost, start).map_err(unread)?;
         // Term 0 is before the first election, so every leader's entries come after it.
-        let last = Some(LogId { term: 0, node: 0, index });
-        let nodes = vec![founder.0];
+        let last = Some(LogId { term: 0, node: 0, index: start.index });
+        let nodes = vec![start.founder.0];
         let members = Members { voters: vec![VoterSet { nodes: nodes.clone() }], nodes };
         let header = SnapshotHeader {
-            group: id.0,
+            group: group.0,
             last,
             members: Some(StoredMembers { id: last, members: Some(members) }),
-            stamp_ms: group.stamp_ms,
-            chunks: group.chunks,
+            stamp_ms: self.stamp,
+            chunks: 0,
             snapshot_id: "restored".to_owned(),
         };
-        let snapshot = SnapshotWriter::begin(&path_of(&data.join("snapshots"), id), &header)?;
-        let (founded_at, since_backup) = (moments.founded_at(), moments.since_backup());
-        Ok(RestoredGroup { id, start: GroupStart { founder, index, founded_at, since_backup }, snapshot })
+        format::write(&path_of(&data.join("snapshots"), group), header, chunks)?;
+        Ok(())
     }
 }
 
-fn finish(group: Option<RestoredGroup>) -> Result<(), NotRestored> {
-    group.map_or(Ok(()), |group| Ok(group.snapshot.finish().map(drop)?))
+/// The files of the record. The folder is created with the first piece.
+struct RecordFolder {
+    path: PathBuf,
+    /// The file of the last piece, and its name.
+    last: Option<(File, String)>,
+}
+
+impl RecordFolder {
+    fn append(&mut self, piece: &BackupFilePiece) -> io::Result<()> {
+        let mut file = match self.last.take() {
+            Some((file, name)) if name == piece.name => file,
+            earlier => {
+                earlier.map_or_else(|| fs::create_dir(&self.path), |(file, _)| file.sync_all())?;
+                File::create_new(self.path.join(&piece.name))?
+            }
+        };
+        file.write_all(&piece.data)?;
+        self.last = Some((file, piece.name.clone()));
+        Ok(())
+    }
+
+    /// Returns the folder once its files are on the disk; `None` if there are none.
+    fn sync(&self) -> Result<Option<&Path>, NotRestored> {
+        let Some((file, _)) = &self.last else { return Ok(None) };
+        file.sync_all().and_then(|()| File::open(&self.path)?.sync_all()).map_err(unwritten(&self.path))?;
+        Ok(Some(&self.path))
+    }
 }
 
 /// Removes the written files when it is dropped, unless `keep` was called.
 struct Unfinished<'a>(Option<&'a Path>);
 
 /// In the order in which they are created: with the folder `log` alone, a manager does not use the others.
-const OURS: [&str; 4] = ["log", "snapshots", "directory", "node"];
+const OURS: [&str; 5] = ["log", "snapshots", RECORD, "directory", "node"];
 
 impl<'a> Unfinished<'a> {
     fn begin(data: &'a Path) -> Result<Unfinished<'a>, NotRestored> {

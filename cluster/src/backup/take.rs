@@ -1,27 +1,27 @@
-//! Takes a backup at a running node: requests a snapshot of each group and sends it.
+//! Takes a backup at a running node: requests a snapshot of each group, and sends them with the record of changes.
 //!
 //! One backup at a time. A slow reader delays only itself: the rest of its backup stays readable in files that newer
 //! snapshots have replaced. The backup is given up if its reader accepts nothing for a while or a group cannot write
 //! its snapshot.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use placement::GroupId;
-use proto::v1::BackupGroup;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{MissedTickBehavior, timeout};
 use tracing::{info, warn};
 
+use super::contents::{Contents, GroupContents, RecordFile};
 use super::format::{BackupBegin, BackupEncoder, BackupPart};
 use crate::leadership::log_clock;
 use crate::membership::local_node::LocalNode;
 use crate::metrics::BACKUPS;
 use crate::raft::group::RaftGroup;
-use crate::snapshots::format::{Snapshot, SnapshotReader};
+use crate::snapshots::format::Snapshot;
 
 /// Pieces that wait for the reader, each about 256 KiB.
 const PIECES: usize = 4;
@@ -37,6 +37,19 @@ pub struct Backups {
     local: LocalNode,
     groups: Arc<BTreeMap<GroupId, RaftGroup>>,
     place: Arc<Semaphore>,
+}
+
+/// What a backup is to contain.
+pub struct BackupOrder {
+    /// The entry up to which the snapshot of each group must reach. `None` without a majority: then the backup has the present
+    /// snapshots, and all entries after them.
+    pub reached: Option<BTreeMap<GroupId, u64>>,
+    /// Names this build.
+    pub release: String,
+    /// What the record may lack.
+    pub lacks: Vec<String>,
+    /// Opens the files of the record. It is called once the snapshots are written, and may block.
+    pub open_record: Box<dyn FnOnce() -> io::Result<Vec<RecordFile>> + Send>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,12 +69,12 @@ impl Backups {
         Backups { local, groups: Arc::new(groups), place: Arc::new(Semaphore::new(1)) }
     }
 
-    /// Starts a backup, which the receiver gets in pieces. It contains each group up to its entry in `reached` or
-    /// later; `release` names this build.
+    /// Starts a backup, which the receiver gets in pieces. `report` is called at its end, with what the backup may lack or
+    /// why it is incomplete.
     pub fn begin(
         &self,
-        reached: BTreeMap<GroupId, u64>,
-        release: String,
+        order: BackupOrder,
+        report: impl FnOnce(Result<Vec<String>, String>) + Send + 'static,
     ) -> Result<mpsc::Receiver<Bytes>, BackupInProgress> {
         let place = self.place.clone().try_acquire_owned().map_err(|_| {
             metrics::counter!(BACKUPS, "outcome" => "refused").increment(1);
@@ -72,17 +85,20 @@ impl Backups {
         tokio::spawn(async move {
             let _until_it_ends = place;
             let mut output = Output { encoder: BackupEncoder::default(), pieces, bytes: 0 };
-            let outcome = match backups.write(reached, release, &mut output).await {
-                Ok(()) => {
+            let outcome = match backups.write(order, &mut output).await {
+                Ok(lacks) => {
+                    report(Ok(lacks));
                     info!(bytes = output.bytes, took = ?started.elapsed(), "Wrote a backup");
                     "written"
                 }
                 Err(Ended::Unread) => {
                     warn!(bytes = output.bytes, "Gave up a backup: its reader is gone");
+                    report(Err("the client stopped reading the backup".to_owned()));
                     "unread"
                 }
                 Err(Ended::Failed(reason)) => {
                     warn!(reason, "A backup could not be completed");
+                    report(Err(reason.clone()));
                     let last = output.encoder.failed(reason);
                     // If this is not received either, the backup still has no end.
                     let _ = output.send(last).await;
@@ -94,22 +110,51 @@ impl Backups {
         Ok(receiver)
     }
 
-    async fn write(
-        &self,
-        reached: BTreeMap<GroupId, u64>,
-        release: String,
-        output: &mut Output,
-    ) -> Result<(), Ended> {
-        let directory = (*self.local.directory()).clone();
-        output
-            .part(BackupPart::Begin(BackupBegin { directory, taken_at: log_clock::wall(), release }))
-            .await?;
-        for (id, group) in self.groups.iter() {
-            let from = reached.get(id).copied().unwrap_or_default();
-            let snapshot = snapshot_since(group, from, output).await?;
-            copy(*id, snapshot, output).await?;
+    /// Returns what the backup may lack.
+    async fn write(&self, order: BackupOrder, output: &mut Output) -> Result<Vec<String>, Ended> {
+        let BackupOrder { reached, release, mut lacks, open_record } = order;
+        let without_majority = reached.is_none();
+        if without_majority {
+            lacks.insert(0, super::lack_of_majority(&self.local.identity().name));
         }
-        output.part(BackupPart::End).await
+        let (directory, taken_at) = ((*self.local.directory()).clone(), log_clock::wall());
+        let begin = BackupBegin { directory, taken_at, release, without_majority, lacks: lacks.clone() };
+        output.part(BackupPart::Begin(begin)).await?;
+
+        let mut groups = Vec::new();
+        for (id, group) in self.groups.iter() {
+            groups.push(match &reached {
+                Some(reached) => {
+                    let from = reached.get(id).copied().unwrap_or_default();
+                    let snapshot = Some(snapshot_since(group, from, output).await?);
+                    GroupContents { id: *id, snapshot, entries: Vec::new() }
+                }
+                None => {
+                    let group = group.clone();
+                    blocking(move || snapshot_and_log(&group)).await?
+                }
+            });
+        }
+        let mut parts = Contents { record: blocking(open_record).await?, groups }.parts();
+        loop {
+            let part;
+            (part, parts) = blocking(move || Ok((parts.next().transpose()?, parts))).await?;
+            let Some(part) = part else { return Ok(lacks) };
+            output.part(part).await?;
+        }
+    }
+}
+
+/// Returns the present snapshot and the log after it. Blocks.
+fn snapshot_and_log(group: &RaftGroup) -> io::Result<GroupContents> {
+    let index = |snapshot: &Option<Snapshot>| snapshot.as_ref().map(Snapshot::index);
+    loop {
+        let snapshot = group.snapshots().current();
+        let entries = group.read_tail(snapshot.as_ref())?.entries;
+        // A newer snapshot may have removed entries while they were read.
+        if index(&snapshot) == index(&group.snapshots().current()) {
+            return Ok(GroupContents { id: group.id(), snapshot, entries });
+        }
     }
 }
 
@@ -137,34 +182,6 @@ async fn snapshot_since(group: &RaftGroup, from: u64, output: &mut Output) -> Re
     }
 }
 
-async fn copy(id: GroupId, snapshot: Snapshot, output: &mut Output) -> Result<(), Ended> {
-    let header = &snapshot.header;
-    let group = BackupGroup {
-        group: id.0,
-        index: snapshot.index(),
-        stamp_ms: header.stamp_ms,
-        chunks: header.chunks,
-    };
-    output.part(BackupPart::Group(group)).await?;
-    let open = move || {
-        let name = PathBuf::from(format!("of group {id}"));
-        SnapshotReader::open(snapshot.file, &name, id).map_err(|error| Ended::Failed(error.to_string()))
-    };
-    let mut reader = blocking(open).await?;
-    loop {
-        let (chunk, rest) = blocking(move || {
-            let chunk = reader.next_chunk().map_err(|error| Ended::Failed(error.to_string()))?;
-            Ok((chunk, reader))
-        })
-        .await?;
-        reader = rest;
-        match chunk {
-            Some(chunk) => output.part(BackupPart::Chunk(chunk)).await?,
-            None => return Ok(()),
-        }
-    }
-}
-
 struct Output {
     encoder: BackupEncoder,
     pieces: mpsc::Sender<Bytes>,
@@ -187,8 +204,8 @@ impl Output {
 }
 
 async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Ended> + Send + 'static,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Ended> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|panic| Err(Ended::Failed(panic.to_string())))
+    let done = tokio::task::spawn_blocking(work).await.map_err(io::Error::other).flatten();
+    done.map_err(|error| Ended::Failed(error.to_string()))
 }

@@ -25,6 +25,7 @@ use placement::{ClusterId, Directory, NodeId};
 use crate::config::Declared;
 use crate::membership::member_changes::NotAdmitted;
 use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_directory};
+use crate::membership::succession::without_lost;
 
 /// What a node without a cluster does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,6 +77,15 @@ pub enum StartRefusal {
     TwoClusters(ClusterId, ClusterId),
     #[error("this node belongs to cluster {ours}, the other members to cluster {theirs}")]
     AnotherCluster { ours: ClusterId, theirs: ClusterId },
+    #[error(
+        "this node belongs to cluster {ours}, which the restored cluster {theirs} has replaced; it joins that one when it starts"
+    )]
+    Replaced { ours: ClusterId, theirs: ClusterId },
+    #[error(
+        "this node was restored from cluster {0}, but a majority of that cluster runs and may have newer data: stop its managers to \
+         replace it, or empty this data folder to join it"
+    )]
+    NotLost(ClusterId),
     #[error("{0} has the same id as this node: one of the two data folders is a copy")]
     SameId(String),
     #[error("another node runs under the name {name}, at {address}, with id {id}")]
@@ -100,6 +110,7 @@ pub enum StartRefusal {
 
 /// Decides from the answers. `me` belongs to no cluster.
 pub fn decide(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> BootstrapAction {
+    let answers = &without_lost(answers, None);
     if let Some(refusal) = conflict(me, answers) {
         return BootstrapAction::Refuse(refusal);
     }

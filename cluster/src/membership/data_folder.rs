@@ -45,8 +45,8 @@ pub enum IdentityError {
 pub fn open(folder: &Path, name: &str, fresh: NodeId) -> Result<Identity, IdentityError> {
     let path = path(folder);
     fs::create_dir_all(folder).map_err(FileError::io(&path))?;
-    let before = match atomic_file::read(&path)? {
-        Some(content) => read(&content).map_err(|reason| FileError::damaged(&path, reason))?,
+    let before = match identity(folder)? {
+        Some(identity) => identity,
         None if folder.join("log").exists() => {
             return Err(FileError::damaged(&path, "it is missing beside a log").into());
         }
@@ -68,6 +68,13 @@ pub fn open(folder: &Path, name: &str, fresh: NodeId) -> Result<Identity, Identi
     }
     let set_aside = holds_a_member(folder).map_err(FileError::io(folder))?;
     Ok(Identity { incarnation: before.incarnation + 1, set_aside, ..before })
+}
+
+/// Returns the identity as it was saved, if the folder has one.
+pub fn identity(folder: &Path) -> Result<Option<Identity>, FileError> {
+    let path = path(folder);
+    let content = atomic_file::read(&path)?;
+    content.map(|content| read(&content).map_err(|reason| FileError::damaged(&path, reason))).transpose()
 }
 
 impl Identity {
@@ -111,7 +118,9 @@ const PREFIX: &str = "quarantine-";
 const OURS: [&str; 5] = ["node", "directory", "watermark", "snapshots", "log"];
 
 /// The record of presence changes. It checks itself, so it stays when the log goes to quarantine.
-const RECORD: &str = "record";
+pub const RECORD: &str = "record";
+/// The file in which the consumer keeps the outcome of the latest backups.
+pub const BACKUP_HEALTH: &str = "backup-health";
 
 /// Moves everything that the node wrote to a new quarantine folder. Returns its path.
 pub fn set_aside(data: &Path) -> io::Result<PathBuf> {
@@ -134,7 +143,9 @@ pub fn set_aside(data: &Path) -> io::Result<PathBuf> {
 /// Removes everything that the node wrote, quarantine folders included. For a node that has left its cluster.
 pub fn empty_folder(data: &Path) -> io::Result<()> {
     let aside = numbers(data)?.into_iter().map(|number| format!("{PREFIX}{number}"));
-    for name in OURS.into_iter().chain([disk_space::RESERVE, RECORD]).map(str::to_owned).chain(aside) {
+    for name in
+        OURS.into_iter().chain([disk_space::RESERVE, RECORD, BACKUP_HEALTH]).map(str::to_owned).chain(aside)
+    {
         let path = data.join(name);
         match path.is_dir() {
             true => fs::remove_dir_all(path)?,

@@ -26,4 +26,5 @@ pub mod reconfiguration;
 pub mod rejoin_check;
 pub mod secrets;
 pub mod startup;
+pub mod succession;
 pub mod upgrade;

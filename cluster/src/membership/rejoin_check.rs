@@ -7,6 +7,9 @@
 //! A founder whose bootstrap is not committed waits for a majority of the founders. If too many founders lost their
 //! data for that, nothing can have been committed, and it starts over with a new id.
 //!
+//! A restored cluster does not begin while a majority of the lost one answers. Once it has begun, members of the lost one set
+//! their data aside and join it.
+//!
 //! A value: the answers of the other nodes are an argument.
 
 use placement::{ClusterId, Directory};
@@ -14,6 +17,7 @@ use placement::{ClusterId, Directory};
 use crate::config::Declared;
 use crate::membership::bootstrap::{StartRefusal, WaitReason, conflict, missing, removal};
 use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_directory};
+use crate::membership::succession::{succeeds, successor, without_lost};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RejoinAction {
@@ -41,6 +45,10 @@ pub fn decide(
     answers: &[Answer],
     phase: Phase,
 ) -> RejoinAction {
+    if let Some(action) = after_restore(own, answers, phase) {
+        return action;
+    }
+    let answers = &without_lost(answers, Some(own.cluster));
     let newest =
         newest_directory(answers, own.cluster).filter(|info| info.version > own.version).unwrap_or(own);
     if let Some(refusal) = conflict(me, answers) {
@@ -62,6 +70,25 @@ pub fn decide(
             .map_or(RejoinAction::Continue, RejoinAction::Refuse),
         false => founder_action(me, newest, answers, phase),
     }
+}
+
+/// Decides between a restored cluster and the one that it came from, if this node and an answer belong to such a pair.
+fn after_restore(own: &Directory, answers: &[Answer], phase: Phase) -> Option<RejoinAction> {
+    if let Some(theirs) = successor(own.cluster, answers) {
+        let refusal = StartRefusal::Replaced { ours: own.cluster, theirs };
+        return Some(match phase {
+            Phase::Start => RejoinAction::UseNewId(refusal),
+            Phase::Running => RejoinAction::Refuse(refusal),
+        });
+    }
+    if own.is_bootstrapped() || phase == Phase::Running {
+        return None;
+    }
+    let infos = || answers.iter().filter_map(Answer::expected);
+    let lost = infos().filter_map(NodeInfo::cluster).find(|theirs| succeeds(own.cluster, *theirs))?;
+    let members = &newest_directory(answers, lost)?.members;
+    let running = members.keys().filter(|id| infos().any(|info| info.id == **id)).count();
+    (running > members.len() / 2).then_some(RejoinAction::Refuse(StartRefusal::NotLost(lost)))
 }
 
 /// Returns why the directory excludes this start, if it does.
@@ -122,6 +149,7 @@ mod tests {
     use placement::NodeId;
 
     use super::*;
+    use crate::membership::bootstrap::BootstrapAction;
     use crate::membership::bootstrap::tests::{
         answer_of, bootstrapped, declared, initial, no_answer, node, with,
     };
@@ -228,6 +256,42 @@ mod tests {
         assert_eq!(at_start("a", 7, &ours, &others), RejoinAction::Refuse(refused));
         let running = decide(&me, &ours, &declared(), &others, Phase::Running);
         assert_eq!(running, RejoinAction::Continue, "its phones are served");
+    }
+
+    #[test]
+    fn a_restored_cluster_does_not_begin_beside_a_majority_of_the_lost_one_and_replaces_it_once_it_has_begun()
+    {
+        let (b, c) = (node("b", 3), node("c", 9));
+        let lost = bootstrapped(&initial(1, &[&node("a", 6), &b, &c]));
+        let restored = initial(crate::membership::succession::successor_id(lost.cluster).0, &[&node("a", 7)]);
+        let serving = bootstrapped(&restored);
+        let old = [answer_of(&with(&b, &lost)), answer_of(&with(&c, &lost))];
+        let seen_by_b = |founder| [answer_of(&with(&node("a", 7), founder)), old[1].clone()];
+        let replaced = StartRefusal::Replaced { ours: lost.cluster, theirs: serving.cluster };
+
+        assert_eq!(
+            at_start("a", 7, &restored, &old),
+            RejoinAction::Refuse(StartRefusal::NotLost(lost.cluster))
+        );
+        assert_eq!(at_start("a", 7, &restored, &old[..1]), RejoinAction::Continue);
+        assert_eq!(at_start("b", 3, &lost, &seen_by_b(&restored)), RejoinAction::Continue);
+
+        assert_eq!(at_start("a", 7, &serving, &old), RejoinAction::Continue);
+        let running = |me: &NodeInfo, own: &Directory, answers: &[Answer]| {
+            decide(&with(me, own), own, &declared(), answers, Phase::Running)
+        };
+        assert_eq!(running(&node("a", 7), &serving, &old), RejoinAction::Continue);
+        assert_eq!(running(&b, &lost, &seen_by_b(&serving)), RejoinAction::Refuse(replaced.clone()));
+        assert_eq!(at_start("b", 3, &lost, &seen_by_b(&serving)), RejoinAction::UseNewId(replaced));
+        let joining = crate::membership::bootstrap::decide(
+            &node("a", 30),
+            &declared(),
+            &[answer_of(&with(&b, &serving)), old[1].clone()],
+        );
+        assert!(
+            matches!(joining, BootstrapAction::Join { cluster, .. } if cluster == serving.cluster),
+            "{joining:?}"
+        );
     }
 
     #[test]

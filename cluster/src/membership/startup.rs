@@ -31,6 +31,7 @@ use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::{Answer, NodeInfo, newest_directory};
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
 use crate::membership::secrets;
+use crate::membership::succession::without_lost;
 use crate::node::Node;
 use crate::raft::recovery::BadLog;
 use crate::raft::service::Service;
@@ -101,7 +102,7 @@ impl Startup {
         loop {
             let answers = self.discovery.ask_known_nodes(&self.local, &self.config.declared).await;
             let me = self.local.info();
-            let next = match (secrets::check(&me, &answers)?, &me.directory) {
+            let next = match (secrets::check(&me, &without_lost(&answers, me.cluster()))?, &me.directory) {
                 (Some(waiting), _) => Some(waiting),
                 (None, Some(own)) => self.rejoin(&me, own, &answers).await?,
                 (None, None) => self.join_or_found(&me, &answers).await?,

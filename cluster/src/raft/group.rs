@@ -28,7 +28,8 @@ use crate::groups::{GroupStatus, Role};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
 use crate::leadership::log_clock::{SharedClock, millis};
 use crate::metrics::ElectionMetrics;
-use crate::snapshots::format::SnapshotError;
+use crate::raft::tail::{self, LogTail};
+use crate::snapshots::format::{Snapshot, SnapshotError};
 use crate::snapshots::{SnapshotData, Snapshots};
 
 /// Records in one AppendEntries; the log limits their bytes.
@@ -141,6 +142,11 @@ impl RaftGroup {
 
     pub fn id(&self) -> GroupId {
         self.0.network.group
+    }
+
+    /// Returns the entries on the disk that follow the snapshot. Blocks.
+    pub fn read_tail(&self, snapshot: Option<&Snapshot>) -> std::io::Result<LogTail> {
+        tail::read(self.0.log.disk(), self.id(), snapshot)
     }
 
     pub fn leadership(&self) -> LeadershipWatch {

@@ -71,6 +71,10 @@ impl GroupLog {
         }
     }
 
+    pub fn disk(&self) -> &dyn Disk {
+        &*self.0.disk
+    }
+
     /// Returns the last purged record.
     pub fn purged(&self) -> Option<LogId> {
         self.0.view.lock().purged

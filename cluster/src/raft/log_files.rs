@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use metrics::Histogram;
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use parking_lot::RwLock;
 use placement::GroupId;
 
@@ -64,6 +65,7 @@ impl LogFiles {
         let files = catch_panics(|| {
             fs::create_dir_all(folder)?;
             let is_new = !folder.join("db").exists();
+            drop_cached_pages(&folder.join("db"))?;
             let mut marks = Marks::open(folder)?;
             marks.apply_journal(&folder.join("journal"))?;
             let entries = folder.join(ENTRIES);
@@ -84,6 +86,16 @@ impl LogFiles {
         File::open(folder)?.sync_all()?;
         let (open, sync_seconds) = (RwLock::new(Some(files)), metrics::histogram!(SYNC_SECONDS));
         Ok(LogFiles { folder: folder.to_owned(), open, sync_seconds })
+    }
+
+    /// Copies the entries of a log to the new folder `copy`, and opens that. The votes may be missing there.
+    pub fn open_copy(folder: &Path, copy: &Path) -> io::Result<LogFiles> {
+        // Only level 1 has entries in sled.
+        match folder.join(ENTRIES).exists() {
+            true => copy_folder(&folder.join(ENTRIES), &copy.join(ENTRIES))?,
+            false => copy_folder(folder, copy)?,
+        }
+        LogFiles::open(copy)
     }
 
     /// Closes the files. Later calls fail.
@@ -256,6 +268,30 @@ impl Marks {
         self.db.flush().map_err(failed)?;
         self.file.sync_data()
     }
+}
+
+/// Makes the next reads of a file come from the disk. After a failed sync Linux keeps the pages in its cache as clean, so a vote
+/// would be read that is not stored.
+fn drop_cached_pages(path: &Path) -> io::Result<()> {
+    let Some(file) = existing(File::open(path))? else { return Ok(()) };
+    file.sync_data()?;
+    // A file system that refuses this advice is read as it is.
+    let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+    Ok(())
+}
+
+/// The copies can be written, whatever permissions the files have.
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in existing(fs::read_dir(from))?.into_iter().flatten() {
+        let entry = entry?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        match from.is_dir() {
+            true => copy_folder(&from, &to)?,
+            false => drop(io::copy(&mut File::open(from)?, &mut File::create(to)?)?),
+        }
+    }
+    Ok(())
 }
 
 /// Returns `None` for a key of another length, which was never written.

@@ -7,6 +7,7 @@
 //! | `log_writer`, `batch` | the thread that writes the logs of all groups |
 //! | `disk`, `log_files`, `segments`, `record` | what the logs require of their storage, and the storage on files |
 //! | `recovery`, `watermark` | how a damaged log is found at the start |
+//! | `tail` | the log after a snapshot, for a backup without a majority |
 //! | `erasure` | how deleted data leaves the snapshot and the log |
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
 //! | `network`, `service`, `wire` | openraft's calls to other nodes, and their answers |
@@ -32,6 +33,7 @@ pub mod record;
 pub mod recovery;
 mod segments;
 pub mod service;
+pub mod tail;
 pub mod watermark;
 pub mod wire;
 

@@ -47,20 +47,26 @@ pub struct Mark {
 }
 
 impl Watermark {
-    /// Reads the marks in this data folder.
+    /// Opens the marks in this data folder.
     pub fn open(data: &Path) -> io::Result<Watermark> {
         let folder = data.join("watermark");
         fs::create_dir_all(&folder)?;
         File::open(data)?.sync_all()?;
-        let synced = existing(fs::read(folder.join(SYNCED)))?;
-        let mut marks = synced.map_or(Ok(BTreeMap::new()), |bytes| read(&bytes))?;
+        let marks = Watermark::read_marks(data)?;
         let path = folder.join(LATEST);
         let latest = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
+        Ok(Watermark { folder, latest, marks, behind: false, noted: None, has_failed: false })
+    }
+
+    /// Reads the marks in this data folder, and writes nothing.
+    pub fn read_marks(data: &Path) -> io::Result<BTreeMap<GroupId, Mark>> {
+        let content = |name| existing(fs::read(data.join("watermark").join(name)));
+        let mut marks = content(SYNCED)?.map_or(Ok(BTreeMap::new()), |bytes| read(&bytes))?;
         // After a power cut this file may have any content; then only the synced marks count.
-        for (group, mark) in read(&fs::read(&path)?).unwrap_or_default() {
+        for (group, mark) in read(&content(LATEST)?.unwrap_or_default()).unwrap_or_default() {
             marks.entry(group).or_default().rise(mark);
         }
-        Ok(Watermark { folder, latest, marks, behind: false, noted: None, has_failed: false })
+        Ok(marks)
     }
 
     pub fn marks(&self) -> &BTreeMap<GroupId, Mark> {

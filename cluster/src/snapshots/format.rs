@@ -54,7 +54,7 @@ pub fn write(
     chunks: impl IntoIterator<Item = Bytes>,
 ) -> Result<Snapshot, SnapshotError> {
     header.chunks = 0;
-    let mut writer = SnapshotWriter::begin_with(path, &encode_header(&header))?;
+    let mut writer = SnapshotWriter::begin(path, &encode_header(&header))?;
     for chunk in chunks {
         writer.write(&chunk)?;
         header.chunks += 1;
@@ -89,18 +89,14 @@ pub fn check(file: File, path: &Path, group: GroupId) -> Result<(Snapshot, Vec<B
     Ok((Snapshot { header: reader.header, file, bytes }, chunks))
 }
 
-/// Writes a snapshot chunk by chunk. The caller must write as many chunks as the header states.
-pub struct SnapshotWriter {
+/// Writes a snapshot chunk by chunk.
+pub(super) struct SnapshotWriter {
     out: BufWriter<File>,
     path: PathBuf,
 }
 
 impl SnapshotWriter {
-    pub fn begin(path: &Path, header: &SnapshotHeader) -> Result<SnapshotWriter, SnapshotError> {
-        SnapshotWriter::begin_with(path, &header.encode_to_vec())
-    }
-
-    fn begin_with(path: &Path, header: &[u8]) -> Result<SnapshotWriter, SnapshotError> {
+    pub fn begin(path: &Path, header: &[u8]) -> Result<SnapshotWriter, SnapshotError> {
         let file = create(path).map_err(io_error(path))?;
         let mut out = BufWriter::with_capacity(BUFFER, file);
         let begun = out.write_all(MAGIC).and_then(|()| write_part(&mut out, header));
@@ -163,6 +159,10 @@ impl SnapshotReader {
             true => Ok(SnapshotReader { chunks: header.chunks, header, parts }),
             false => Err(damaged(path, "it belongs to another group")),
         }
+    }
+
+    pub fn into_header(self) -> SnapshotHeader {
+        self.header
     }
 
     /// Returns `None` after the last one.

@@ -61,7 +61,8 @@ fn a_missing_or_additional_chunk_is_refused() {
     let path = folder.path().join("group-2.snapshot");
     for promised in [2, 4] {
         let header = SnapshotHeader { chunks: promised, ..header(9) };
-        let mut writer = format::SnapshotWriter::begin(&path, &header).unwrap();
+        let mut writer =
+            format::SnapshotWriter::begin(&path, &prost::Message::encode_to_vec(&header)).unwrap();
         chunks().iter().for_each(|chunk| writer.write(chunk).unwrap());
         writer.finish().unwrap();
 

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cluster::{Founder, restore};
+use cluster::{Founder, GroupStart, LostGroup, SnapshotChunks, restore};
 
 use crate::harness::{Cluster, GROUP, patient, until};
 
@@ -18,8 +18,8 @@ fn a_restored_cluster_has_everything_committed_before_the_backup_and_continues_a
 
     let mut new = Cluster::prepare_many(1, 1, patient());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
-    let founder = Founder { data: &new.config(0).data, name: None, now };
-    restore(&backup[..], founder, |chunk, _| Ok::<_, Infallible>(chunk), |_| {}).unwrap();
+    let founder = Founder { data: &new.config(0).data, replace: false, name: None, now };
+    restore(&backup[..], founder, unchanged, |_| {}).unwrap();
     new.run(0);
 
     // Restarts once more, since the first start changes what is on the disk.
@@ -47,4 +47,8 @@ fn a_node_takes_one_backup_at_a_time() {
 
     drop(unread);
     until("room for another one", || cluster.backup(0, 0).is_ok());
+}
+
+fn unchanged(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, Infallible> {
+    Ok(Box::new(lost.chunks.into_iter()))
 }

@@ -88,6 +88,24 @@ fn a_backup_without_a_group_or_a_chunk_is_damaged() {
     }
 }
 
+#[test]
+fn files_and_entries_are_read_back_and_a_file_name_that_is_a_path_is_refused() {
+    let with_file = |name: &str| {
+        let mut parts = parts(&[&["a"]]);
+        let BackupPart::Group(group) = &mut parts[1] else { panic!("{parts:?}") };
+        group.file_pieces = 1;
+        parts.insert(2, BackupPart::File(BackupFilePiece { name: name.into(), data: "changes".into() }));
+        parts.insert(4, BackupPart::Entry(BackupEntry { index: 41, term: 2, data: "commands".into() }));
+        parts
+    };
+    let read_back = |name| read([&written(&with_file(name)).concat()[..]]);
+
+    assert_eq!(read_back("2026-03-01-j4"), (with_file("2026-03-01-j4"), Ok(())));
+    for name in ["", "..", "../node", "a/b"] {
+        assert_eq!(read_back(name).1, Err(BadBackup::Damaged(2)), "{name}");
+    }
+}
+
 proptest! {
     #[test]
     fn every_damaged_byte_is_seen_before_its_part_is_believed(at: prop::sample::Index, flip in 1_u8.., size in 1_usize..400) {
@@ -117,10 +135,20 @@ fn parts(groups: &[&[&'static str]]) -> Vec<BackupPart> {
     let member = Member { name: "manager-1".into(), grpc: "h:1".into(), ..Member::default() };
     let directory =
         Directory { version: 9, ..Directory::initial(ClusterId(7), slots, [(NodeId(3), member)].into()) };
-    let mut parts =
-        vec![BackupPart::Begin(BackupBegin { directory, taken_at: 1_000, release: "0.1.0".into() })];
+    let mut parts = vec![BackupPart::Begin(BackupBegin {
+        directory,
+        taken_at: 1_000,
+        release: "0.1.0".into(),
+        ..BackupBegin::default()
+    })];
     for (id, chunks) in ids.into_iter().zip(groups) {
-        let group = BackupGroup { group: id.0, index: 40, stamp_ms: 900, chunks: chunks.len() as u64 };
+        let group = BackupGroup {
+            group: id.0,
+            index: 40,
+            stamp_ms: 900,
+            chunks: chunks.len() as u64,
+            file_pieces: 0,
+        };
         parts.push(BackupPart::Group(group));
         parts.extend(chunks.iter().map(|chunk| BackupPart::Chunk(Bytes::from(*chunk))));
     }

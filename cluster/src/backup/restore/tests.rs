@@ -57,6 +57,35 @@ fn a_folder_with_any_file_is_refused_and_left_unchanged() {
 }
 
 #[test]
+fn replaced_files_are_set_aside_only_after_a_complete_restore_and_their_record_stays_if_the_backup_has_none()
+{
+    let data = tempfile::tempdir().unwrap();
+    fs::write(data.path().join("node"), "of another node").unwrap();
+    fs::create_dir(data.path().join(RECORD)).unwrap();
+    let (whole, founder) = (backup(1), Founder { data: data.path(), replace: true, name: None, now: NOW });
+
+    restore(&whole[..whole.len() - 1], founder, carry_over, |_| {}).unwrap_err();
+    assert_eq!(fs::read_dir(data.path()).unwrap().count(), 2);
+    let founded = restore(&whole[..], founder, carry_over, |_| {}).unwrap();
+
+    assert_eq!(fs::read(founded.set_aside.unwrap().join("node")).unwrap(), b"of another node");
+    assert_eq!(data_folder::identity(data.path()).unwrap().unwrap().cluster, Some(founded.cluster));
+    assert!(founded.has_record && !data.path().join(STAGING).exists());
+}
+
+#[test]
+fn a_folder_without_a_cluster_is_refused_and_left_unchanged() {
+    let data = tempfile::tempdir().unwrap();
+    data_folder::open(data.path(), "manager-1", NodeId(5)).unwrap();
+    let founder = Founder { data: data.path(), replace: false, name: None, now: NOW };
+
+    let refused = restore_folder(data.path(), founder, carry_over, |_| {});
+
+    assert!(matches!(refused, Err(NotRestored::NoCluster)), "{refused:?}");
+    assert_eq!(fs::read_dir(data.path()).unwrap().count(), 1);
+}
+
+#[test]
 fn after_a_failed_restore_the_folder_is_empty() {
     let data = tempfile::tempdir().unwrap();
     let whole = backup(1);
@@ -79,7 +108,7 @@ fn after_a_failed_restore_the_folder_is_empty() {
 #[test]
 fn a_clock_that_is_far_behind_is_refused() {
     let data = tempfile::tempdir().unwrap();
-    let founder = Founder { data: data.path(), name: None, now: NOW - 3 * HOUR };
+    let founder = Founder { data: data.path(), replace: false, name: None, now: NOW - 3 * HOUR };
 
     let refused = restore(&backup(1)[..], founder, carry_over, |_| {}).unwrap_err().to_string();
 
@@ -97,11 +126,13 @@ fn a_manager_does_not_start_from_an_interrupted_restore() {
 }
 
 fn restored(data: &Path, name: Option<&str>, backup: &[u8]) -> Result<Founded, NotRestored> {
-    restore(backup, Founder { data, name, now: NOW }, carry_over, |_| {})
+    restore(backup, Founder { data, replace: false, name, now: NOW }, carry_over, |_| {})
 }
 
-fn carry_over(chunk: Bytes, _: &GroupStart) -> Result<Bytes, Infallible> {
-    Ok([&chunk, " in the new cluster".as_bytes()].concat().into())
+fn carry_over(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, Infallible> {
+    Ok(Box::new(
+        lost.chunks.into_iter().map(|chunk| [&chunk, " in the new cluster".as_bytes()].concat().into()),
+    ))
 }
 
 /// An hour old, of a cluster at this level with two groups.
@@ -111,10 +142,11 @@ fn backup(level: u32) -> Vec<u8> {
     let directory =
         Directory { version: 9, ..Directory::initial(ClusterId(7), SlotTable::round_robin(2), members) };
     let mut encoder = BackupEncoder::default();
-    let begin = BackupBegin { directory, taken_at: NOW - HOUR, release: "9.9.9".into() };
+    let begin =
+        BackupBegin { directory, taken_at: NOW - HOUR, release: "9.9.9".into(), ..BackupBegin::default() };
     let mut bytes = encoder.part(BackupPart::Begin(begin)).to_vec();
     for group in [1, 2] {
-        let begin = BackupGroup { group, index: 4_000, stamp_ms: NOW - HOUR, chunks: 1 };
+        let begin = BackupGroup { group, index: 4_000, stamp_ms: NOW - HOUR, chunks: 1, file_pieces: 0 };
         bytes.extend_from_slice(&encoder.part(BackupPart::Group(begin)));
         bytes.extend_from_slice(&encoder.part(BackupPart::Chunk(group.to_string().into())));
     }

@@ -16,11 +16,13 @@ use tracing::warn;
 
 use crate::metrics::{QUEUE_FULL, failed};
 use crate::store::{Limits, Store};
-use crate::{Change, Gap};
+use crate::{Change, Gap, Query, day_of};
 
 /// Messages and changes that wait to be written.
 const QUEUE: usize = 8_192;
 const QUEUED_CHANGES: usize = 65_536;
+/// Missing changes in memory before they are written.
+const BATCH: usize = 50_000;
 
 /// A part of the log of a group that was applied: the positions above `after`, up to `upto`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -96,6 +98,26 @@ impl Recorder {
     /// Gives access to the files. Blocks while the thread writes.
     pub fn store(&self) -> MutexGuard<'_, Store> {
         self.store.lock()
+    }
+
+    /// Adds those of the changes that the record lacks. They must come in the order of an export. Blocks.
+    pub fn add_missing(&self, changes: impl Iterator<Item = Change>) -> io::Result<()> {
+        let mut changes = changes.peekable();
+        while let Some(day) = changes.peek().map(|change| day_of(change.at)) {
+            let mut known = self.store().day(day, &Query::of_everything())?.peekable();
+            let mut missing = Vec::new();
+            while let Some(change) = changes.next_if(|change| day_of(change.at) == day) {
+                while known.next_if(|known| *known < change).is_some() {}
+                if known.peek() != Some(&change) {
+                    missing.push(change);
+                }
+                if missing.len() >= BATCH {
+                    self.store().fill(std::mem::take(&mut missing))?;
+                }
+            }
+            self.store().fill(missing)?;
+        }
+        Ok(())
     }
 
     /// Returns the gaps as they change.

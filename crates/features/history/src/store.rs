@@ -5,10 +5,12 @@
 //! | `journal-N` | the latest changes, and the state of the record |
 //! | `DATE-jN` | the changes of journal N of that day. Such files of the present journal are left from a crash and removed |
 //! | `DATE-N` | several files of a day merged into one, or changes from another manager |
+//! | `adopted` | the id of the cluster whose histories in memory were added to the record |
 //!
 //! All methods block.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -29,6 +31,7 @@ const JOURNAL_BYTES: u64 = 4 << 20;
 const MAX_FILES: usize = 16;
 /// Above this number two gaps of a group become one, which is filled twice.
 const MAX_GAPS: usize = 64;
+const ADOPTED: &str = "adopted";
 
 /// What the record may keep.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -334,6 +337,41 @@ impl Store {
         let Some(at) = state.gaps.iter().position(|known| *known == gap) else { return Ok(()) };
         state.gaps.splice(at..=at, rest.iter().copied());
         self.set_state(state)
+    }
+
+    /// Opens all files for a backup. Returns their names, and the bytes of each that count; these do not change.
+    pub fn open_files(&self) -> io::Result<Vec<(String, File, u64)>> {
+        let sealed =
+            self.files.values().flatten().filter(|file| file.bytes > 0).map(|file| (&file.path, file.bytes));
+        let open = |(path, bytes): (&PathBuf, u64)| {
+            Ok((
+                path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+                File::open(path)?,
+                bytes,
+            ))
+        };
+        sealed.chain([(&self.journal.path, self.journal.bytes)]).map(open).collect()
+    }
+
+    /// Makes the record of a lost cluster complete for a group of the new one. `applied` has all deleted histories, and the changes
+    /// that the record may lack.
+    pub fn carry_over(&mut self, mut applied: Applied) -> io::Result<()> {
+        self.begin_removal(&applied)?;
+        while self.remove_next()? {}
+        // They may be too many for a frame of the journal.
+        self.fill(std::mem::take(&mut applied.changes))?;
+        self.write(applied)?;
+        self.sync()
+    }
+
+    /// Returns whether [`Self::set_adopted`] was called in this cluster.
+    pub fn has_adopted(&self) -> bool {
+        fs::read_to_string(self.folder.join(ADOPTED)).is_ok_and(|text| text == self.state.cluster.to_string())
+    }
+
+    /// Notes that the histories in memory were added. After a power failure they may be added again.
+    pub fn set_adopted(&self) -> io::Result<()> {
+        fs::write(self.folder.join(ADOPTED), self.state.cluster.to_string())
     }
 
     fn is_deleted(&self, change: &Change) -> bool {

@@ -18,6 +18,7 @@ use super::client::Client;
 use super::failure::Failure;
 use crate::backup_progress::{Progress, Seen, size};
 use crate::path_flag;
+use crate::table::printable;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -26,9 +27,9 @@ Examples:
   vedette ctl backup - | zstd > vedette.backup.zst
   vedette ctl backup /var/backups/vedette --keep 14        run daily by a timer, keeps the latest 14
 
-A backup contains presence states, subscriptions and registrations, but no passwords, no `secret` and no other configuration: back
-these up too (with `vedette up --data DIR` the file DIR/up.toml). The file has a temporary name until it is complete. The command
-needs the operator's token.")]
+A backup contains the whole state and the record of changes, but no passwords, no `secret` and no other configuration: back these
+up too (with `vedette up --data DIR` the file DIR/up.toml). The file has a temporary name until it is complete. The command needs
+the operator's token. Without a majority of the managers it writes what one of them has, with a warning, and removes no backup.")]
 pub struct Args {
     /// The file to write, a folder for files named by their time, or - for standard output
     #[arg(value_name = "FILE", value_parser = path_flag())]
@@ -47,6 +48,10 @@ struct Written {
     level: u32,
     groups: usize,
     taken_at: String,
+    /// The size of the record of changes in it.
+    record_bytes: u64,
+    /// What it may lack.
+    warnings: Vec<String>,
     /// Older backups that were removed.
     removed: Vec<String>,
 }
@@ -91,7 +96,9 @@ async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Wri
     let name = folder.zip(seen.begin.as_ref()).map(|(folder, begin)| folder.join(name(begin)));
     let name = name.unwrap_or_else(|| file.clone());
     finish(unfinished, &name).map_err(cannot_write(&name))?;
-    let removed = match folder.zip(*keep) {
+    // The older backups may have changes that a manager without a majority lacks.
+    let keep = keep.filter(|_| seen.begin.as_ref().is_some_and(|begin| !begin.without_majority));
+    let removed = match folder.zip(keep) {
         Some((folder, keep)) => remove_old(folder, keep as usize).map_err(cannot_write(folder))?,
         None => Vec::new(),
     };
@@ -127,6 +134,8 @@ fn written(file: &Path, bytes: u64, seen: Seen, removed: Vec<String>) -> Result<
         level: begin.directory.level,
         groups: seen.groups,
         taken_at: taken_at(&begin).to_string(),
+        record_bytes: seen.record_bytes,
+        warnings: begin.lacks,
         removed,
     })
 }
@@ -189,21 +198,24 @@ fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> Failure {
 
 impl std::fmt::Display for Written {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Written { file, bytes, cluster, level, groups, taken_at, removed } = self;
+        let Written { file, bytes, cluster, level, groups, taken_at, record_bytes, warnings, removed } = self;
         let groups = if *groups == 1 { "1 group".to_owned() } else { format!("{groups} groups") };
         write!(
             f,
             "{file}: cluster {cluster} at level {level}, {groups}, {}, taken at {taken_at}",
             size(*bytes)
         )?;
+        match record_bytes {
+            0 => write!(f, ", without a record of changes")?,
+            bytes => write!(f, ", with {} of the record of changes", size(*bytes))?,
+        }
+        warnings.iter().try_for_each(|warning| write!(f, "\nwarning: {}", printable(warning)))?;
         removed.iter().try_for_each(|name| write!(f, "\nremoved {name}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use placement::Directory;
-
     use super::*;
 
     #[test]
@@ -211,7 +223,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let taken = |day: u64| {
             let taken_at = 1_772_335_020_000 + day * 86_400_000;
-            name(&BackupBegin { directory: Directory::default(), taken_at, release: String::new() })
+            name(&BackupBegin { taken_at, ..BackupBegin::default() })
         };
         let others = ["vedette-notes.backup", "vedette.backup", "vedette-20260301T031700Z.backup.zst"];
         for name in [0, 3, 1, 2].map(taken).iter().map(String::as_str).chain(others) {

@@ -12,7 +12,9 @@ const EVERY: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 pub struct Seen {
     pub begin: Option<BackupBegin>,
+    /// Of the state.
     pub bytes: u64,
+    pub record_bytes: u64,
     /// The number of groups begun.
     pub groups: usize,
     /// Processed and total chunks of the current group.
@@ -37,6 +39,8 @@ impl Seen {
                 self.bytes += chunk.len() as u64;
                 self.chunks.0 += 1;
             }
+            BackupPart::File(piece) => self.record_bytes += piece.data.len() as u64,
+            BackupPart::Entry(entry) => self.bytes += entry.data.len() as u64,
             BackupPart::End => {}
         }
     }
@@ -45,7 +49,7 @@ impl Seen {
         let all = self.begin.as_ref().map_or(0, |begin| begin.directory.slots.groups().len());
         let (done, chunks) = self.chunks;
         let percent = (100 * done).checked_div(chunks).unwrap_or(100);
-        format!("group {} of {all}, {percent} %, {}", self.groups, size(self.bytes))
+        format!("group {} of {all}, {percent} %, {}", self.groups, size(self.bytes + self.record_bytes))
     }
 }
 

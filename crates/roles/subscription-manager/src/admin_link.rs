@@ -1,11 +1,13 @@
 //! The gRPC service for operators: status, members, upgrades and backups.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use cluster::{NotChanged, NotRaised};
+use cluster::{BackupOrder, NotChanged, NotRaised};
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::BoxStream;
+use placement::GroupId;
 use presence_agent::api::{ApiRequest, Counts};
 use proto::v1::admin_server::Admin;
 use proto::v1::{
@@ -18,20 +20,66 @@ use tonic::{Request, Response, Status};
 use crate::api_link::{ApiLink, call};
 use crate::codec;
 
+/// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
+const LEADER_WAIT: Duration = Duration::from_millis(2_500);
+const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// What a backup lacks if the record has gaps.
+pub const RECORD_GAPS: &str =
+    "its record of changes has gaps: the manager had not read some parts from the other managers";
+
+impl ApiLink {
+    /// Reads in the log of each group, so that this manager has applied every acknowledged change. Returns the entries of the reads,
+    /// or `None` if there is no majority.
+    async fn reach_all(&self) -> Result<Option<BTreeMap<GroupId, u64>>, Status> {
+        let groups = &self.api()?.groups;
+        let reach = async |group| Ok::<_, Status>((group, self.catch_up(group).await?.entry()));
+        let deadline = tokio::time::Instant::now() + LEADER_WAIT;
+        let has_leaders = || groups.iter().all(|group| group.status().leader.is_some());
+        let until_reached = async {
+            loop {
+                match try_join_all(groups.iter().map(|group| reach(group.id()))).await {
+                    Err(_) if tokio::time::Instant::now() < deadline || !has_leaders() => {
+                        tokio::time::sleep(READ_AGAIN_AFTER).await;
+                    }
+                    reached => return reached.map(|reached| Some(reached.into_iter().collect())),
+                }
+            }
+        };
+        let until_lost = async {
+            tokio::time::sleep_until(deadline).await;
+            while has_leaders() {
+                tokio::time::sleep(READ_AGAIN_AFTER).await;
+            }
+        };
+        tokio::select! {
+            reached = until_reached => reached,
+            () = until_lost => Ok(None),
+        }
+    }
+}
+
 #[tonic::async_trait]
 impl Admin for ApiLink {
     type BackupStream = BoxStream<'static, Result<BackupPiece, Status>>;
 
-    /// A read in the log of each group first ensures that this manager has applied every acknowledged change.
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         let api = self.api()?;
-        let reached = try_join_all(
-            api.groups
-                .iter()
-                .map(async |group| Ok::<_, Status>((group.id(), self.catch_up(group.id()).await?.entry()))),
-        );
-        let reached: BTreeMap<_, _> = reached.await?.into_iter().collect();
-        let pieces = api.backups.begin(reached, env!("CARGO_PKG_VERSION").to_owned());
+        let (health, record) = (api.backup_health.clone(), api.record.clone());
+        let reached =
+            self.reach_all().await.inspect_err(|status| health.record(Err(status.message().to_owned())))?;
+        let lack = match &record {
+            Some(record) => record.has_gaps().then_some(RECORD_GAPS),
+            None => api
+                .keeps_record
+                .then_some("it has no record of changes, because the manager cannot open its record"),
+        };
+        let order = BackupOrder {
+            reached,
+            release: env!("CARGO_PKG_VERSION").to_owned(),
+            lacks: lack.into_iter().map(str::to_owned).collect(),
+            open_record: Box::new(move || record.map_or(Ok(Vec::new()), |record| record.open_files())),
+        };
+        let pieces = api.backups.begin(order, move |outcome| health.record(outcome));
         let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;
         let pieces = ReceiverStream::new(pieces).map(|data| Ok(BackupPiece { data }));
         Ok(Response::new(Box::pin(pieces)))
@@ -57,6 +105,7 @@ impl Admin for ApiLink {
             level: directory.level,
             directory: directory.version,
             work: api.work.borrow().clone(),
+            backs_up_record: api.record.as_ref().is_some_and(|record| !record.has_gaps()),
             diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
         }))
     }

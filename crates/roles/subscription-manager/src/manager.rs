@@ -8,10 +8,11 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
-use cluster::{DiskSpace, Group, GroupEvents, Members, Node, Startup};
+use cluster::{DiskSpace, Group, GroupEvents, Members, Node, RECORD, Startup};
 use history::Recorder;
 use placement::{Directory, rendezvous};
 use proto::v1::admin_server::AdminServer;
+use proto::v1::backup_health_server::BackupHealthServer;
 use proto::v1::call_policy_server::CallPolicyServer;
 use proto::v1::connectors_server::ConnectorsServer;
 use proto::v1::pbxs_server::PbxsServer;
@@ -28,6 +29,7 @@ use tracing::{error, info, warn};
 
 use crate::api_link::{Api, ApiLink};
 use crate::auth_link::AuthLink;
+use crate::backup_health::BackupHealth;
 use crate::config::{Auth, Config};
 use crate::demux::Demux;
 use crate::driver::{Driver, Neighbours};
@@ -51,8 +53,6 @@ pub struct Manager {
     grpc: TcpListener,
 }
 
-/// The folder of the record, in the data folder.
-const RECORD: &str = "record";
 /// The record takes at most this part of the disk.
 const RECORD_SHARE: u64 = 4;
 /// Connections waiting to be accepted.
@@ -127,6 +127,7 @@ impl Manager {
             .add_service(RecordServer::new(self.api.clone()))
             .add_service(ConnectorsServer::new(self.api.clone()))
             .add_service(PbxsServer::new(self.api.clone()))
+            .add_service(BackupHealthServer::new(self.api.clone()))
             .add_service(AdminServer::new(self.api.clone()));
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
         let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
@@ -190,19 +191,23 @@ impl ActiveManager {
         let connectors = KnownConnectors::new(self.config.connectors.clone());
         let pbxs = KnownPbxs::new(self.config.pbxs.clone());
         let (collected, work) = watch::channel(Vec::new());
+        let (adopted, is_adopted) = watch::channel(false);
+        let record = recorder.clone().map(|recorder| RecordReader::new(recorder, is_adopted));
+        let backup_health = BackupHealth::open(&self.config.node.data);
         self.api.open(Api {
             name: self.config.node.name.clone(),
             directory: self.node.directory(),
             system: self.node.system(),
             upgrade: self.node.upgrade(),
             backups: self.node.backups(),
+            backup_health: backup_health.clone(),
             members: self.node.members(),
             domains: self.config.domains.clone(),
             feature_code: self.config.agent.feature_code.clone(),
             demux: self.demux.clone(),
             groups: groups.iter().map(|(group, _)| group.clone()).collect(),
             drivers: senders.clone(),
-            record: recorder.clone().map(RecordReader::new),
+            record: record.clone(),
             keeps_record: self.config.record.keep_days > 0,
             connectors: connectors.clone(),
             max_connectors: self.config.limits.connectors,
@@ -211,6 +216,10 @@ impl ActiveManager {
             work,
         });
         let collecting = tokio::spawn(crate::work::collect(self.api.clone(), self.auth.clone(), collected));
+        let adopting =
+            record.map(|record| tokio::spawn(crate::record_adoption::run(self.api.clone(), record, adopted)));
+        let sharing =
+            tokio::spawn(backup_health.share(self.node.members(), self.node.directory(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {
             let (members, directory) = (self.node.members(), self.node.directory());
             let filler = GapFiller { recorder, members, directory, me: self.node.system().node() };
@@ -251,7 +260,10 @@ impl ActiveManager {
         let links = tokio::spawn(links.serve(sip, connections.clone()));
         let outcome = self.until_drivers_end(drivers, shutdown).await;
         fresh.abort();
-        [following, filling, fresh_ami, Some(collecting)].into_iter().flatten().for_each(|task| task.abort());
+        [following, filling, adopting, fresh_ami, Some(collecting), Some(sharing)]
+            .into_iter()
+            .flatten()
+            .for_each(|task| task.abort());
         // The other managers still need this node's vote, so the links stay open until leadership is transferred.
         self.node.transfer_leadership().await;
         connections.cancel();

@@ -76,6 +76,7 @@ impl Record for ApiLink {
         let ExportRequest { domains, from, to } = request.into_inner();
         let record = self.record()?;
         let place = record.reserve()?;
+        let is_adopted = record.is_adopted().await;
         let groups: Vec<_> = self.api()?.drivers.keys().copied().collect();
         for group in groups {
             self.ask(group, Input::ReportRecord).await?;
@@ -84,7 +85,7 @@ impl Record for ApiLink {
             recorder.sync();
             !recorder.store().gaps().is_empty()
         });
-        let first = ExportPiece { incomplete: incomplete.await?, changes: Vec::new() };
+        let first = ExportPiece { incomplete: incomplete.await? || !is_adopted, changes: Vec::new() };
         let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
         let query = Query::new(who, codec::span(from, to));
         let pieces = record.stream(place, query, first, codec::export_piece);

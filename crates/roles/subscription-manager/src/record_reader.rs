@@ -2,9 +2,11 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
+use cluster::RecordFile;
 use history::{Change, Query, Recorder, Span, Who};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tonic::Status;
 use tracing::warn;
 
@@ -15,17 +17,39 @@ const READERS: usize = 4;
 /// Pieces that wait for the reader, and the changes of each.
 const PIECES: usize = 4;
 const PIECE: usize = 1_000;
+/// How long an export waits for the adoption after a first start. The HTTP role waits 2 s for the first piece.
+const ADOPTION_WAIT: Duration = Duration::from_secs(1);
 
 /// Clones share the limit.
 #[derive(Clone)]
 pub struct RecordReader {
     recorder: Recorder,
     readers: Arc<Semaphore>,
+    /// See `record_adoption`.
+    is_adopted: watch::Receiver<bool>,
 }
 
 impl RecordReader {
-    pub fn new(recorder: Recorder) -> RecordReader {
-        RecordReader { recorder, readers: Arc::new(Semaphore::new(READERS)) }
+    pub fn new(recorder: Recorder, is_adopted: watch::Receiver<bool>) -> RecordReader {
+        RecordReader { recorder, readers: Arc::new(Semaphore::new(READERS)), is_adopted }
+    }
+
+    /// Returns whether the record has the histories of the state, after a short wait if needed.
+    pub async fn is_adopted(&self) -> bool {
+        let mut is_adopted = self.is_adopted.clone();
+        let adopted = tokio::time::timeout(ADOPTION_WAIT, is_adopted.wait_for(|is_adopted| *is_adopted));
+        matches!(adopted.await, Ok(Ok(_)))
+    }
+
+    pub fn has_gaps(&self) -> bool {
+        !self.recorder.gaps().borrow().is_empty()
+    }
+
+    /// Opens the files for a backup. Blocks.
+    pub fn open_files(&self) -> io::Result<Vec<RecordFile>> {
+        self.recorder.sync();
+        let files = self.recorder.store().open_files()?;
+        Ok(files.into_iter().map(|(name, file, bytes)| RecordFile { name, file, bytes }).collect())
     }
 
     /// Calls a function with the record on a thread that may block.

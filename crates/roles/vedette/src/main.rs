@@ -56,7 +56,7 @@ enum Command {
     Check(check::Args),
     /// Query and control a running cluster, watch a presentity, set a status
     Ctl(ctl::Args),
-    /// Create a new cluster from a backup, when the old one is lost
+    /// Create a new cluster from a backup or from one manager's data folder, when the old one is lost
     Restore(restore::Args),
     /// Print the script that completes commands and flags in a shell
     #[command(after_help = "\

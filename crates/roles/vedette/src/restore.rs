@@ -1,4 +1,4 @@
-//! `vedette restore`: creates a new cluster from a backup by writing the data folder of its first manager.
+//! `vedette restore`: creates a new cluster from a backup or a survivor's data folder, by writing the data folder of its first manager.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
-use cluster::{Founded, Founder, GroupStart};
+use cluster::{BackupPart, Founded, Founder, GroupStart};
 use ctl::backup_progress::{Progress, Seen, size};
 use ctl::span;
-use presence_agent::shard::Founding;
+use subscription_manager::GroupConverter;
 
 use crate::config::home;
 
@@ -19,34 +19,48 @@ Examples:
   vedette restore vedette.backup --data /var/lib/vedette --name manager-1
   zstd -dc vedette.backup.zst | vedette restore - --data /var/lib/vedette
   vedette restore vedette.backup --data ./data/manager-1       for `vedette up --data ./data`
+  vedette restore /var/lib/vedette --data /var/lib/vedette     this manager's disk is the only one left
+  vedette restore /mnt/old-disk --data /var/lib/vedette        the same from another folder, which is only read
 
 First stop all remaining processes of the lost cluster. Then start the manager of this folder with its usual configuration and the
 `secret` of the lost cluster, with which phones can continue their dialogs (`vedette up` stores it in DIR/up.toml). Start the other
 managers with empty data folders; they join. Restart the dispatchers: each stays with the first cluster that it found.")]
 pub struct Args {
-    /// The file written by `vedette ctl backup`; - reads standard input
-    #[arg(value_name = "FILE", value_parser = home::flag())]
+    /// The file written by `vedette ctl backup`, or the data folder of a stopped manager; - reads standard input
+    #[arg(value_name = "FILE|FOLDER", value_parser = home::flag())]
     file: PathBuf,
     /// The data folder of the new cluster's first manager (`manager.data`), empty or missing
     #[arg(long, value_name = "DIR", value_parser = home::flag())]
     data: PathBuf,
-    /// The name of that manager (`manager.name`) [default: that of the first manager in the lost cluster]
+    /// The name of that manager (`manager.name`) [default: that of FOLDER's manager, or of the first manager in the lost cluster]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
+    /// Accept a DIR with files, and move them to its folder quarantine-N at the end [default if DIR is FOLDER]
+    #[arg(long)]
+    replace: bool,
 }
 
 pub fn run(args: &Args) -> anyhow::Result<()> {
     let source = args.file.display().to_string();
     let (mut seen, mut progress) = (Seen::default(), Progress::default());
-    let founder = Founder { data: &args.data, name: args.name.as_deref(), now: now() };
-    let backup = open(&args.file).with_context(|| format!("cannot read {source}"))?;
-    let carry_over = |chunk, start: &GroupStart| founding(start).carry_over(chunk);
-    let founded = cluster::restore(backup, founder, carry_over, |part| {
+    let founder = Founder { data: &args.data, replace: args.replace, name: args.name.as_deref(), now: now() };
+    let mut converter = GroupConverter::default();
+    let convert = |lost, start: &GroupStart<'_>| converter.convert(lost, start);
+    let watch = |part: &BackupPart| {
         seen.note(part);
         progress.show(&seen);
-    });
+    };
+    let founded = if args.file.is_dir() {
+        cluster::restore_folder(&args.file, founder, convert, watch)
+    } else {
+        let backup = open(&args.file).with_context(|| format!("cannot read {source}"))?;
+        cluster::restore(backup, founder, convert, watch)
+    };
     drop(progress);
-    let founded = founded.with_context(|| format!("cannot restore {source}"))?;
+    let mut founded = founded.with_context(|| format!("cannot restore {source}"))?;
+    let lacks = &mut founded.backup.lacks;
+    lacks.extend(converter.lack().map(str::to_owned));
+    lacks.dedup();
     print!("{}", report(&founded, &seen, &args.data, founder.now));
     Ok(())
 }
@@ -58,26 +72,30 @@ fn open(file: &Path) -> io::Result<Box<dyn Read>> {
     })
 }
 
-/// The values of the new cluster that the state of a group depends on.
-fn founding(start: &GroupStart) -> Founding {
-    let GroupStart { founder, index, founded_at, since_backup } = *start;
-    Founding { founder, index, at: founded_at, since_backup }
-}
-
 fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
-    let Founded { cluster, name, backup } = founded;
+    let Founded { cluster, name, backup, has_record, set_aside } = founded;
     let age = span(now.saturating_sub(backup.taken_at) / 1000);
     let others =
         backup.directory.members.values().map(|member| member.name.as_str()).filter(|other| other != name);
     let mut others: Vec<_> = others.collect();
     others.sort_unstable();
     let others = if others.is_empty() { "other managers".to_owned() } else { others.join(", ") };
+    let mut notes: String = backup.lacks.iter().map(|lack| format!("Warning: {lack}.\n")).collect();
+    if !has_record {
+        notes += "It has no record of changes. The new record begins with the latest changes of each user.\n";
+    }
+    if let Some(folder) = set_aside {
+        notes += &format!(
+            "The earlier files are in {}; remove that folder when the new cluster serves.\n",
+            folder.display()
+        );
+    }
     format!(
-        "Restored {} of cluster {}, as it was {age} ago, for the new cluster {cluster}.\n\n  \
+        "Restored {} of cluster {}, as it was {age} ago, for the new cluster {cluster}.\n{notes}\n  \
          1. Start {name} with `manager.data` = {} and the `secret` of the lost cluster.\n  \
          2. Start {others} with empty data folders; they join.\n  \
          3. Restart the dispatchers.\n",
-        size(seen.bytes),
+        size(seen.bytes + seen.record_bytes),
         backup.directory.cluster,
         data.display(),
     )

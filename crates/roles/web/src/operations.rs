@@ -81,14 +81,29 @@ impl Service {
         })
     }
 
-    /// Returns a backup of the cluster, in pieces.
+    /// Returns a backup of the cluster, in pieces, from a manager that has the most.
     pub async fn backup(&self, caller: &Caller) -> Result<Streaming<v1::BackupPiece>, ApiError> {
         self.count(RequestKind::Read, caller)?;
         self.access.may_copy(caller)?;
         let ask = async |manager: ManagerClients| manager.admin().backup(v1::BackupRequest {}).await;
-        self.managers.operate(ask).await.map_err(|status| match status.code() {
+        let managers = self.managers.status().await;
+        let ranked = managers
+            .iter()
+            .filter_map(|(address, status)| Some((address, backup_rank(status.as_ref().ok()?))));
+        let ranked: Vec<_> = ranked.collect();
+        let best = ranked.iter().map(|(_, rank)| rank).max();
+        let is_best =
+            |address: &str| ranked.iter().any(|(known, rank)| *known == address && Some(rank) == best);
+        self.managers.operate_preferring(is_best, ask).await.map_err(|status| match status.code() {
             Code::ResourceExhausted => ApiError::busy(status.message(), "then ask again"),
             _ => status.into(),
         })
     }
+}
+
+/// Returns a higher value for a manager whose backup has more: it has a majority, or else the longest logs; then it has the record.
+fn backup_rank(status: &v1::NodeStatus) -> (bool, u64, bool) {
+    let has_majority = status.groups.iter().all(|group| group.leader != 0);
+    let entries = status.groups.iter().fold(0_u64, |sum, group| sum.saturating_add(group.last_log));
+    (has_majority, if has_majority { 0 } else { entries }, status.backs_up_record)
 }

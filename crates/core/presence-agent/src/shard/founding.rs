@@ -24,11 +24,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::NodeId;
 use presence::position::Position;
+use presence::time::Timestamp;
 use prost::Message;
 use proto::v1;
 use proto::v1::snapshot_chunk::Kind;
 
-use super::BadSnapshot;
+use super::{BadSnapshot, Effect, Shard};
 use crate::notifier::deliveries::Deliveries;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +87,25 @@ impl Founding {
         let since = u32::try_from(ticks(self.since_backup)).unwrap_or(u32::MAX);
         let clock = ticks(self.at) % CLOCK;
         backed_up.saturating_add(AT_ONCE).saturating_add(since).max(clock as u32)
+    }
+}
+
+impl Shard {
+    /// Applies an entry of the lost cluster's log without an agent. Returns the effects of its commands.
+    pub fn replay(
+        &mut self,
+        index: u64,
+        term: u64,
+        stamp: Timestamp,
+        commands: impl Iterator<Item = Bytes>,
+    ) -> Result<Vec<Effect>, BadSnapshot> {
+        self.begin_entry(term);
+        let mut effects = Vec::new();
+        for (offset, command) in commands.enumerate() {
+            let kind = v1::Command::decode(command)?.kind.ok_or(BadSnapshot::UnknownKind)?;
+            effects.extend(self.apply(kind, Position::new(index, offset), stamp).effects);
+        }
+        Ok(effects)
     }
 }
 

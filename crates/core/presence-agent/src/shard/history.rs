@@ -12,12 +12,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use placement::PresentityKey;
 use presence::position::Position;
 use presence::status::PHONE;
 use presence::time::{Lifetime, Timestamp};
+use prost::Message;
 use proto::v1;
+use proto::v1::snapshot_chunk::Kind;
 
-use super::{Moment, Presentity};
+use super::{Moment, Presentity, ShardSnapshot};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
@@ -198,6 +201,17 @@ pub(super) fn phone(address: &str) -> Box<str> {
 
 /// Conversion for snapshots.
 impl History {
+    /// Returns the histories of a snapshot that have entries. It is as costly as encoding the snapshot.
+    pub fn all_in(snapshot: ShardSnapshot) -> impl Iterator<Item = (PresentityKey, History)> {
+        let presentities = snapshot.chunks().flat_map(|chunk| match v1::SnapshotChunk::decode(chunk) {
+            Ok(v1::SnapshotChunk { kind: Some(Kind::Slot(slot)) }) => slot.presentities,
+            _ => Vec::new(),
+        });
+        presentities.filter(|record| !record.history.is_empty()).map(|record| {
+            (PresentityKey::restored(&record.key), History::read(record.keep, record.history, record.actions))
+        })
+    }
+
     pub(super) fn write(&self, record: &mut v1::PresentityRecord) {
         let mut events: Vec<&Arc<SourceEvent>> = Vec::new();
         for change in &self.changes {

@@ -241,3 +241,50 @@ fn bytes_of_a_change() {
     assert!(open < 90.0 && sealed < 12.0);
     assert_eq!(read(&store, Who::Everybody).len() as u64, count);
 }
+
+#[test]
+fn the_files_of_a_backup_are_the_record_of_a_new_cluster_without_a_gap_or_a_deleted_history() {
+    let (folder, restored) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut store = open(folder.path());
+    apply(&mut store, &[change(ALICE, TODAY, 1), change(BOB, TODAY, 2)]);
+    store.maintain((TODAY + 1) * DAY).unwrap();
+    apply(&mut store, &[change(ALICE, TODAY + 1, 3)]);
+    let files = store.open_files().unwrap();
+    apply(&mut store, &[change(ALICE, TODAY + 1, 9)]);
+    store.maintain((TODAY + 400) * DAY).unwrap();
+    for (name, file, bytes) in files {
+        io::copy(&mut io::Read::take(file, bytes), &mut File::create(restored.path().join(name)).unwrap())
+            .unwrap();
+    }
+
+    let changes = vec![change(ALICE, TODAY + 1, 3), change(ALICE, TODAY + 1, 4), change(BOB, TODAY + 1, 5)];
+    let applied = Applied { group: 1, after: 0, upto: 1_000, changes, deleted: vec![(BOB.into(), 6)] };
+    Store::open(restored.path(), 8, Limits::default()).unwrap().carry_over(applied).unwrap();
+
+    let new = Store::open(restored.path(), 8, Limits::default()).unwrap();
+    assert_eq!((positions(&new, ALICE), positions(&new, BOB)), (vec![1, 3, 4], vec![]));
+    assert_eq!((new.complete(1), new.gaps()), (1_000, &[][..]));
+}
+
+#[test]
+fn only_changes_that_the_record_lacks_are_adopted_and_another_cluster_adopts_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let changes = [
+        change(ALICE, TODAY, 1),
+        change(ALICE, TODAY, 3),
+        change(BOB, TODAY, 2),
+        change(ALICE, TODAY + 1, 4),
+    ];
+    apply(&mut open(folder.path()), &changes[1..2]);
+    let recorder = crate::Recorder::open(folder.path(), 7, Limits::default()).unwrap();
+
+    for _ in 0..2 {
+        recorder.add_missing(changes.iter().cloned()).unwrap();
+    }
+    recorder.store().set_adopted().unwrap();
+
+    assert_eq!(read(&recorder.store(), Who::Everybody), changes);
+    assert_eq!(recorder.store().files.values().flatten().count(), 2, "one for each day");
+    assert!(open(folder.path()).has_adopted());
+    assert!(!Store::open(folder.path(), 8, Limits::default()).unwrap().has_adopted());
+}

@@ -1,6 +1,6 @@
 //! A new cluster from the backup of one that lost all its disks.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, until};
 use crate::kill::{number, until_granted};
 use crate::phone::{Phone, pidf, tag};
 
@@ -51,4 +51,49 @@ fn after_a_restore_dialogs_continue_and_no_entity_tag_or_cseq_is_reused() {
     let latest = tags.last().expect("there is one").clone();
     tag(&until_granted(|| alice.publish(&latest, 600, &pidf("alice", "open", "without the founder"))));
     bob.notified_of("without the founder");
+}
+
+#[test]
+fn a_backup_has_the_record_and_the_managers_that_join_read_it() {
+    let mut cluster = Cluster::start_with_groups(2, "");
+    // More than the state has of a user.
+    for note in (0..40).map(|note| note.to_string()) {
+        until("a change", || {
+            !cluster.ctl(&["publish", "carol@vedette.test", "away", "--note", &note]).is_null()
+        });
+    }
+    let backup = cluster.backup();
+    cluster.lose();
+
+    cluster.restore(&backup);
+
+    let export = cluster.export();
+    assert_eq!(export.len(), 40, "{export:?}");
+    cluster.grow();
+    until("the others to have the record", || (2..=3).all(|manager| cluster.backs_up_record(manager)));
+    cluster.kill(1);
+    until("the export of the others", || cluster.export() == export);
+}
+
+#[test]
+fn the_time_of_the_last_backup_outlasts_a_restart_and_the_manager_that_took_it() {
+    let mut cluster = Cluster::start();
+    let health = |cluster: &Cluster| {
+        let status = cluster.ctl(&["status"]);
+        let mut work = status["work"].as_array().into_iter().flatten();
+        work.find(|work| work["kind"] == "backup").map(|work| work["health"].clone())
+    };
+    assert_eq!(health(&cluster), None);
+
+    cluster.backup();
+
+    until("the health", || health(&cluster).is_some_and(|health| health["status"] == "ok"));
+    let before = health(&cluster);
+    until("the files", || (1..=3).all(|manager| cluster.data(manager).join("backup-health").exists()));
+    (1..=3).for_each(|manager| cluster.kill(manager));
+    for manager in 1..=3 {
+        cluster.start_manager(manager);
+        until("the health at one manager alone", || health(&cluster) == before);
+        cluster.kill(manager);
+    }
 }

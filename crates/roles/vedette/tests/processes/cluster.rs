@@ -7,9 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use proto::v1::StatusRequest;
+use proto::v1::admin_client::AdminClient;
 use serde_json::Value;
 use tempfile::TempDir;
 use test_authority::Authority;
+use tonic::transport::Endpoint;
 
 use crate::ports::free_address;
 
@@ -23,6 +26,7 @@ pub struct Cluster {
     authority: Option<Authority>,
     /// More tables for the settings of each process.
     also: String,
+    groups: u32,
     processes: Vec<(String, Child)>,
 }
 
@@ -46,23 +50,27 @@ const STEP_TIME: Duration = Duration::from_secs(60);
 impl Cluster {
     /// Starts a cluster and waits until it serves.
     pub fn start() -> Cluster {
-        Cluster::start_with(None, "")
+        Cluster::start_with(None, 1, "")
     }
 
     /// Starts a cluster with more tables in the settings of each process.
     pub fn start_also_with(also: &str) -> Cluster {
-        Cluster::start_with(None, also)
+        Cluster::start_with(None, 1, also)
+    }
+
+    pub fn start_with_groups(groups: u32, also: &str) -> Cluster {
+        Cluster::start_with(None, groups, also)
     }
 
     /// Starts a cluster with TLS and two auth-adapters, `auth-1` and `auth-2`.
     pub fn start_over_tls() -> Cluster {
-        Cluster::start_with(Some(Authority::new()), "")
+        Cluster::start_with(Some(Authority::new()), 1, "")
     }
 
-    fn start_with(authority: Option<Authority>, also: &str) -> Cluster {
+    fn start_with(authority: Option<Authority>, groups: u32, also: &str) -> Cluster {
         let folder = tempfile::tempdir().expect("a folder");
         let (ports, also) = (Ports::choose(), also.to_owned());
-        let mut cluster = Cluster { folder, ports, authority, also, processes: Vec::new() };
+        let mut cluster = Cluster { folder, ports, authority, also, groups, processes: Vec::new() };
         if cluster.authority.is_some() {
             for (name, listen) in ["auth-1", "auth-2"].into_iter().zip(cluster.ports.auth) {
                 let auth = cluster.auth_config(listen);
@@ -137,12 +145,15 @@ impl Cluster {
         file
     }
 
-    /// Kills all processes and removes the data folders of all managers.
-    pub fn lose(&mut self) {
-        for (_, process) in &mut self.processes {
+    pub fn kill_all(&mut self) {
+        for (_, mut process) in self.processes.drain(..) {
             process.kill().and_then(|()| process.wait()).expect("a child can be killed");
         }
-        self.processes.clear();
+    }
+
+    /// Kills all processes and removes the data folders of all managers.
+    pub fn lose(&mut self) {
+        self.kill_all();
         for manager in 1..=MANAGERS {
             std::fs::remove_dir_all(self.data(manager)).expect("it had a folder");
         }
@@ -150,10 +161,21 @@ impl Cluster {
 
     /// Restores a backup to the first manager, starts it with a dispatcher, and waits until they serve.
     pub fn restore(&mut self, backup: &Path) {
-        let done = vedette().arg("restore").arg(backup).arg("--data").arg(self.data(1)).output();
+        self.run_restore(backup, 1).expect("it is a backup");
+        self.start_founder(1);
+    }
+
+    /// Runs `vedette restore` for the data folder of a manager. Returns its report or its error.
+    pub fn run_restore(&self, source: &Path, manager: Number) -> Result<String, String> {
+        let done = vedette().arg("restore").arg(source).arg("--data").arg(self.data(manager)).output();
         let done = done.expect("restore starts");
-        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-        self.start_manager(1);
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        if done.status.success() { Ok(text(&done.stdout)) } else { Err(text(&done.stderr)) }
+    }
+
+    /// Starts a restored manager and a dispatcher, and waits until they serve.
+    pub fn start_founder(&mut self, manager: Number) {
+        self.start_manager(manager);
         let dispatcher = self.dispatcher_config();
         self.launch("dispatcher", "dispatcher", &dispatcher);
         until("the new cluster to serve", || self.serves());
@@ -164,11 +186,43 @@ impl Cluster {
         for manager in 2..=MANAGERS {
             self.start_manager(manager);
         }
+        self.until_all_vote();
+    }
+
+    pub fn until_all_vote(&self) {
         self.find("all managers to vote", |status| {
             let votes = |(_, group): (Number, &Value)| group["voters"].as_array().map_or(0, Vec::len);
             let counted: Vec<_> = groups(status).map(votes).collect();
             (counted == [MANAGERS; MANAGERS]).then_some(())
         });
+    }
+
+    /// Waits until all managers have the same entries in each group.
+    pub fn until_all_have_the_log(&self) {
+        self.find("equal logs", |status| {
+            let ends = |manager: &Value| {
+                let groups = manager["groups"].as_array().into_iter().flatten();
+                groups.map(|group| group["last_log"].as_u64()).collect::<Vec<_>>()
+            };
+            let ends: Vec<_> = managers(status).map(ends).collect();
+            (ends.len() == MANAGERS && ends.iter().all(|of_one| *of_one == ends[0])).then_some(())
+        });
+    }
+
+    /// Returns whether the manager has the record without gaps.
+    pub fn backs_up_record(&self, manager: Number) -> bool {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let endpoint = Endpoint::from_shared(self.grpc(manager)).expect("a URL");
+        let status = runtime
+            .block_on(async { AdminClient::new(endpoint.connect_lazy()).status(StatusRequest {}).await });
+        status.is_ok_and(|status| status.get_ref().backs_up_record)
+    }
+
+    /// Returns all recorded changes, one in each line.
+    pub fn export(&self) -> Vec<String> {
+        let words = ["history", "--from", "2020-01-01", "--format", "ndjson"];
+        let output = self.asking(self.ports.http).args(words).output().expect("ctl starts");
+        String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
     }
 
     pub fn leader(&self) -> Number {
@@ -323,7 +377,8 @@ impl Cluster {
             .map(|(ports, node)| format!("{{ name = \"manager-{node}\", grpc = \"{}\" }},", ports.grpc));
         format!(
             "{COMMON}[manager]\nname = \"manager-{manager}\"\nsip = \"{sip}\"\ngrpc = \"{grpc}\"\ndata = {data:?}\nauth = \"{auth}\"\n\
-             members = [{}]\n",
+             groups = {}\nmembers = [{}]\n",
+            self.groups,
             members.collect::<String>(),
         )
     }

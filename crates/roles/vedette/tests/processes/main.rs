@@ -16,4 +16,5 @@ mod phone;
 mod ports;
 mod roles;
 mod secrecy;
+mod survivor;
 mod traces;

@@ -225,6 +225,10 @@ impl Phone {
         let mut buffer = [0; 65_535];
         loop {
             let length = self.socket.recv(&mut buffer).expect("the server answers within ANSWER_TIME");
+            // A keep-alive.
+            if buffer[..length].trim_ascii().is_empty() {
+                continue;
+            }
             let bytes = Bytes::copy_from_slice(&buffer[..length]);
             let message = Message::parse(bytes, &Limits::default()).expect("the server sends SIP");
             if wanted(&message) {

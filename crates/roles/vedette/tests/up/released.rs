@@ -28,7 +28,16 @@ fn back_up(server: &Server, backup: &Path) {
 fn restore(backup: &Path, data: &Path) {
     let manager = data.join("manager-1");
     std::fs::remove_dir_all(&manager).expect("the archive has this folder");
-    let output = vedette().arg("restore").arg(backup).arg("--data").arg(manager).output();
+    run_restore(backup, &manager);
+}
+
+/// Creates a new cluster from the manager's folder in the data folder of `vedette up`.
+fn restore_in_place(data: &Path) {
+    run_restore(&data.join("manager-1"), &data.join("manager-1"));
+}
+
+fn run_restore(source: &Path, manager: &Path) {
+    let output = vedette().arg("restore").arg(source).arg("--data").arg(manager).output();
     let output = output.expect("the binary starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

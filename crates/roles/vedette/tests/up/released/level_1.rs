@@ -4,7 +4,7 @@ use std::path::Path;
 
 use toml::Table;
 
-use super::{back_up, finish_upgrade, restore, unpack};
+use super::{back_up, finish_upgrade, restore, restore_in_place, unpack};
 use crate::phone::{Dialog, Phone, tag};
 use crate::ports::free_address;
 use crate::server::Server;
@@ -48,6 +48,24 @@ fn data_of_the_first_release_is_complete_in_a_backup_taken_before_the_upgrade_is
     let (mut alice, mut bob) =
         (Phone::new("alice", sip).with_cseq(100), Phone::new("bob", sip).with_cseq(100));
     known.assert_complete(&server, &mut alice, &mut bob);
+}
+
+#[test]
+fn data_of_the_first_release_is_restored_from_its_folder_and_its_history_is_in_the_export() {
+    let data = tempfile::tempdir().expect("a folder");
+    unpack("f011ab3.tar.gz", data.path());
+    let sip = readdress(data.path()).sip.parse().expect("an address");
+    let path = data.path().to_str().expect("a plain path");
+    let config = format!("{path}/vedette.toml");
+    std::fs::write(&config, "history.keep_days = 36500\n").expect("the folder takes files");
+
+    restore_in_place(data.path());
+    let server =
+        Server::up_at(sip, free_address(), &["--managers", "1", "--data", path, "--config", &config]);
+
+    assert!(server.ctl(&["presence", "alice@vedette.test"]).contains("At work 11"));
+    let export = server.ctl(&["history", "--from", "2020-01-01"]);
+    assert!(export.contains("At work 0") && export.contains("büro"), "{export}");
 }
 
 /// The phones' side of the state in the data folder.

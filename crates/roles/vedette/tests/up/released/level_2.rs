@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use self::http::{TOKEN, WebServer};
 use self::office::Office;
-use super::{back_up, finish_upgrade, restore, unpack};
+use super::{back_up, finish_upgrade, restore, restore_in_place, unpack};
 use crate::ports::free_address;
 use crate::server::Server;
 
@@ -69,13 +69,39 @@ fn dialogs_of_the_data_folder_continue_from_a_new_backup() {
     back_up(&server, &fixture.path("new.backup"));
     server.kill();
 
-    fixture.rename(RECORD, "record");
     restore(&fixture.path("new.backup"), &fixture.path("data"));
-    fixture.rename("record", RECORD);
     let server = fixture.start();
 
     fixture.assert_contents(&server);
+    fixture.assert_whole_record(&server);
     fixture.assert_effects(&server);
+}
+
+#[test]
+fn the_data_folder_is_complete_in_a_new_cluster_that_is_restored_from_it() {
+    let mut fixture = Fixture::unpack();
+
+    restore_in_place(&fixture.path("data"));
+    let server = fixture.start();
+
+    fixture.assert_contents(&server);
+    fixture.assert_whole_record(&server);
+    // The last entry of the folder is older than 24 days.
+    fixture.offices.iter_mut().for_each(Office::subscribe_again);
+    fixture.assert_effects(&server);
+}
+
+#[test]
+fn the_histories_in_a_backup_without_a_record_are_in_the_export() {
+    let fixture = Fixture::unpack();
+
+    restore(&fixture.path("vedette.backup"), &fixture.path("data"));
+    let server = fixture.start();
+
+    let of_user = server.ctl(&["history", "alice1@vedette.test", "--format", "ndjson"]);
+    let export = server.ctl(&["history", "--from", "2020-01-01", "--format", "ndjson"]);
+    assert!(of_user.contains("Besprechung"), "{of_user}");
+    assert_eq!(export.matches("\"sip:alice1@").count(), of_user.lines().count(), "{export}");
 }
 
 const RECORD: &str = "data/manager-1/record";

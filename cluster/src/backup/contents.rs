@@ -1,0 +1,90 @@
+//! What a backup contains, as open files, and its parts in their order. A running node and a data folder both give this.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+use placement::GroupId;
+use proto::v1::{BackupEntry, BackupFilePiece, BackupGroup};
+
+use super::format::BackupPart;
+use crate::snapshots::format::{Snapshot, SnapshotReader};
+
+/// Bytes of a file in one part.
+const PIECE: u64 = 256 * 1024;
+
+pub struct Contents {
+    pub record: Vec<RecordFile>,
+    pub groups: Vec<GroupContents>,
+}
+
+/// A file of the record of changes. Its first `bytes` do not change while it is open.
+pub struct RecordFile {
+    pub name: String,
+    pub file: File,
+    pub bytes: u64,
+}
+
+pub struct GroupContents {
+    pub id: GroupId,
+    /// `None` before the group's first snapshot.
+    pub snapshot: Option<Snapshot>,
+    /// The log after the snapshot.
+    pub entries: Vec<BackupEntry>,
+}
+
+type Parts = Box<dyn Iterator<Item = io::Result<BackupPart>> + Send>;
+
+impl Contents {
+    /// Returns the parts after `Begin`. Each is read when the iterator advances, which blocks. An error ends the backup.
+    pub fn parts(self) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
+        let mut record = self.record;
+        let groups = self.groups.into_iter().flat_map(move |group| group.parts(std::mem::take(&mut record)));
+        groups.chain([Ok(BackupPart::End)])
+    }
+}
+
+impl GroupContents {
+    /// Returns the log time of the last entry; 0 if there is none.
+    pub fn stamp(&self) -> u64 {
+        let of_snapshot = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.header.stamp_ms);
+        self.entries.last().map_or(of_snapshot, |entry| crate::entry::stamp(&entry.data))
+    }
+
+    fn parts(self, record: Vec<RecordFile>) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
+        let header = self.snapshot.as_ref().map(|snapshot| snapshot.header.clone()).unwrap_or_default();
+        let group = BackupGroup {
+            group: self.id.0,
+            index: header.last.map_or(0, |last| last.index),
+            stamp_ms: header.stamp_ms,
+            chunks: header.chunks,
+            file_pieces: record.iter().map(|file| file.bytes.div_ceil(PIECE)).sum(),
+        };
+        std::iter::once(Ok(BackupPart::Group(group)))
+            .chain(record.into_iter().flat_map(RecordFile::parts))
+            .chain(self.snapshot.into_iter().flat_map(move |snapshot| chunks(self.id, snapshot)))
+            .chain(self.entries.into_iter().map(|entry| Ok(BackupPart::Entry(entry))))
+    }
+}
+
+impl RecordFile {
+    fn parts(self) -> impl Iterator<Item = io::Result<BackupPart>> {
+        (0..self.bytes).step_by(PIECE as usize).map(move |at| {
+            let mut data = vec![0; PIECE.min(self.bytes - at) as usize];
+            let named = |error| io::Error::other(format!("file {} of the record: {error}", self.name));
+            self.file.read_exact_at(&mut data, at).map_err(named)?;
+            Ok(BackupPart::File(BackupFilePiece { name: self.name.clone(), data: data.into() }))
+        })
+    }
+}
+
+fn chunks(group: GroupId, snapshot: Snapshot) -> Parts {
+    match SnapshotReader::open(snapshot.file, &PathBuf::from(format!("of group {group}")), group) {
+        Ok(mut reader) => {
+            let chunks = std::iter::from_fn(move || reader.next_chunk().transpose());
+            Box::new(chunks.map(|chunk| chunk.map(BackupPart::Chunk).map_err(io::Error::other)))
+        }
+        Err(error) => Box::new(std::iter::once(Err(io::Error::other(error)))),
+    }
+}

@@ -1,0 +1,95 @@
+//! Reads the data folder of a stopped manager as a backup. The folder is not changed, so it may be read-only.
+//!
+//! The log is read to its end, because a node does not store which entries are committed. The manager may have been the one
+//! member of a majority whose disk is left, so any entry may have been acknowledged.
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use placement::GroupId;
+
+use super::contents::{Contents, GroupContents, RecordFile};
+use super::format::{BackupBegin, is_file_name};
+use super::restore::NotRestored;
+use crate::atomic_file::existing;
+use crate::directory::copy;
+use crate::membership::data_folder::{self, RECORD};
+use crate::raft::log_files::LogFiles;
+use crate::raft::tail;
+use crate::raft::watermark::Watermark;
+use crate::snapshots::format::{Snapshot, SnapshotError, SnapshotReader, io_error};
+use crate::snapshots::path_of;
+
+pub struct Survivor {
+    /// The manager that wrote the folder.
+    pub name: String,
+    pub begin: BackupBegin,
+    pub contents: Contents,
+}
+
+/// Keeps a manager from opening the log while the returned file is open.
+pub fn lock(folder: &Path) -> Result<Option<File>, NotRestored> {
+    let Some(file) = existing(File::open(folder.join("log/db"))).map_err(NotRestored::Unread)? else {
+        return Ok(None);
+    };
+    match file.try_lock_shared() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Err(NotRestored::Running(folder.to_owned())),
+        Err(TryLockError::Error(error)) => Err(NotRestored::Unread(error)),
+    }
+}
+
+/// Opening a log writes to it, so a copy is opened in `scratch`, which must be an empty folder.
+pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
+    let directory = copy::read(folder)?.ok_or(NotRestored::NoCluster)?;
+    let name = data_folder::identity(folder)?.ok_or(NotRestored::NoCluster)?.name;
+    let log = LogFiles::open_copy(&folder.join("log"), &scratch.join("log")).map_err(NotRestored::Unread)?;
+    let marks = Watermark::read_marks(folder).unwrap_or_default();
+
+    let mut lacks = Vec::from_iter((directory.members.len() > 1).then(|| super::lack_of_majority(&name)));
+    let mut groups = Vec::new();
+    for id in directory.slots.groups() {
+        let snapshot = open_snapshot(folder, id)?;
+        let tail = tail::read(&log, id, snapshot.as_ref()).map_err(NotRestored::Unread)?;
+        let written = marks.get(&id).and_then(|mark| mark.last).map_or(0, |last| last.index);
+        if written > tail.last {
+            if snapshot.is_none() && tail.last == 0 {
+                let reason = "it has neither a snapshot nor the beginning of its log".to_owned();
+                return Err(NotRestored::State { group: id, reason });
+            }
+            let first = tail.last + 1;
+            lacks.push(format!(
+                "the log of group {id} is damaged: its entries {first} to {written} are missing"
+            ));
+        }
+        groups.push(GroupContents { id, snapshot, entries: tail.entries });
+    }
+    let record = open_record(&folder.join(RECORD)).map_err(NotRestored::Unread)?;
+    let taken_at = groups.iter().map(GroupContents::stamp).max().filter(|stamp| *stamp > 0);
+    let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
+    let begin = BackupBegin { directory, taken_at, release: String::new(), without_majority: true, lacks };
+    Ok(Survivor { name, begin, contents: Contents { record, groups } })
+}
+
+fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, SnapshotError> {
+    let path = path_of(&folder.join("snapshots"), group);
+    let Some(file) = existing(File::open(&path)).map_err(io_error(&path))? else { return Ok(None) };
+    let (bytes, file) = (file.metadata().map_err(io_error(&path))?.len(), Arc::new(file));
+    let header = SnapshotReader::open(file.clone(), &path, group)?.into_header();
+    Ok(Some(Snapshot { header, file, bytes }))
+}
+
+fn open_record(folder: &Path) -> io::Result<Vec<RecordFile>> {
+    let mut files = Vec::new();
+    for entry in existing(fs::read_dir(folder))?.into_iter().flatten() {
+        let entry = entry?;
+        if let Some(name) = entry.file_name().into_string().ok().filter(|name| is_file_name(name)) {
+            let file = File::open(entry.path())?;
+            files.push(RecordFile { name, bytes: file.metadata()?.len(), file });
+        }
+    }
+    files.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+    Ok(files)
+}

@@ -1,0 +1,37 @@
+//! Reads the log of a group after its snapshot, committed or not, for a backup without a majority.
+
+use std::io;
+
+use openraft::EntryPayload;
+use placement::GroupId;
+use proto::v1::BackupEntry;
+
+use super::disk::{Disk, Key};
+use super::log_view::next;
+use super::{Payload, record, wire};
+use crate::snapshots::format::Snapshot;
+
+pub struct LogTail {
+    /// Without Raft's own entries.
+    pub entries: Vec<BackupEntry>,
+    /// The index up to which the snapshot and the entries reach.
+    pub last: u64,
+}
+
+/// Reads until an entry is missing or damaged, or does not follow the one before it. Blocks.
+pub fn read(disk: &dyn Disk, group: GroupId, snapshot: Option<&Snapshot>) -> io::Result<LogTail> {
+    let mut last = snapshot.and_then(|snapshot| snapshot.header.last).map(wire::read_log_id);
+    let mut entries = Vec::new();
+    loop {
+        let key = Key::entry(group, next(last));
+        let stored = disk.first(key..=key)?.and_then(|(key, value)| record::decode_entry(key, value).ok());
+        let Some(stored) = stored.filter(|stored| stored.previous == last) else {
+            return Ok(LogTail { entries, last: last.map_or(0, |id| id.index) });
+        };
+        let id = stored.entry.log_id;
+        if let EntryPayload::Normal(Payload(data)) = stored.entry.payload {
+            entries.push(BackupEntry { index: id.index, term: id.leader_id.term, data });
+        }
+        last = Some(id);
+    }
+}
