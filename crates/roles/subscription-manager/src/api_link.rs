@@ -30,6 +30,7 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Response, Status};
 
+use crate::backup_health::BackupHealth;
 use crate::codec;
 use crate::demux::Demux;
 use crate::driver::Input;
@@ -65,6 +66,7 @@ pub struct Api {
     pub system: Group,
     pub upgrade: Upgrade,
     pub backups: Backups,
+    pub backup_health: BackupHealth,
     pub members: Members,
     pub domains: Vec<String>,
     pub feature_code: String,

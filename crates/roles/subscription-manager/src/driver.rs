@@ -16,7 +16,7 @@ use placement::{Directory, GroupId, PresentityKey, rendezvous};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState};
 use presence_agent::driver::{self, Shell};
-use presence_agent::shard::Shard;
+use presence_agent::shard::{Shard, ShardSnapshot};
 use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
@@ -67,6 +67,8 @@ pub enum Input {
     Call(String, pbx::CallOrder, oneshot::Sender<bool>),
     /// Hands everything applied to the record.
     ReportRecord(oneshot::Sender<()>),
+    /// Asks for the present state.
+    Snapshot(oneshot::Sender<ShardSnapshot>),
 }
 
 /// What all drivers of a manager share.
@@ -325,6 +327,7 @@ impl Driver {
             }
             Input::PbxHealth(reply) => drop(reply.send(self.shell.pbxs.health())),
             Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
+            Input::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),
             Input::ReportRecord(reply) => {
                 self.shell.record.report(self.agent.applied());
                 let _ = reply.send(());

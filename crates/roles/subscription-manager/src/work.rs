@@ -35,6 +35,7 @@ pub async fn collect(link: ApiLink, auth: Option<AuthLink>, collected: watch::Se
         }
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
+        all.extend(api.backup_health.work());
         let all = Work::merged(all);
         gauges.show(&all);
         collected.send_replace(all);

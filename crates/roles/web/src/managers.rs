@@ -206,6 +206,17 @@ impl Managers {
         self.call(CallKind::Operate, call).await
     }
 
+    /// Does the same, and first asks the managers whose addresses are preferred.
+    pub async fn operate_preferring<T, F: Answer<T>>(
+        &self,
+        is_preferred: impl Fn(&str) -> bool,
+        call: impl Fn(ManagerClients) -> F,
+    ) -> Result<T, Status> {
+        let mut order = self.in_turn();
+        order.sort_by_key(|manager| !is_preferred(&manager.address));
+        self.call_in_order(order, CallKind::Operate, call).await
+    }
+
     /// Calls every serving manager and returns the answers that arrive in time.
     pub async fn each<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Vec<T> {
         let used = self.used();
@@ -355,9 +366,18 @@ impl Managers {
         kind: CallKind,
         call: impl Fn(ManagerClients) -> F,
     ) -> Result<T, Status> {
+        self.call_in_order(self.in_turn(), kind, call).await
+    }
+
+    async fn call_in_order<T, F: Answer<T>>(
+        &self,
+        order: Vec<Arc<Manager>>,
+        kind: CallKind,
+        call: impl Fn(ManagerClients) -> F,
+    ) -> Result<T, Status> {
         let limit = if kind == CallKind::Operate { OPERATE_TIMEOUT } else { READ_TIMEOUT };
         let mut failures = Failures::default();
-        for manager in self.in_turn() {
+        for manager in order {
             let status = match timeout(limit, call(manager.clients(None))).await {
                 Ok(Ok(answer)) => return Ok(answer.into_inner()),
                 Ok(Err(status)) if !is_retryable(&status) => return Err(status),

@@ -161,6 +161,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             directory,
             diverged,
             work: _,
+            backs_up_record: _,
         } = status;
         NodeStatus {
             node,
