@@ -9,17 +9,9 @@ use std::fmt;
 
 use jiff::civil::{Date, DateTime};
 
-/// Minutes of a day.
-const DAY: u16 = 24 * 60;
-const DAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
-const ALL_DAYS: u8 = 0x7F;
+use crate::tokens::{DAY, DAYS, clock_text};
 
-/// When something applies: in any of `hours`, or always if there are none, and in none of `except`.
-#[derive(Clone, Copy, Debug)]
-pub struct Condition<'a> {
-    pub hours: &'a [Hours],
-    pub except: &'a [Hours],
-}
+const ALL_DAYS: u8 = 0x7F;
 
 /// Holds in the times of the days that are in the dates.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,20 +33,8 @@ struct Times {
 
 const WHOLE_DAY: &[Times] = &[Times { from: 0, to: DAY }];
 
-impl Condition<'_> {
-    pub fn holds(&self, at: DateTime) -> bool {
-        let is_in = |hours: &[Hours]| hours.iter().any(|one| one.hold(at));
-        (self.hours.is_empty() || is_in(self.hours)) && !is_in(self.except)
-    }
-
-    /// Returns when the next of the hours begin or end.
-    pub fn next_boundary(&self, after: DateTime) -> Option<DateTime> {
-        self.hours.iter().chain(self.except).filter_map(|hours| hours.next_boundary(after)).min()
-    }
-}
-
 impl Hours {
-    fn hold(&self, at: DateTime) -> bool {
+    pub fn hold(&self, at: DateTime) -> bool {
         let minute = at.hour() as u16 * 60 + at.minute() as u16;
         let begins_on = |day: Date| {
             let is_in_dates = self.dates.iter().any(|&(first, last)| (first..=last).contains(&day));
@@ -67,7 +47,8 @@ impl Hours {
         })
     }
 
-    fn next_boundary(&self, after: DateTime) -> Option<DateTime> {
+    /// Returns when the hours begin or end next.
+    pub fn next_boundary(&self, after: DateTime) -> Option<DateTime> {
         let yesterday = after.date().yesterday().unwrap_or(after.date());
         let always = [(Date::MIN, Date::MAX)];
         let dates = if self.dates.is_empty() { &always } else { &self.dates[..] };
@@ -117,8 +98,8 @@ impl fmt::Display for Hours {
             true => first.to_string(),
             false => format!("{first} - {last}"),
         });
-        let time = |minute: u16| format!("{:02}:{:02}", minute / 60, minute % 60);
-        let times = self.times.iter().map(|times| format!("{}-{}", time(times.from), time(times.to)));
+        let times =
+            self.times.iter().map(|times| format!("{}-{}", clock_text(times.from), clock_text(times.to)));
         let (dates, times) = (dates.collect::<Vec<_>>().join(", "), times.collect::<Vec<_>>().join(", "));
         let days = match self.days {
             ALL_DAYS if !dates.is_empty() || !times.is_empty() => String::new(),
@@ -189,7 +170,7 @@ mod tests {
             ("08:00-12:00, 13:00-17:00", &["2026-08-01T08:00", "2026-08-01T13:00"], &["2026-08-01T12:30"]),
             ("00:00-24:00", &["2026-08-01T00:00", "2026-08-01T23:59:59"], &[]),
         ] {
-            let parsed: Hours = hours.parse().unwrap();
+            let parsed = Hours::restored(hours).unwrap();
 
             for at in inside {
                 assert!(parsed.hold(at.parse().unwrap()), "{hours} does not hold at {at}");
@@ -209,7 +190,7 @@ mod tests {
             ("2026-12-24", &["2026-12-24T00:00", "2026-12-25T00:00"]),
             ("2020-12-24", &[]),
         ] {
-            let parsed: Hours = hours.parse().unwrap();
+            let parsed = Hours::restored(hours).unwrap();
             let mut at: DateTime = "2026-07-30T20:00".parse().unwrap();
 
             for expected in boundaries {
@@ -217,7 +198,7 @@ mod tests {
                 assert_eq!(at, expected.parse().unwrap(), "{hours}");
             }
         }
-        assert_eq!("9999-12-31".parse::<Hours>().unwrap().next_boundary(DateTime::MAX), None);
-        assert!(!"2026-12-24".parse::<Hours>().unwrap().hold(DateTime::MIN));
+        assert_eq!(Hours::restored("9999-12-31").unwrap().next_boundary(DateTime::MAX), None);
+        assert!(!Hours::restored("2026-12-24").unwrap().hold(DateTime::MIN));
     }
 }

@@ -1,14 +1,45 @@
 //! Telephone numbers as people write them: `+43 (1) 234-56` is `+43123456`.
 
+use crate::BadInput;
+use crate::range::NumberRange;
+
 /// Digits of the longest number. E.164 has 15; prefixes and feature codes may precede them.
 const DIGITS: usize = 32;
+/// What precedes a country code.
+const INTERNATIONAL: [&str; 3] = ["+", "00", "011"];
 
-/// Returns the number without separators; `None` if the text is not a number.
-pub fn normalise(text: &str) -> Option<String> {
+/// Reads one number that a person or a spreadsheet wrote. Returns `None` if the text is something else.
+pub fn number(text: &str) -> Result<Option<String>, BadInput> {
+    let text = text.trim_matches(is_blank);
+    // A spreadsheet writes the cell 101 as 101.0, and marks a cell as text by an apostrophe.
+    let cell = text.strip_prefix('\'').unwrap_or(text);
+    let cell = cell.strip_suffix(".0").filter(|whole| is_digits(whole)).unwrap_or(cell);
+    if has_exponent(cell) {
+        let remedy = "format the cell as text, and write the number again";
+        return Err(BadInput::new(text, "is a number whose last digits a spreadsheet has dropped", remedy));
+    }
+    let Some(number) = normalise_number(cell) else { return Ok(None) };
+    if NumberRange::read(cell)?.is_some() {
+        let remedy = format!("write one number, without separators if it is {number}");
+        return Err(BadInput::new(text, "is a range of numbers", remedy));
+    }
+    let groups = cell.split(|character| character == '/' || is_blank(character));
+    let groups: Vec<_> = groups.filter(|group| !group.is_empty()).collect();
+    if may_be_several(&groups) {
+        let remedy =
+            format!("write {number} for one number, or {} where a list is allowed", groups.join(", "));
+        return Err(BadInput::new(text, "is ambiguous: it may be one number or several", remedy));
+    }
+    Ok(Some(number))
+}
+
+/// Returns a number of a SIP message or a stored document without separators; `None` if the text is not a number.
+pub fn normalise_number(text: &str) -> Option<String> {
     let text = text.trim_matches(is_separator);
     // "+43 (0)1 234": the zero is dialled only within the country.
+    let is_country = |country: &str| INTERNATIONAL.iter().any(|prefix| country.starts_with(prefix));
     let text = match text.split_once("(0)") {
-        Some((country, rest)) if country.starts_with('+') => &[country, rest].concat(),
+        Some((country, rest)) if is_country(country) => &[country, rest].concat(),
         _ => text,
     };
     let number: String = text.chars().filter(|&character| !is_separator(character)).collect();
@@ -18,17 +49,43 @@ pub fn normalise(text: &str) -> Option<String> {
     is_number.then_some(number)
 }
 
-/// Returns whether the character only separates groups of digits. Numbers copied from an address book may have invisible ones.
+/// Returns whether the character only separates groups of digits.
 pub fn is_separator(character: char) -> bool {
+    matches!(character, '(' | ')' | '.' | '/') || is_blank(character) || is_dash(character)
+}
+
+/// Returns whether the character is white space or invisible. Text that is copied from an address book may have invisible ones.
+pub(crate) fn is_blank(character: char) -> bool {
     match character {
-        '(' | ')' | '.' | '/' => true,
         '\u{200B}'..='\u{200F}' | '\u{202A}'..='\u{202E}' | '\u{2060}'..='\u{2069}' | '\u{FEFF}' => true,
-        _ => character.is_whitespace() || is_dash(character),
+        _ => character.is_whitespace(),
     }
 }
 
 pub fn is_dash(character: char) -> bool {
     matches!(character, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}')
+}
+
+pub(crate) fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Recognises `4.3123E+10`.
+fn has_exponent(text: &str) -> bool {
+    let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else { return false };
+    mantissa.split('.').all(is_digits) && exponent.strip_prefix('+').is_some_and(is_digits)
+}
+
+/// Returns whether groups of digits look like extensions of one PBX, or like whole numbers.
+fn may_be_several(groups: &[&str]) -> bool {
+    let [first, _, ..] = groups else { return false };
+    let all = |holds: &dyn Fn(&str) -> bool| groups.iter().all(|group| is_digits(group) && holds(group));
+    let are_extensions = !first.starts_with('0')
+        && all(&|group| group.len() == first.len() && group.len() > 1)
+        && (groups.len() == 2 && first.len() == 3
+            || all(&|group| group[..1] == first[..1])
+            || all(&|group| group.ends_with("00")));
+    are_extensions || all(&|group| group.len() >= 7)
 }
 
 #[cfg(test)]
@@ -48,14 +105,47 @@ mod tests {
             ("\u{202A}+43 1 23456\u{202C}", "+43123456"),
             ("*97#", "*97#"),
         ] {
-            assert_eq!(normalise(written).as_deref(), Some(number), "{written}");
+            assert_eq!(normalise_number(written).as_deref(), Some(number), "{written}");
         }
     }
 
     #[test]
     fn other_text_is_not_a_number() {
         for text in ["", "+", "-", "alice", "1XXX", "12+3", "++43", "１２", "1a", &"1".repeat(DIGITS + 1)] {
-            assert_eq!(normalise(text), None, "{text}");
+            assert_eq!(normalise_number(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_typed_number_is_the_one_that_its_writer_meant() {
+        for (typed, meant) in [
+            ("101.0", "101"),
+            ("'0301234", "0301234"),
+            ("0043 (0)1 23456", "0043123456"),
+            ("01.234.50", "0123450"),
+            ("612 345 678", "612345678"),
+            ("01 23 45 67 89", "0123456789"),
+            ("555-1212", "5551212"),
+            ("030-123", "030123"),
+            ("2345-6789", "23456789"),
+            ("*21*", "*21*"),
+        ] {
+            assert_eq!(number(typed), Ok(Some(meant.to_owned())), "{typed}");
+        }
+    }
+
+    #[test]
+    fn what_may_be_several_numbers_is_not_joined_to_one() {
+        for (typed, reason) in [
+            ("201 202", "one number or several"),
+            ("201/305", "one number or several"),
+            ("100 200 300", "one number or several"),
+            ("0301234567 0407654321", "one number or several"),
+            ("100-199", "a range"),
+            ("101-110", "one number or a range"),
+            ("4.3123E+10", "spreadsheet"),
+        ] {
+            assert!(number(typed).unwrap_err().reason.contains(reason), "{typed}");
         }
     }
 }

@@ -90,6 +90,11 @@ impl Pattern {
         is_rest && places.iter().zip(&self.places).all(|(&byte, set)| set.contains(byte))
     }
 
+    /// Returns whether the pattern describes only what a phone dials. Otherwise its text may be the name of a user.
+    pub(crate) fn is_of_digits(&self) -> bool {
+        !self.text.contains(|character: char| character.is_alphabetic() && !"XZNxzn".contains(character))
+    }
+
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -122,6 +127,11 @@ impl Set {
         Ok(Set((u32::from(first)..=u32::from(last)).fold(0, |set, character| set | 1 << character)))
     }
 
+    #[cfg(test)]
+    fn lowest(self) -> char {
+        char::from(self.0.trailing_zeros() as u8)
+    }
+
     fn without(self, byte: u8) -> Set {
         Set(self.0 & !(1 << byte))
     }
@@ -147,6 +157,18 @@ fn next_of_set(
             Ok(Some(escaped))
         }
         first => Ok(Some(first)),
+    }
+}
+
+#[cfg(test)]
+impl Pattern {
+    /// Returns a text that should match.
+    pub(crate) fn example(&self) -> String {
+        self.places
+            .iter()
+            .map(|set| set.lowest())
+            .chain((self.rest != Rest::Nothing).then_some('1'))
+            .collect()
     }
 }
 

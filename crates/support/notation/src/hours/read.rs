@@ -1,203 +1,276 @@
-//! Reads time conditions as people write them.
+//! Reads hours as people write them.
 //!
-//! The order is dates, days of the week, times. Each part is optional, and may be a list with or without commas.
-
-use std::str::FromStr;
+//! A group has dates, days of the week and times, in this order or with the times first. Each part is optional, and may be a list with
+//! or without commas. A span from one day to another becomes up to three hours, which every release can store.
 
 use jiff::civil::Date;
 
-use super::{ALL_DAYS, DAY, DAYS, Hours, Times};
-use crate::json::quoted;
-use crate::number::is_dash;
+use super::{ALL_DAYS, Hours, Times};
+use crate::BadInput;
+use crate::tokens::{self, Clock, DAY, DAYS, Flaw, Token, Tokens, clock_text};
 
-#[derive(Debug)]
-enum Token {
-    /// Its value, and how many digits it has.
-    Number(u16, usize),
-    /// In lower case.
-    Word(String),
-    Mark(char),
+const EXAMPLE: &str = "write for example Mon-Fri 08:00-18:00, 22:00-06:00 or 2026-12-24 - 2027-01-06";
+const NO_END: &str = "has a time without an end";
+const NOON: u16 = DAY / 2;
+const WORKDAYS: u8 = 0x1F;
+
+/// Where a text comes from.
+#[derive(Clone, Copy, PartialEq)]
+enum Origin {
+    Typed,
+    /// An earlier release may have stored what is ambiguous or never holds.
+    Stored,
 }
 
-/// The tokens that are not read yet.
-struct Tokens<'t>(&'t [Token]);
+struct Reader<'t> {
+    rest: Tokens<'t>,
+    origin: Origin,
+}
 
-impl FromStr for Hours {
-    type Err = String;
+impl Hours {
+    /// Reads what a person wrote. The text holds in any of the returned hours.
+    pub fn read(text: &str) -> Result<Vec<Hours>, BadInput> {
+        read(text, Origin::Typed).map_err(|flaw| flaw.of(text, EXAMPLE))
+    }
 
-    fn from_str(text: &str) -> Result<Hours, String> {
-        let example = "write for example Mon-Fri 08:00-18:00, 22:00-06:00 or 2026-12-24 - 2027-01-06";
-        read(text).map_err(|reason| format!("{} {reason}; {example}", quoted(text.trim())))
+    /// Reads one line of a stored document. All times without am or pm are on the clock of 24 hours.
+    pub fn restored(text: &str) -> Result<Hours, BadInput> {
+        let one = |hours| <[Hours; 1]>::try_from(hours).map_err(|_| Flaw::from("has several hours"));
+        let [hours] = read(text, Origin::Stored).and_then(one).map_err(|flaw| flaw.of(text, EXAMPLE))?;
+        Ok(hours)
+    }
+
+    fn never_holds(&self) -> bool {
+        let week = |&(first, last): &(Date, Date)| {
+            first.series(jiff::Span::new().days(1)).take(DAYS.len()).take_while(move |&day| day <= last)
+        };
+        !self.dates.is_empty() && !self.dates.iter().flat_map(week).any(|day| self.is_weekday(day))
     }
 }
 
-fn read(text: &str) -> Result<Hours, &'static str> {
-    let tokens = tokens(text)?;
-    let mut rest = Tokens(&tokens);
-    let (dates, days, times) = (rest.dates()?, rest.days()?, rest.times()?);
-    if !rest.0.is_empty() {
-        return Err("has parts that are not dates, days and times in this order");
+fn read(text: &str, origin: Origin) -> Result<Vec<Hours>, Flaw> {
+    let mut all = Vec::new();
+    for part in text.split([';', '\n']) {
+        let part = if part.trim() == "24/7" { "daily" } else { part };
+        all.extend(Reader { rest: Tokens(&tokens::split(part)?), origin }.groups()?);
     }
-    if dates.is_empty() && days == 0 && times.is_empty() {
-        return Err("is empty");
+    if all.is_empty() {
+        return Err("is empty".into());
     }
-    Ok(Hours { dates, days: if days == 0 { ALL_DAYS } else { days }, times })
+    if origin == Origin::Typed && all.iter().any(Hours::never_holds) {
+        let reason = "never holds, because none of its dates is on one of its days";
+        return Err(Flaw::new(reason, "write ; between dates and days that each apply"));
+    }
+    Ok(all)
 }
 
-impl Tokens<'_> {
-    fn dates(&mut self) -> Result<Vec<(Date, Date)>, &'static str> {
+impl Reader<'_> {
+    /// Reads the groups between two semicolons.
+    fn groups(&mut self) -> Result<Vec<Hours>, Flaw> {
+        let mut groups = Vec::new();
+        let mut has_times_first = None;
+        while !self.rest.0.is_empty() {
+            let (mut dates, mut days) = self.dates_and_days()?;
+            self.rest.take(':');
+            if let Some(span) = self.span(&dates, days)? {
+                groups.extend(span);
+                continue;
+            }
+            let (times, ends_with_comma) = self.times()?;
+            let is_times_first = dates.is_empty() && days == 0;
+            if is_times_first {
+                if times.is_empty() {
+                    return Err(self.rest.unexpected());
+                }
+                (dates, days) = self.dates_and_days()?;
+                // "22-6, Sat" may be each night and Saturday. "8-12 Mon 13-17" may be two times on Monday.
+                let has_days = !dates.is_empty() || days != 0;
+                if if has_days { ends_with_comma } else { !groups.is_empty() } {
+                    return Err(unclear_group());
+                }
+            }
+            if *has_times_first.get_or_insert(is_times_first) != is_times_first {
+                return Err(unclear_group());
+            }
+            groups.push(Hours { dates, days: if days == 0 { ALL_DAYS } else { days }, times });
+        }
+        // The dates of one group may be meant for the other groups too.
+        match groups.windows(2).any(|pair| pair[0].dates.is_empty() != pair[1].dates.is_empty()) {
+            true => Err(unclear_group()),
+            false => Ok(groups),
+        }
+    }
+
+    fn dates_and_days(&mut self) -> Result<(Vec<(Date, Date)>, u8), Flaw> {
+        let (dates, days) = (self.dates()?, self.days()?);
+        if self.has_date()? { Err(unclear_group()) } else { Ok((dates, days)) }
+    }
+
+    fn dates(&mut self) -> Result<Vec<(Date, Date)>, Flaw> {
         let mut dates = Vec::new();
-        while let Some(first) = self.date()? {
-            let last = match self.take('-') {
-                true => self.date()?.ok_or("has a range of dates without an end")?,
+        while let Some(first) = self.rest.date()? {
+            let last = match self.rest.take('-') {
+                true => self.rest.date()?.ok_or("has a range of dates without an end")?,
                 false => first,
             };
             if last < first {
-                return Err("has dates that end before they begin");
+                return Err("has dates that end before they begin".into());
             }
             dates.push((first, last));
-            self.take(',');
+            self.rest.take(',');
         }
         Ok(dates)
     }
 
-    /// Reads `2026-12-24` or `24.12.2026`.
-    fn date(&mut self) -> Result<Option<Date>, &'static str> {
-        use Token::{Mark, Number};
-        let (year, month, day) = match self.0 {
-            [Number(year, 4), Mark('-'), Number(month, _), Mark('-'), Number(day, _), ..] => {
-                (year, month, day)
-            }
-            [Number(day, _), Mark('.'), Number(month, _), Mark('.'), Number(year, 4), ..] => {
-                (year, month, day)
-            }
-            _ => return Ok(None),
-        };
-        self.0 = &self.0[5..];
-        let small = |number: &u16| i8::try_from(*number).unwrap_or_default();
-        // Four digits fit.
-        let date = Date::new(*year as i16, small(month), small(day));
-        date.map(Some).map_err(|_| "has a date that is in no calendar")
-    }
-
-    fn days(&mut self) -> Result<u8, &'static str> {
+    fn days(&mut self) -> Result<u8, Flaw> {
         let mut days = 0;
-        while let Some(first) = self.day()? {
-            let last = match self.take('-') {
-                true => self.day()?.ok_or("has a range of days without an end")?,
-                false => first,
+        loop {
+            days |= if self.rest.take_word(&["weekday", "weekdays", "workdays"]) {
+                WORKDAYS
+            } else if self.rest.take_word(&["weekend", "weekends"]) {
+                ALL_DAYS & !WORKDAYS
+            } else if self.rest.take_word(&["daily", "always"]) {
+                ALL_DAYS
+            } else if let Some(first) = self.rest.day() {
+                let last = match self.rest.take('-') {
+                    true => self.rest.day().ok_or("has a range of days without an end")?,
+                    false => first,
+                };
+                // From Saturday to Monday are three days.
+                days_from(first, (last + DAYS.len() - first) % DAYS.len() + 1)
+            } else {
+                return Ok(days);
             };
-            // From Saturday to Monday are three days.
-            let length = (last + DAYS.len() - first) % DAYS.len();
-            days |= (first..=first + length).fold(0, |days, day| days | 1 << (day % DAYS.len()));
-            self.take(',');
+            let _ = self.rest.take(',') || self.rest.take('/');
         }
-        Ok(days)
     }
 
-    /// Reads a day by its name or the first letters of it.
-    fn day(&mut self) -> Result<Option<usize>, &'static str> {
-        let [Token::Word(word), rest @ ..] = self.0 else { return Ok(None) };
-        self.0 = rest;
-        let is_short = |name: &str| word.len() >= 2 && name.starts_with(word.as_str());
-        let is_plural = |name: &str| word.strip_suffix('s') == Some(name);
-        let day = DAYS.iter().position(|name| is_short(name) || is_plural(name));
-        day.map(Some).ok_or("has a word that is not an English day of the week")
-    }
-
-    fn times(&mut self) -> Result<Vec<Times>, &'static str> {
-        let mut times = Vec::new();
-        while let Some((from, half)) = self.time()? {
-            if !self.take('-') {
-                return Err("has a time without an end");
+    /// Reads the rest of `Fri 18:00 - Mon 08:00` after its first day, or the same with dates.
+    fn span(&mut self, dates: &[(Date, Date)], days: u8) -> Result<Option<Vec<Hours>>, Flaw> {
+        let mut rest = self.rest;
+        let Some(from) = rest.clock()?.filter(|_| rest.take('-')) else { return Ok(None) };
+        let last_date = rest.date()?;
+        let last_day = if last_date.is_none() { rest.day() } else { None };
+        let hours = |dates, days| Hours { dates, days, times: Vec::new() };
+        let (first, between, last) = match (dates, last_date, last_day) {
+            (_, None, None) => return Ok(None),
+            (&[(first, same)], Some(last), _) if first == same && days == 0 => {
+                if last < first {
+                    return Err("has dates that end before they begin".into());
+                }
+                let between =
+                    first.tomorrow().ok().zip(last.yesterday().ok()).filter(|(from, to)| from <= to);
+                let on = |dates| hours(vec![dates], ALL_DAYS);
+                (on((first, first)), between.map(on), on((last, last)))
             }
-            let (to, half_of_end) = self.time()?.ok_or("has a time without an end")?;
+            ([], _, Some(last)) if days.count_ones() == 1 => {
+                let first = days.trailing_zeros() as usize;
+                let between = days_from(first + 1, (last + DAYS.len() - first - 1) % DAYS.len());
+                let on = |days| hours(Vec::new(), days);
+                (on(days), (between != 0).then(|| on(between)), on(1 << last))
+            }
+            _ => {
+                return Err(
+                    "has a span that does not lead from one day to another day, or date to date".into()
+                );
+            }
+        };
+        let to = rest.clock()?.ok_or("has a span whose last day is without a time")?;
+        rest.take(',');
+        self.rest = rest;
+        if from.is_either_half {
+            let (early, late) = (clock_text(from.minute % NOON), clock_text(from.minute % NOON + NOON));
+            let reason = "is ambiguous: it may begin before or after noon";
+            return Err(Flaw::new(reason, format!("write {early} or {late}")));
+        }
+        let (from, to) = (from.minute, to.minute);
+        let with = |hours, from, to| (from < to).then(|| Hours { times: vec![Times { from, to }], ..hours });
+        let span: Vec<_> = match first == last && (from <= to || last_date.is_some()) {
+            true => with(first, from, to).into_iter().collect(),
+            false => [with(first, from, DAY), between, with(last, 0, to)].into_iter().flatten().collect(),
+        };
+        if span.is_empty() {
+            Err("has a span that does not end after it begins".into())
+        } else {
+            Ok(Some(span))
+        }
+    }
+
+    /// Returns the ranges of times, and whether a comma follows the last one.
+    fn times(&mut self) -> Result<(Vec<Times>, bool), Flaw> {
+        let (mut times, mut has_comma) = (Vec::new(), false);
+        while !self.has_date()?
+            && let Some(from) = self.rest.clock()?
+        {
+            if !self.rest.take('-') {
+                return Err(NO_END.into());
+            }
+            let to = self.rest.clock()?.ok_or(NO_END)?;
             // "1-5 pm" begins at 13:00, and "9-5 pm" at 9:00.
-            if half != half_of_end {
-                return Err("has am or pm at only one of two times");
+            if from.has_half && to.is_either_half || to.has_half && from.is_either_half {
+                return Err("has am or pm at only one of two times".into());
             }
-            let to = match to {
+            if self.origin == Origin::Typed {
+                check_halves(from, to, times.last())?;
+            }
+            let (from, to) = match to.minute {
                 // People write the last minute for the end of the day.
-                0 | 1439 => DAY,
-                to => to,
+                0 | 1439 => (from.minute, DAY),
+                to => (from.minute, to),
             };
             if from == to || from == DAY {
-                return Err("has times that begin when they end");
+                return Err("has times that begin when they end".into());
             }
             times.push(Times { from, to });
-            self.take(',');
+            has_comma = self.rest.take(',');
         }
-        Ok(times)
-    }
-
-    /// Reads `8:00`, `08.00`, `8`, `8 am` or `24:00`. Returns the minutes, and whether it has am or pm.
-    fn time(&mut self) -> Result<Option<(u16, bool)>, &'static str> {
-        use Token::{Mark, Number, Word};
-        let (hour, minute) = match self.0 {
-            [Number(hour, 1..=2), Mark(':' | '.'), Number(minute, 2), rest @ ..] => {
-                self.0 = rest;
-                (*hour, *minute)
-            }
-            [Number(hour, 1..=2), rest @ ..] => {
-                self.0 = rest;
-                (*hour, 0)
-            }
-            _ => return Ok(None),
-        };
-        let (hour, has_half) = match self.0 {
-            [Word(half), rest @ ..] if half == "am" || half == "pm" => {
-                self.0 = rest;
-                if !(1..=12).contains(&hour) {
-                    return Err("has an hour that is not from 1 to 12 before am or pm");
-                }
-                (hour % 12 + if half == "pm" { 12 } else { 0 }, true)
-            }
-            _ => (hour, false),
-        };
-        match hour * 60 + minute {
-            time if minute < 60 && time <= DAY => Ok(Some((time, has_half))),
-            _ => Err("has a time that is not from 00:00 to 24:00"),
+        match self.rest.0 {
+            [Token::Mark(_), ..] => Err(self.rest.unexpected()),
+            _ => Ok((times, has_comma)),
         }
     }
 
-    fn take(&mut self, mark: char) -> bool {
-        match self.0 {
-            [Token::Mark(next), rest @ ..] if *next == mark => {
-                self.0 = rest;
-                true
-            }
-            _ => false,
-        }
+    fn has_date(&self) -> Result<bool, Flaw> {
+        let mut rest = self.rest;
+        Ok(rest.date()?.is_some())
     }
 }
 
-fn tokens(text: &str) -> Result<Vec<Token>, &'static str> {
-    let mut tokens = Vec::new();
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let is_same = |character: char| match first {
-            first if first.is_ascii_digit() => character.is_ascii_digit(),
-            first if first.is_alphabetic() => character.is_alphabetic(),
-            _ => false,
-        };
-        let length = rest.find(|character| !is_same(character)).unwrap_or(rest.len());
-        let (token, behind) = rest.split_at(length.max(first.len_utf8()));
-        rest = behind;
-        match first {
-            _ if first.is_whitespace() => {}
-            _ if is_dash(first) => tokens.push(Token::Mark('-')),
-            _ if first.is_ascii_digit() => {
-                let number = token.parse().map_err(|_| "has a number that is too large")?;
-                tokens.push(Token::Number(number, token.len()));
-            }
-            _ if first.is_alphabetic() => match token.to_lowercase() {
-                word if word == "to" || word == "until" => tokens.push(Token::Mark('-')),
-                word => tokens.push(Token::Word(word)),
-            },
-            _ => tokens.push(Token::Mark(first)),
-        }
+/// Refuses times that mean something else on the clock of 12 hours, and are usual there.
+fn check_halves(from: Clock, to: Clock, previous: Option<&Times>) -> Result<(), Flaw> {
+    let text = |from, to| format!("{}-{}", clock_text(from), clock_text(to));
+    let (begin, end) = (from.minute, to.minute);
+    if to.is_either_half && end <= begin && begin < NOON + 60 && end < NOON {
+        let long = if begin == end { text(0, DAY) } else { text(begin, end) };
+        let reason = "is ambiguous: it may end after noon, or on the next morning";
+        return Err(Flaw::new(reason, format!("write {} or {long}", text(begin, end + NOON))));
     }
-    Ok(tokens)
+    let is_after_break = previous.is_some_and(|previous| previous.from < NOON && begin < previous.to);
+    if from.is_either_half
+        && to.is_either_half
+        && begin < end
+        && end < NOON
+        && (begin < 6 * 60 || is_after_break)
+    {
+        let reason = "is ambiguous: it may be before or after noon";
+        return Err(Flaw::new(
+            reason,
+            format!("write {} or {}", text(begin + NOON, end + NOON), text(begin, end)),
+        ));
+    }
+    Ok(())
+}
+
+fn unclear_group() -> Flaw {
+    Flaw::new(
+        "is ambiguous: its dates, days and times may belong together or each apply",
+        "write dates before days before times if they belong together, and ; between them if each applies",
+    )
+}
+
+/// Returns the bits of `count` days, from the day `first` on.
+fn days_from(first: usize, count: usize) -> u8 {
+    (first..first + count).fold(0, |days, day| days | 1 << (day % DAYS.len()))
 }
 
 #[cfg(test)]
@@ -218,6 +291,18 @@ mod tests {
             ("8:00-12:00 13:00-17:30", "08:00-12:00, 13:00-17:30"),
             ("22:00-00:00", "22:00-24:00"),
             ("00:00-23:59", "00:00-24:00"),
+            ("weekdays: 9 a.m. to 5 p.m.", "Mon-Fri 09:00-17:00"),
+            ("9am-17:30 Mon.-Fri.", "Mon-Fri 09:00-17:30"),
+            ("noon - midnight", "12:00-24:00"),
+            ("8h30-12h, 14h-18h", "08:30-12:00, 14:00-18:00"),
+            ("08:00:00-23:59:59", "08:00-24:00"),
+            ("22-6", "22:00-06:00"),
+            ("09:00-05:00", "09:00-05:00"),
+            (
+                "12/24/2026, 25/12/2026, 2026/12/26, 20261227",
+                "2026-12-24, 2026-12-25, 2026-12-26, 2026-12-27",
+            ),
+            ("Dec 24th, 2026 - 6 January 2027", "2026-12-24 - 2027-01-06"),
             ("24.12.2026", "2026-12-24"),
             ("2026-12-24-2026-12-24", "2026-12-24"),
             (
@@ -225,10 +310,58 @@ mod tests {
                 "2026-01-06, 2026-12-24 - 2026-12-26 14:00-18:00",
             ),
         ] {
-            let parsed: Hours = written.parse().unwrap();
+            assert_eq!((shown(written), shown(hours)), (hours.to_owned(), hours.to_owned()), "{written}");
+        }
+    }
 
-            assert_eq!(parsed.to_string(), hours, "{written}");
-            assert_eq!(hours.parse(), Ok(parsed), "{written}");
+    #[test]
+    fn one_text_may_have_several_hours_and_spans_of_days() {
+        for (written, hours) in [
+            ("Mon-Thu 8-17, Fri 8-12", "Mon-Thu 08:00-17:00; Fri 08:00-12:00"),
+            ("8-17 Mon-Thu, 8-12 Fri", "Mon-Thu 08:00-17:00; Fri 08:00-12:00"),
+            ("Mon-Fri 18-24 and Sat/Sun", "Mon-Fri 18:00-24:00; Sat-Sun"),
+            ("Sat; 2026-12-24;\n22-6", "Sat; 2026-12-24; 22:00-06:00"),
+            ("Fri 18:00 - Mon 08:00", "Fri 18:00-24:00; Sat-Sun; Mon 00:00-08:00"),
+            ("from Fri 6 pm until Sat 8 am", "Fri 18:00-24:00; Sat 00:00-08:00"),
+            ("Sat 00:00 - Mon 00:00", "Sat 00:00-24:00; Sun"),
+            ("Fri 18:00 - Fri 20:00", "Fri 18:00-20:00"),
+            ("Fri 18:00 - Fri 08:00", "Fri 18:00-24:00; Mon-Thu, Sat-Sun; Fri 00:00-08:00"),
+            (
+                "2026-12-24 12:00 - 2027-01-07 08:00",
+                "2026-12-24 12:00-24:00; 2026-12-25 - 2027-01-06; 2027-01-07 00:00-08:00",
+            ),
+        ] {
+            assert_eq!((shown(written), shown(hours)), (hours.to_owned(), hours.to_owned()), "{written}");
+        }
+    }
+
+    #[test]
+    fn hours_with_two_meanings_are_refused_with_a_spelling_for_each() {
+        for (written, one, other) in [
+            ("Mon-Fri 9-5", "09:00-17:00", "09:00-05:00"),
+            ("8:30-5:30", "08:30-17:30", "08:30-05:30"),
+            ("9-9", "09:00-21:00", "00:00-24:00"),
+            ("9-12, 1-5", "13:00-17:00", "01:00-05:00"),
+            ("9-12, 7-9", "19:00-21:00", "07:00-09:00"),
+            ("Fri 5 - Mon 9", "17:00", "05:00"),
+            ("01/02/2027", "2027-02-01", "2027-01-02"),
+            ("22-6, Sat, Sun", ";", "before"),
+            ("Sat, 2026-12-24", ";", "before"),
+            ("Mon-Fri 8-17, 2026-12-24", ";", "before"),
+        ] {
+            let BadInput { reason, remedy, .. } = Hours::read(written).unwrap_err();
+
+            assert!(reason.starts_with("is ambiguous"), "{written} {reason}");
+            assert!(remedy.contains(one) && remedy.contains(other), "{written}: {remedy}");
+        }
+    }
+
+    #[test]
+    fn stored_hours_keep_their_meaning() {
+        for (stored, hours) in
+            [("9-5", "09:00-05:00"), ("1-5", "01:00-05:00"), ("2026-12-24 Mon", "2026-12-24 Mon")]
+        {
+            assert_eq!(Hours::restored(stored).unwrap().to_string(), hours);
         }
     }
 
@@ -236,7 +369,7 @@ mod tests {
     fn hours_that_mean_nothing_are_refused_with_the_reason() {
         for (written, reason) in [
             ("", "empty"),
-            (",", "parts that are not"),
+            (",", "has \",\" where"),
             ("8:00", "without an end"),
             ("8:00-", "without an end"),
             ("25:00-26:00", "00:00 to 24:00"),
@@ -249,20 +382,28 @@ mod tests {
             ("Mon-", "without an end"),
             ("Lundi 8-18", "English day"),
             ("M-F 8-18", "English day"),
-            ("8-18 Mon-Fri", "in this order"),
+            ("2026-12-24 Mon", "never holds"),
+            ("Fri 18:00 - Mon", "without a time"),
+            ("8-18 Europe/Vienna", "English day"),
             ("2026-02-29", "no calendar"),
             ("2026-300-1", "no calendar"),
             ("2026-12-24 - 2026-12-23", "before they begin"),
             ("2026-12-24 - Mon", "without an end"),
-            ("2026-12", "in this order"),
-            ("12/24/2026", "without an end"),
-            ("99999999-1", "too large"),
-            ("8:00-18:00\u{0}", "in this order"),
+            ("2026-12", "neither a date nor a time"),
+            ("24.12.", "year of four digits"),
+            ("24.12.26", "year of four digits"),
+            ("Dec 24", "year of four digits"),
+            ("99999999999-1", "too large"),
+            ("8:00-18:00\u{0}", "where a date"),
         ] {
-            let error = written.parse::<Hours>().unwrap_err();
+            let error = Hours::read(written).unwrap_err().to_string();
 
             assert!(error.contains(reason), "{error}");
             assert!(error.starts_with(&format!("{written:?}")) && error.contains("; write"), "{error}");
         }
+    }
+
+    fn shown(text: &str) -> String {
+        Hours::read(text).unwrap().iter().map(Hours::to_string).collect::<Vec<_>>().join("; ")
     }
 }

@@ -1,0 +1,222 @@
+//! One party: a user, a caller, or a set of them.
+
+use std::fmt;
+
+use placement::PresentityKey;
+
+use crate::number::{is_blank, is_digits, is_separator, number};
+use crate::{BadInput, NumberRange, Pattern};
+
+/// Each place that takes parties refuses the kinds that it cannot compare.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Party {
+    Everybody,
+    /// All users of a domain, which is in lower case.
+    Domain(String),
+    Address(PresentityKey),
+    /// Without separators.
+    Number(String),
+    Range(NumberRange),
+    Pattern(Pattern),
+    /// A user without a domain, as it was written.
+    Name(String),
+}
+
+impl Party {
+    /// Reads one party without a display name.
+    pub(crate) fn read(text: &str) -> Result<Party, BadInput> {
+        if text.contains('@') {
+            return with_domain(text);
+        }
+        if let Some(uri) = without_scheme(text, &["tel"]) {
+            let number = crate::normalise_number(uri.split(';').next().unwrap_or_default());
+            let bad = || BadInput::new(text, "is not a tel URI", "write for example tel:+43123456");
+            return number.map(Party::Number).ok_or_else(bad);
+        }
+        if text.starts_with('_') {
+            return pattern(text, text);
+        }
+        if text == "*" {
+            return Ok(Party::Everybody);
+        }
+        if let Some(range) = NumberRange::read(text)? {
+            return Ok(Party::Range(range));
+        }
+        if let Some(prefix) = prefix_of(text) {
+            return pattern(text, &format!("_{prefix}!"));
+        }
+        if lacks_underscore(text) {
+            let remedy = "write _ before a pattern, as in _1XX, or a number with digits only";
+            return Err(BadInput::new(text, "looks like a pattern", remedy));
+        }
+        if let Some(number) = number(text)? {
+            return Ok(Party::Number(number));
+        }
+        match text.strip_prefix('*') {
+            Some(name) => domain(text, name),
+            None if text.contains('*') => Err(wildcard(text)),
+            None if text.contains(':') => address(text).map(Party::Address),
+            None => user_in(text, "example.com").map(|_| Party::Name(text.to_owned())),
+        }
+    }
+}
+
+/// Returns the address of a name or a number in a domain.
+pub(crate) fn user_in(name: &str, domain: &str) -> Result<PresentityKey, BadInput> {
+    PresentityKey::read(&format!("{name}@{domain}")).map_err(|bad| BadInput::of_address(name, &bad))
+}
+
+/// Returns the text after one of these schemes.
+pub(crate) fn without_scheme<'t>(text: &'t str, schemes: &[&str]) -> Option<&'t str> {
+    schemes.iter().find_map(|scheme| {
+        let (start, rest) = text.split_at_checked(scheme.len())?;
+        rest.strip_prefix(':').filter(|_| start.eq_ignore_ascii_case(scheme))
+    })
+}
+
+pub(crate) const SIP_SCHEMES: &[&str] = &["sip", "sips", "pres"];
+
+fn with_domain(text: &str) -> Result<Party, BadInput> {
+    match without_scheme(text, SIP_SCHEMES).unwrap_or(text).split_once('@') {
+        Some(("*", "*")) => return Ok(Party::Everybody),
+        Some(("*" | "", name)) => return domain(text, name),
+        Some((_, name)) if name.contains('*') => return Err(wildcard(text)),
+        _ => {}
+    }
+    let address = address(text)?;
+    // Feature codes such as *97 are users at some PBXs.
+    let user = address.user();
+    let is_code = crate::normalise_number(&user).is_some() && prefix_of(&user).is_none();
+    let is_pattern =
+        user.contains(['X', '.', '!', '[']) && Pattern::parse(&user).is_ok_and(|one| one.is_of_digits());
+    if user.contains('*') && !is_code || is_pattern {
+        Err(wildcard(text))
+    } else {
+        Ok(Party::Address(address))
+    }
+}
+
+fn address(text: &str) -> Result<PresentityKey, BadInput> {
+    PresentityKey::read(text).map_err(|bad| BadInput::of_address(text, &bad))
+}
+
+fn domain(text: &str, name: &str) -> Result<Party, BadInput> {
+    if name.contains('*') || name.starts_with('.') {
+        return Err(BadInput::new(
+            text,
+            "has a wildcard in its domain",
+            "write each domain, as *@example.com",
+        ));
+    }
+    let address =
+        PresentityKey::read(&format!("user@{name}")).ok().filter(|address| address.user() == "user");
+    let bad = || BadInput::new(text, "has no valid domain", "write for example *@example.com");
+    address.map(|address| Party::Domain(address.domain().to_owned())).ok_or_else(bad)
+}
+
+fn pattern(text: &str, pattern: &str) -> Result<Party, BadInput> {
+    let has_wildcard = |word: &str| word.contains(['X', 'Z', 'N', 'x']);
+    let mut after_wildcard = pattern.split(is_blank).skip_while(|word| !has_wildcard(word)).skip(1);
+    if after_wildcard.any(|word| word.starts_with(|first: char| first.is_ascii_digit())) {
+        let remedy = "write one pattern without spaces, or commas between several";
+        return Err(BadInput::new(text, "is ambiguous: it may be one pattern or several", remedy));
+    }
+    if prefix_of(&pattern[1..]).is_some() {
+        return Err(BadInput::new(
+            text,
+            "ends with *, which a pattern takes as a key",
+            "write ! instead, or [*]",
+        ));
+    }
+    Pattern::parse(pattern).map(Party::Pattern).map_err(|error| {
+        let (reason, remedy) = error.split_once("; ").unwrap_or((error, "write for example _2XX"));
+        BadInput::new(text, reason, remedy)
+    })
+}
+
+/// Returns the digits of `+43*`.
+fn prefix_of(text: &str) -> Option<String> {
+    let prefix = crate::normalise_number(text.strip_suffix('*')?)?;
+    is_digits(prefix.strip_prefix('+').unwrap_or(&prefix)).then_some(prefix)
+}
+
+/// Recognises `1XX`, `NXX`, `2[0-4]X` and `030.`.
+fn lacks_underscore(text: &str) -> bool {
+    let is_part = |character: char| "0123456789+XZNx[]!".contains(character) || is_separator(character);
+    let is_dialled = text.contains(|character: char| character.is_ascii_digit()) || text.contains("XX");
+    // An x between digits begins an extension.
+    let has_wildcard = text.contains(['X', '[']) || text.ends_with(['.', '!', 'x']);
+    text.chars().all(is_part) && is_dialled && has_wildcard
+}
+
+fn wildcard(text: &str) -> BadInput {
+    let remedy = "write *@example.com for a domain, or a pattern such as _1XX without a domain";
+    BadInput::new(text, "has a wildcard in a part of an address", remedy)
+}
+
+impl fmt::Display for Party {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Party::Everybody => f.write_str("*"),
+            Party::Domain(domain) => write!(f, "*@{domain}"),
+            Party::Address(address) => f.write_str(&address.uri()),
+            // Without the scheme a star at either end would be a wildcard.
+            Party::Number(number) if number == "*" || prefix_of(number).is_some() => {
+                write!(f, "tel:{number}")
+            }
+            Party::Number(text) | Party::Name(text) => f.write_str(text),
+            Party::Range(range) => range.fmt(f),
+            Party::Pattern(pattern) => f.write_str(pattern.as_str()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_party_is_read_in_all_its_forms() {
+        for (forms, party) in [
+            (&["*", "*@*", "sip:*@*"][..], "*"),
+            (&["*@partner.test", "sip:*@Partner.test", "@partner.test.", "*partner.test"], "*@partner.test"),
+            (&["bob@LAB.test", "sips:bob@lab.test:5061;transport=tls"], "sip:bob@lab.test"),
+            (&["*97@lab.test"], "sip:*97@lab.test"),
+            (&["+43 (0)1 234", "tel:+43-1-234;ext=5"], "+431234"),
+            (&["*97"], "*97"),
+            (&["+43*", "+43 *", "_+43!"], "_+43!"),
+            (&["100-199", "100 – 199", "100..199", "100 to 199"], "100..199"),
+            (&["201-205"], "201..205"),
+            (&["john.doe"], "john.doe"),
+        ] {
+            for form in forms {
+                assert_eq!(Party::read(form).unwrap().to_string(), party, "{form}");
+            }
+        }
+    }
+
+    #[test]
+    fn what_would_match_nobody_is_refused_with_its_cause() {
+        for (text, reason) in [
+            ("10*@lab.test", "wildcard"),
+            ("_1XX@lab.test", "wildcard"),
+            ("bob@*", "wildcard"),
+            ("bo*", "wildcard"),
+            ("*@*.partner.test", "wildcard"),
+            ("*.partner.test", "wildcard"),
+            ("*@", "no valid domain"),
+            ("1XX", "pattern"),
+            ("030.", "pattern"),
+            ("_+43*", "ends with *"),
+            ("_2XX 100", "ambiguous"),
+            ("110..101", "not the higher"),
+            ("101-110", "ambiguous"),
+            ("mailto:bob@lab.test", "scheme"),
+            ("sip:lab.test", "needs a user"),
+        ] {
+            let bad = Party::read(text).unwrap_err();
+
+            assert!(bad.reason.contains(reason), "{bad}");
+        }
+    }
+}
