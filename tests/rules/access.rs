@@ -507,6 +507,19 @@ fn a_repeated_write_does_not_undo_a_later_one() {
 }
 
 #[test]
+fn a_domain_that_rings_through_needs_level_3() {
+    let rules = r#"{"ring_through":["@partner.test"]}"#;
+    let mut server = Server::with(Config { level: 2, ..config(false) });
+
+    server.store("alice@lab.test", "call-rules", rules);
+    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::CallerDomains)));
+    server.raise_level(3);
+    server.store("alice@lab.test", "call-rules", rules);
+
+    assert!(matches!(server.reply.take(), Some(ApiReply::Done(_))));
+}
+
+#[test]
 fn a_document_larger_than_a_command_is_stored_whole_and_below_level_3_refused_with_its_cause() {
     let list: Vec<_> = (0..2_000).map(|n| format!("{n:0>90}@lab.test")).collect();
     let mut server = Server::with(Config { level: 2, ..config(false) });

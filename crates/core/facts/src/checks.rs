@@ -29,9 +29,10 @@ pub fn permanent_status(document: Bytes, owner: &Owner<'_>) -> Checked {
     schema(document, Usage::PidfManipulation, owner)
 }
 
+/// Returns the full form, which managers of every release read alike.
 pub fn call_rules(document: Bytes, owner: &Owner<'_>) -> Checked {
-    CallRules::parse_for(&document, &owner.all_addresses()).map_err(|bad| bad.to_string())?;
-    Ok(document)
+    let rules = CallRules::parse_for(&document, &owner.all_addresses()).map_err(|bad| bad.to_string())?;
+    Ok(rules.to_json().into())
 }
 
 pub fn calendar(document: Bytes, _: &Owner<'_>) -> Checked {

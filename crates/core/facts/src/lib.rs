@@ -307,4 +307,11 @@ mod tests {
             assert!(forward(own).unwrap_err().to_string().contains("the call would come back"), "{own}");
         }
     }
+
+    #[test]
+    fn call_rules_are_stored_as_they_were_understood() {
+        let stored = check(Fact::CallRules, r#"{"ring_through": "100, +43*"}"#);
+
+        assert_eq!(stored.unwrap(), r#"{"ring_through":["100","_+43!"]}"#);
+    }
 }

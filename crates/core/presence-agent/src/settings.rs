@@ -1,5 +1,6 @@
 //! The settings of `[manager]` that decide how the agent serves phones.
 
+use notation::{BadInput, Party};
 use placement::PresentityKey;
 use serde::Deserialize;
 use sip::digest::Algorithm;
@@ -80,7 +81,8 @@ pub struct SharedMailbox {
 /// Granted lifetimes in seconds. A shorter one than `min` is refused with 423, a longer one than `max` is
 /// shortened.
 #[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+// The name gives each field its unit; see `settings::deserialize`.
+#[serde(rename = "_seconds", deny_unknown_fields, default)]
 pub struct Expires {
     pub min: u32,
     pub default: u32,
@@ -114,28 +116,20 @@ impl Settings {
         }
 
         let read = |text: &str, domain: Option<&str>| {
-            let key = match domain.filter(|_| !text.contains('@')) {
-                Some(domain) => PresentityKey::read(&format!("{}@{domain}", text.trim())),
-                None => PresentityKey::read(text),
-            };
-            let key = key.map_err(|bad| format!("`manager.mailboxes`: {bad}"))?;
-            let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-            let is_range = |(first, last): (&str, &str)| {
-                is_number(first) && is_number(last) && first.len() == last.len()
-            };
-            if text.contains([',', ';']) || key.user().split_once('-').is_some_and(is_range) {
-                return Err(format!(
-                    "`manager.mailboxes`: {text:?} looks like several users; write each in its own quotes"
-                ));
-            }
-            check("mailboxes", key.domain()).map(|()| key)
+            let users = users(text, domain).map_err(|bad| format!("`manager.mailboxes`: {bad}"))?;
+            users.iter().try_for_each(|user| check("mailboxes", user.domain())).map(|()| users)
         };
         let only = served.first().filter(|_| served.len() == 1).map(String::as_str);
         for mailbox in &mut self.mailboxes {
-            let address = read(&mailbox.address, only)?;
-            for user in &mut mailbox.users {
-                *user = read(user, Some(address.domain()))?.to_string();
-            }
+            let [address] = &read(&mailbox.address, only)?[..] else {
+                let address = &mailbox.address;
+                return Err(format!(
+                    "`manager.mailboxes`: {address:?} is not one address; write an entry for each mailbox"
+                ));
+            };
+            let users = mailbox.users.iter().map(|text| read(text, Some(address.domain())));
+            let users = users.collect::<Result<Vec<_>, _>>()?;
+            mailbox.users = users.iter().flatten().map(ToString::to_string).collect();
             mailbox.address = address.to_string();
         }
         Ok(())
@@ -181,5 +175,46 @@ impl Default for Settings {
 impl Default for Expires {
     fn default() -> Expires {
         Expires { min: 30, default: 3600, max: 86_400 }
+    }
+}
+
+/// Reads single users. Without `domain` each needs its own.
+fn users(text: &str, domain: Option<&str>) -> Result<Vec<PresentityKey>, BadInput> {
+    let mut users = Vec::new();
+    for listed in notation::parties(text)? {
+        let domain = match (&listed.party, domain) {
+            (_, Some(domain)) => domain,
+            (Party::Address(address), None) => address.domain(),
+            (_, None) => {
+                return Err(BadInput::new(listed.text, "has no domain", "write it as 600@example.com"));
+            }
+        };
+        // The accounts are not known yet.
+        if let Some(doubt) = listed.doubt(domain).filter(|doubt| doubt.is_likely) {
+            return Err(doubt.refusal);
+        }
+        users.extend(listed.users(domain)?);
+    }
+    Ok(users)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_users_of_a_mailbox_are_read_as_any_list_of_users() {
+        let users = |address: &str, users: &str| {
+            let mailboxes = vec![SharedMailbox { address: address.into(), users: vec![users.into()] }];
+            let mut settings = Settings { mailboxes, ..Settings::default() };
+            settings.normalise(&["x".into()]).map(|()| settings.mailboxes[0].users.join(" "))
+        };
+
+        assert_eq!(users("600", "101-103; bob").unwrap(), "101@x 102@x 103@x bob@x");
+        for (address, text) in
+            [("600", "101 102"), ("600", "*@x"), ("600", "_1XX"), ("600", "x.test"), ("600,601", "1")]
+        {
+            assert!(users(address, text).is_err(), "{address} {text}");
+        }
     }
 }

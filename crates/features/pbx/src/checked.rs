@@ -292,9 +292,7 @@ fn calls(settings: &Calls, limits: &PbxLimits) -> Result<CallSettings, BadPbx> {
     }
     let mut allowed = Numbers::default();
     for text in &settings.allowed {
-        allowed
-            .add(text)
-            .map_err(|reason| BadPbx::Invalid(format!("`ami.calls.allowed`: {text:?} {reason}")))?;
+        allowed.add(text).map_err(|bad| BadPbx::Invalid(format!("`ami.calls.allowed`: {bad}")))?;
     }
     Ok(CallSettings {
         channel: template("ami.calls.channel", &settings.channel, "PJSIP/{user}")?,

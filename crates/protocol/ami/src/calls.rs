@@ -1,6 +1,6 @@
 //! The calls that a user starts through the API. The user's own phone rings first; when it is answered, the PBX dials the number.
 
-use call_rules::{Pattern, is_separator};
+use notation::{BadInput, ListedParty, Party, Pattern, is_separator};
 use sip::control::OWN_CALL;
 
 use crate::message::Action;
@@ -43,6 +43,8 @@ pub enum CallRefusal {
     PickupDisabled,
     #[error("the number is empty, too long, or has other characters than digits, letters, `*`, `#` and `+`")]
     BadNumber,
+    #[error("{0}")]
+    UnclearNumber(BadInput),
     #[error("{0} is not in `ami.calls.allowed` of the PBX")]
     NotAllowed(String),
     #[error("no address of this user is an extension with a hint at the PBX")]
@@ -65,7 +67,8 @@ impl CallSettings {
             CallKind::Dial => "",
             CallKind::PickUp => self.pickup.as_deref().ok_or(CallRefusal::PickupDisabled)?,
         };
-        let number = number(typed).ok_or(CallRefusal::BadNumber)?;
+        let digits = notation::number(typed).map_err(CallRefusal::UnclearNumber)?;
+        let number = number(digits.as_deref().unwrap_or(typed)).ok_or(CallRefusal::BadNumber)?;
         let is_allowed = self.allowed.exact.contains(&number)
             || self.allowed.patterns.iter().any(|pattern| pattern.matches(&number));
         if is_allowed { Ok(format!("{prefix}{number}")) } else { Err(CallRefusal::NotAllowed(number)) }
@@ -87,24 +90,25 @@ impl CallSettings {
 }
 
 impl Numbers {
-    /// Adds a number, or a pattern that begins with `_`. The error is the reason and the remedy.
-    pub fn add(&mut self, text: &str) -> Result<(), &'static str> {
-        let text = text.trim();
-        let is_pair =
-            |(first, last): (&str, &str)| first.len() == last.len() && first.len() > 1 && first < last;
-        if text.contains([',', ';']) || text.split_once(' ').is_some_and(is_pair) {
-            return Err("looks like several entries; write each in its own quotes");
-        } else if text.starts_with('_') {
-            self.patterns.push(Pattern::parse(text)?);
-        } else if text.split_once('-').is_some_and(is_pair) || text.ends_with('*') {
-            return Err("looks like a range or a prefix; write a pattern such as _1XX or _030.");
-        } else if text.contains(['X', 'Z', 'N']) && !text.contains(char::is_lowercase)
-            || text.ends_with(['.', '!'])
-        {
-            return Err("looks like a pattern; write _ before it");
-        } else {
-            self.exact
-                .push(number(text).ok_or("is no number; write one such as 600, or a pattern such as _1XX")?);
+    /// Adds the numbers, ranges and patterns of a text.
+    pub fn add(&mut self, text: &str) -> Result<(), BadInput> {
+        let refusal = |text: &str| {
+            BadInput::new(text, "is no number", "write one such as 600, or a pattern such as _1XX")
+        };
+        let parties = notation::parties(text)?;
+        if parties.is_empty() {
+            return Err(refusal(text));
+        }
+        for ListedParty { text, party, .. } in parties {
+            match party {
+                Party::Range(range) => self.patterns.extend(range.patterns()),
+                Party::Pattern(pattern) => self.patterns.push(pattern),
+                // An extension of a dialplan may be a word.
+                Party::Number(name) | Party::Name(name) if !name.contains(' ') => {
+                    self.exact.push(number(&name).ok_or_else(|| refusal(text))?);
+                }
+                _ => return Err(refusal(text)),
+            }
         }
         Ok(())
     }
@@ -115,4 +119,24 @@ fn number(typed: &str) -> Option<String> {
     let number: String = typed.chars().filter(|one| !is_separator(*one)).collect();
     let is_dialled = |byte: u8| byte.is_ascii_alphanumeric() || b"*#+".contains(&byte);
     ((1..=MAX_NAME).contains(&number.len()) && number.bytes().all(is_dialled)).then_some(number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_text_may_allow_several_numbers_ranges_and_prefixes() {
+        let mut allowed = Numbers::default();
+        allowed.add("100-149, _2XX; 0043*, 600.0, echo").unwrap();
+        let (channel, context) = (NameTemplate::parse("PJSIP/{user}").unwrap(), String::new());
+        let settings =
+            CallSettings { channel, context, allowed, pickup: None, per_minute: 1, all_per_minute: 1 };
+        let dialled = |typed| settings.dialled(CallKind::Dial, typed);
+
+        let numbers = ["149", "250", "0043 (0)1 23", "600", "echo"].map(|typed| dialled(typed).unwrap());
+        assert_eq!(numbers, ["149", "250", "0043123", "600", "echo"]);
+        assert_eq!(dialled("150"), Err(CallRefusal::NotAllowed("150".into())));
+        assert!(matches!(dialled("201 202"), Err(CallRefusal::UnclearNumber(_))));
+    }
 }

@@ -12,7 +12,7 @@ pub enum BadRules {
     TooMany { what: &'static str, count: usize, limit: usize },
     #[error("the call rules are not valid JSON: {0}; correct them and send them again")]
     NotJson(String),
-    /// A value or a name that is not known, with its line and column.
+    /// A value or a name that is not known, with its place.
     #[error("{0}")]
     Value(String),
     #[error("the hours have no time zone; add for example \"time_zone\": \"Europe/Vienna\"")]
@@ -21,4 +21,14 @@ pub enum BadRules {
     Delay(String),
     #[error("{0:?} is an address of the user itself, so the call would come back; choose another target")]
     OwnAddress(String),
+}
+
+impl From<serde_json::Error> for BadRules {
+    fn from(error: serde_json::Error) -> BadRules {
+        if error.is_data() {
+            BadRules::Value(error.to_string())
+        } else {
+            BadRules::NotJson(error.to_string())
+        }
+    }
 }

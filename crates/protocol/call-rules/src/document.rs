@@ -1,4 +1,4 @@
-//! The document of a user's settings, as it is written and stored.
+//! The document of a user's settings. `typed` brings the values that people write into the forms that are read here.
 //!
 //! ```json
 //! {
@@ -18,19 +18,20 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use jiff::civil::DateTime;
+use notation::Hours;
 use presence::status::Status;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
 
-use crate::hours::{Condition, Hours};
 use crate::json::{self, Object, Text, quoted};
 use crate::party::Callers;
 use crate::target::Target;
 use crate::zone::Zone;
 
-json::written_as_text!(Callers, Hours, Target, Zone);
+json::written_as_text!(Target, Zone);
 
 /// The key of the forwards for statuses without their own.
 const DEFAULT: &str = "default";
@@ -46,7 +47,11 @@ pub struct Document {
     #[serde(deserialize_with = "json::object", skip_serializing_if = "json::is_default")]
     pub do_not_disturb: DoNotDisturb,
     /// Callers whose calls are never forwarded.
-    #[serde(deserialize_with = "json::lines", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "json::lines",
+        serialize_with = "json::write_lines",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub ring_through: Vec<Callers>,
     #[serde(deserialize_with = "json::object", skip_serializing_if = "json::is_default")]
     pub forward: Forwards,
@@ -61,12 +66,24 @@ pub struct DoNotDisturb {
     /// Refuses calls in the hours whatever the status is, so that the status need not be set each night.
     #[serde(skip_serializing_if = "json::is_default")]
     pub in_every_status: bool,
-    #[serde(deserialize_with = "json::lines", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "json::lines",
+        serialize_with = "json::write_lines",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub hours: Vec<Hours>,
-    #[serde(deserialize_with = "json::lines", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "json::lines",
+        serialize_with = "json::write_lines",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub except: Vec<Hours>,
     /// Callers who may disturb.
-    #[serde(deserialize_with = "json::lines", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "json::lines",
+        serialize_with = "json::write_lines",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub ring_through: Vec<Callers>,
 }
 
@@ -96,13 +113,34 @@ pub struct Forward {
     /// Seconds, only for calls without an answer.
     #[serde(default, deserialize_with = "delay", skip_serializing_if = "Option::is_none")]
     pub after: Option<u32>,
-    #[serde(default, deserialize_with = "json::lines", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "json::lines",
+        serialize_with = "json::write_lines",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub hours: Vec<Hours>,
-    #[serde(default, deserialize_with = "json::lines", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "json::lines",
+        serialize_with = "json::write_lines",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub except: Vec<Hours>,
 }
 
+/// When something applies: in any of `hours`, or always if there are none, and in none of `except`.
+#[derive(Clone, Copy, Debug)]
+pub struct Condition<'a> {
+    pub hours: &'a [Hours],
+    pub except: &'a [Hours],
+}
+
 impl Document {
+    pub fn callers(&self) -> impl Iterator<Item = &Callers> {
+        self.ring_through.iter().chain(&self.do_not_disturb.ring_through)
+    }
+
     pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
         self.forward.all().flat_map(|one| one.always.iter().chain(&one.busy).chain(&one.no_answer))
     }
@@ -141,6 +179,18 @@ impl Forward {
 
     pub fn delay(&self) -> u32 {
         self.after.unwrap_or(DELAY)
+    }
+}
+
+impl Condition<'_> {
+    pub fn holds(&self, at: DateTime) -> bool {
+        let is_in = |hours: &[Hours]| hours.iter().any(|one| one.hold(at));
+        (self.hours.is_empty() || is_in(self.hours)) && !is_in(self.except)
+    }
+
+    /// Returns when the next of the hours begin or end.
+    pub fn next_boundary(&self, after: DateTime) -> Option<DateTime> {
+        self.hours.iter().chain(self.except).filter_map(|hours| hours.next_boundary(after)).min()
     }
 }
 

@@ -2,30 +2,29 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::str::FromStr;
 
+pub use notation::quoted;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{
     Deserialize, Deserializer, Error, IgnoredAny, IntoDeserializer, MapAccess, SeqAccess, Unexpected, Visitor,
 };
-
-/// Characters of a value that an error quotes.
-const QUOTED: usize = 80;
-
-/// Shortens a value for an error of one line.
-pub fn quoted(text: &str) -> String {
-    let mut shown: String = text.chars().take(QUOTED).collect();
-    if shown.len() < text.len() {
-        shown.push('…');
-    }
-    format!("{shown:?}")
-}
 
 /// Text, or an integer without quotes.
 pub struct Text(pub String);
 
 /// An object. Programs that do not distinguish them write an empty one as `[]`.
 pub struct Object<T>(pub T);
+
+/// A value that a stored document has as a line of text.
+pub trait Line: Sized + fmt::Display {
+    fn restored(line: &str) -> Result<Self, String>;
+}
+
+impl Line for notation::Hours {
+    fn restored(line: &str) -> Result<Self, String> {
+        notation::Hours::restored(line).map_err(|bad| bad.to_string())
+    }
+}
 
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -63,12 +62,14 @@ pub fn object<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
 }
 
 /// Deserializes texts, each with one value in a line. `null` is an empty list.
-pub fn lines<'de, D: Deserializer<'de>, T: FromStr<Err = String>>(
-    deserializer: D,
-) -> Result<Vec<T>, D::Error> {
+pub fn lines<'de, D: Deserializer<'de>, T: Line>(deserializer: D) -> Result<Vec<T>, D::Error> {
     let texts: Vec<Text> = one_or_more(deserializer)?;
     let lines = texts.iter().flat_map(|text| text.0.lines()).filter(|line| !line.trim().is_empty());
-    lines.map(|line| line.parse().map_err(D::Error::custom)).collect()
+    lines.map(|line| T::restored(line).map_err(D::Error::custom)).collect()
+}
+
+pub fn write_lines<S: serde::Serializer>(lines: &[impl Line], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(lines.iter().map(ToString::to_string))
 }
 
 /// Deserializes a list, or its only element. `null` is an empty list.

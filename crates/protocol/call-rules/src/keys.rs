@@ -8,7 +8,7 @@ use presence::status::Status;
 
 use crate::bad_rules::BadRules;
 use crate::document::{Forward, Forwarding};
-use crate::party::Party;
+use crate::party::Identity;
 use crate::rules::CallRules;
 use crate::target::Target;
 
@@ -93,7 +93,7 @@ fn forward(key: &Key, present: Option<&Forward>, own: &[String]) -> Result<Forwa
         Some(present) if key.to.is_empty() => present.to.clone(),
         _ => key.to.parse().map_err(BadRules::Value)?,
     };
-    if to.is_one_of(&own.iter().map(|uri| Party::parse(uri)).collect::<Vec<_>>()) {
+    if to.is_one_of(&own.iter().map(|uri| Identity::parse(uri)).collect::<Vec<_>>()) {
         return Err(BadRules::OwnAddress(to.to_string()));
     }
     let is_new =

@@ -5,18 +5,14 @@
 
 mod bad_rules;
 mod document;
-mod hours;
 mod json;
 mod keys;
-mod number;
 mod party;
-mod pattern;
 mod rules;
 mod target;
+mod typed;
 mod zone;
 
 pub use bad_rules::BadRules;
-pub use number::is_separator;
-pub use pattern::Pattern;
 pub use rules::{Call, CallRules, Decision, QuietHours};
 pub use target::Target;

@@ -2,18 +2,16 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::str::FromStr;
 
+use notation::{BadInput, ListedParty, Party, Pattern, is_dash, normalise_number};
 use placement::{BadAddress, PresentityKey};
 use sip::Scheme;
 
-use crate::json::quoted;
-use crate::number::{self, is_dash};
-use crate::pattern::Pattern;
+use crate::json::{Line, quoted};
 
 /// A caller, or another address, in the forms that are compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Party {
+pub struct Identity {
     /// The number or the user without its domain, which is often that of a gateway. Empty if unknown.
     pub number: String,
     /// `None` for a number without a domain.
@@ -27,11 +25,13 @@ pub enum Callers {
     Number(String),
     Pattern(Pattern),
     Address(PresentityKey),
+    /// Stored as `@example.com`, which managers of level 2 refuse. They would take `*@example.com` for one address.
+    Domain(String),
 }
 
-impl Party {
+impl Identity {
     /// `identity`: a URI, `user@domain` or a number.
-    pub fn parse(identity: &str) -> Party {
+    pub fn parse(identity: &str) -> Identity {
         let identity = identity.trim();
         let address = PresentityKey::read(identity).ok();
         let user = match &address {
@@ -45,38 +45,69 @@ impl Party {
         };
         // RFC 3323 section 4.1.1.3.
         if user.eq_ignore_ascii_case("anonymous") {
-            return Party { number: String::new(), address: None };
+            return Identity { number: String::new(), address: None };
         }
         let name = || user.chars().filter(|&character| !is_dash(character)).collect();
-        Party { number: number::normalise(&user).unwrap_or_else(name), address }
+        Identity { number: normalise_number(&user).unwrap_or_else(name), address }
     }
 }
 
 impl Callers {
-    pub fn include(&self, caller: &Party) -> bool {
+    /// Reads what a person wrote. A range becomes patterns.
+    pub fn read(text: &str) -> Result<Vec<Callers>, BadInput> {
+        let mut callers = Vec::new();
+        for ListedParty { text, party, .. } in notation::parties(text)? {
+            match party {
+                Party::Everybody => callers.extend(Pattern::parse("_!").map(Callers::Pattern)),
+                Party::Domain(domain) => callers.push(Callers::Domain(domain)),
+                Party::Address(address) if Identity::parse(address.as_str()).address.is_none() => {
+                    return Err(BadInput::new(
+                        text,
+                        "stands for unknown callers, who are on no list",
+                        "remove it",
+                    ));
+                }
+                Party::Address(address) => callers.push(Callers::Address(address)),
+                Party::Number(number) => callers.push(Callers::Number(number)),
+                Party::Range(range) => callers.extend(range.patterns().into_iter().map(Callers::Pattern)),
+                Party::Pattern(pattern) => callers.push(Callers::Pattern(pattern)),
+                Party::Name(_) => {
+                    let remedy = "write 100, alice@example.com, *@example.com or a pattern as _1XXX";
+                    return Err(BadInput::new(text, "is neither a number nor an address", remedy));
+                }
+            }
+        }
+        Ok(callers)
+    }
+
+    pub fn include(&self, caller: &Identity) -> bool {
         match self {
             Callers::Number(number) => *number == caller.number,
             // An unknown caller is on no list, whatever the pattern.
             Callers::Pattern(pattern) => !caller.number.is_empty() && pattern.matches(&caller.number),
             Callers::Address(address) => caller.address.as_ref() == Some(address),
+            Callers::Domain(domain) => {
+                caller.address.as_ref().is_some_and(|address| address.domain() == domain)
+            }
         }
     }
 }
 
-impl FromStr for Callers {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Callers, String> {
+impl Line for Callers {
+    fn restored(text: &str) -> Result<Callers, String> {
         let text = text.trim();
         if text.starts_with('_') {
             let pattern = Pattern::parse(text).map_err(|reason| format!("{} {reason}", quoted(text)))?;
             return Ok(Callers::Pattern(pattern));
         }
+        if let Some(domain) = text.strip_prefix('@') {
+            return Ok(Callers::Domain(domain.to_owned()));
+        }
         let number = match Scheme::of(text) {
-            Scheme::Tel => Party::parse(text).number,
+            Scheme::Tel => Identity::parse(text).number,
             _ => text.to_owned(),
         };
-        if let Some(number) = number::normalise(&number) {
+        if let Some(number) = normalise_number(&number) {
             return Ok(Callers::Number(number));
         }
         if !text.contains('@') {
@@ -95,6 +126,7 @@ impl fmt::Display for Callers {
             Callers::Number(number) => f.write_str(number),
             Callers::Pattern(pattern) => f.write_str(pattern.as_str()),
             Callers::Address(address) => f.write_str(&address.uri()),
+            Callers::Domain(domain) => write!(f, "@{domain}"),
         }
     }
 }
@@ -121,16 +153,16 @@ mod tests {
             ("sip:100@", &[], &["_.", "100"]),
             ("http://100", &[], &["_.", "100"]),
         ] {
-            let caller = Party::parse(identity);
+            let caller = Identity::parse(identity);
 
             for entry in entries {
                 assert!(
-                    entry.parse::<Callers>().unwrap().include(&caller),
+                    Callers::restored(entry).unwrap().include(&caller),
                     "{entry} does not include {identity}"
                 );
             }
             for entry in others {
-                assert!(!entry.parse::<Callers>().unwrap().include(&caller), "{entry} includes {identity}");
+                assert!(!Callers::restored(entry).unwrap().include(&caller), "{entry} includes {identity}");
             }
         }
     }
@@ -138,7 +170,7 @@ mod tests {
     #[test]
     fn an_entry_without_a_meaning_is_refused_with_the_remedy() {
         for entry in ["", "1XXX", "alice", "_", "_1[2", "alice@", "http://lab.test", "tel:", "tel:alice"] {
-            let error = entry.parse::<Callers>().unwrap_err();
+            let error = Callers::restored(entry).unwrap_err();
 
             assert!(error.starts_with(&format!("{entry:?}")) && error.contains("write"), "{error}");
         }

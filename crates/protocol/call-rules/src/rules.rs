@@ -5,11 +5,10 @@ use presence::status::Status;
 use presence::time::Timestamp;
 
 use crate::bad_rules::BadRules;
-use crate::document::{Document, Forward};
-use crate::hours::Condition;
-use crate::json;
-use crate::party::{Callers, Party};
+use crate::document::{Condition, Document, Forward};
+use crate::party::{Callers, Identity};
 use crate::target::Target;
+use crate::{json, typed};
 
 /// The name of the only status that refuses calls.
 const DO_NOT_DISTURB: &str = "Do not disturb";
@@ -71,23 +70,14 @@ impl CallRules {
 
     /// Parses a stored document. For a new one use [`Self::parse_for`].
     pub fn parse(document: &[u8]) -> Result<CallRules, BadRules> {
-        if document.len() > CallRules::MAX_BYTES {
-            return Err(BadRules::TooLarge(document.len()));
-        }
-        let rules = CallRules { document: read(document)? };
-        rules.check()?;
-        // The stored form has more characters than some short forms.
-        match rules.to_json().len() {
-            ..=CallRules::MAX_BYTES => Ok(rules),
-            length => Err(BadRules::TooLarge(length)),
-        }
+        CallRules::read_by(read, document)
     }
 
-    /// Parses the settings that a user sends, and refuses targets that lead back to the user. `own_addresses` are URIs,
+    /// Parses the settings as a user wrote them, and refuses targets that lead back to the user. `own_addresses` are URIs,
     /// `user@domain` or numbers. A stored document is not refused for them, because the user may get more addresses later.
     pub fn parse_for(document: &[u8], own_addresses: &[impl AsRef<str>]) -> Result<CallRules, BadRules> {
-        let rules = CallRules::parse(document)?;
-        let own: Vec<_> = own_addresses.iter().map(|address| Party::parse(address.as_ref())).collect();
+        let rules = CallRules::read_by(typed::read, document)?;
+        let own: Vec<_> = own_addresses.iter().map(|address| Identity::parse(address.as_ref())).collect();
         let own_target = rules.document.forwards().map(|forward| &forward.to).find(|to| to.is_one_of(&own));
         match own_target.map(Target::to_string) {
             Some(target) => Err(BadRules::OwnAddress(target)),
@@ -107,7 +97,7 @@ impl CallRules {
         let Document { do_not_disturb, ring_through, forward, .. } = &self.document;
         let at = self.local(call.now);
         let addresses = call.aliases.iter().map(String::as_str).chain([call.caller]);
-        let addresses: Vec<_> = addresses.map(Party::parse).collect();
+        let addresses: Vec<_> = addresses.map(Identity::parse).collect();
         let is_on = |list: &[Callers]| {
             list.iter().any(|callers| addresses.iter().any(|caller| callers.include(caller)))
         };
@@ -126,7 +116,7 @@ impl CallRules {
         }
         let forwarding = forward.of(call.status);
         let mut avoided = addresses;
-        avoided.extend(call.visited.iter().map(|address| Party::parse(address)));
+        avoided.extend(call.visited.iter().map(|address| Identity::parse(address)));
         let first = |forwards| first(forwards, at, &avoided);
         if let Some(target) = first(&forwarding.always).map(|forward| forward.to.clone()) {
             return Decision::Forward(target);
@@ -140,6 +130,11 @@ impl CallRules {
         self.document.busy_in_call
     }
 
+    /// Returns whether a list of callers has a whole domain, which managers of level 2 cannot read.
+    pub fn has_caller_domains(&self) -> bool {
+        self.document.callers().any(|callers| matches!(callers, Callers::Domain(_)))
+    }
+
     /// Returns `None` if do not disturb depends on the status.
     pub fn quiet_hours(&self, now: Timestamp) -> Option<QuietHours> {
         let condition = self.document.do_not_disturb.condition();
@@ -147,6 +142,22 @@ impl CallRules {
             is_quiet: condition.holds(self.local(now)),
             until: self.next_change_of(&[condition], now),
         })
+    }
+
+    fn read_by(
+        read: fn(&[u8]) -> Result<Document, BadRules>,
+        document: &[u8],
+    ) -> Result<CallRules, BadRules> {
+        if document.len() > CallRules::MAX_BYTES {
+            return Err(BadRules::TooLarge(document.len()));
+        }
+        let rules = CallRules { document: read(document)? };
+        rules.check()?;
+        // The stored form has more characters than some short forms.
+        match rules.to_json().len() {
+            ..=CallRules::MAX_BYTES => Ok(rules),
+            length => Err(BadRules::TooLarge(length)),
+        }
     }
 
     /// Returns the first time after `now` when the hours of a condition begin or end.
@@ -168,10 +179,9 @@ impl CallRules {
     pub(crate) fn check(&self) -> Result<(), BadRules> {
         let document = &self.document;
         let hours = || document.conditions().flat_map(|one| one.hours.iter().chain(one.except));
-        let callers = document.ring_through.len() + document.do_not_disturb.ring_through.len();
         for (what, count, limit) in [
             ("forwards", document.forwards().count(), CallRules::MAX_FORWARDS),
-            ("callers that ring through", callers, CallRules::MAX_CALLERS),
+            ("callers that ring through", document.callers().count(), CallRules::MAX_CALLERS),
             ("hours", hours().map(|one| one.count()).sum(), CallRules::MAX_HOURS),
         ] {
             if count > limit {
@@ -194,17 +204,14 @@ impl CallRules {
 }
 
 /// Returns the first forward whose hours hold and whose target is not to be avoided.
-fn first<'a>(forwards: &'a [Forward], at: DateTime, avoided: &[Party]) -> Option<&'a Forward> {
+fn first<'a>(forwards: &'a [Forward], at: DateTime, avoided: &[Identity]) -> Option<&'a Forward> {
     forwards.iter().find(|forward| forward.condition().holds(at) && !forward.to.is_one_of(avoided))
 }
 
 fn read(document: &[u8]) -> Result<Document, BadRules> {
     let mut deserializer = serde_json::Deserializer::from_slice(document);
     let read = json::object(&mut deserializer).and_then(|document| deserializer.end().map(|()| document));
-    read.map_err(|error| match error.is_data() {
-        true => BadRules::Value(error.to_string()),
-        false => BadRules::NotJson(error.to_string()),
-    })
+    Ok(read?)
 }
 
 /// Makes a reason phrase (RFC 3261 section 25.1), which has one line and no quotation marks or brackets but the round ones.

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::str::FromStr;
 
+use notation::{BadInput, Party, normalise_number};
 use placement::PresentityKey;
 use sip::{Scheme, Uri};
 
 use crate::json::quoted;
-use crate::number;
-use crate::party::Party;
+use crate::party::Identity;
 
 /// A number, or a SIP or tel URI.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +19,39 @@ pub enum Target {
 }
 
 impl Target {
+    /// Reads what a person wrote. [`FromStr`] reads a stored target.
+    pub fn read(text: &str) -> Result<Target, String> {
+        let refusal = |bad: BadInput| bad.to_string();
+        if let Some(number) = notation::number(text).map_err(refusal)? {
+            return Ok(Target::Number(number));
+        }
+        // A URI may have any parameters, which a list would take for further parties.
+        let is_uri =
+            Uri::parse(text.trim()).is_ok_and(|uri| uri.user != Some("*")) && text.matches('@').count() < 2;
+        if is_uri {
+            return text.parse();
+        }
+        match &notation::parties(text).map_err(refusal)?[..] {
+            [] => text.parse(),
+            [one] => match &one.party {
+                Party::Number(number) if Scheme::of(one.text) != Scheme::Tel => {
+                    Ok(Target::Number(number.clone()))
+                }
+                Party::Number(_) | Party::Address(_) | Party::Name(_) => one.text.parse(),
+                _ => Err(refusal(BadInput::new(
+                    text,
+                    "stands for many targets",
+                    "write one number or address",
+                ))),
+            },
+            _ => Err(refusal(BadInput::new(
+                text,
+                "has several targets, and a call goes to one",
+                "write one of them",
+            ))),
+        }
+    }
+
     pub fn as_str(&self) -> &str {
         match self {
             Target::Number(text) | Target::Uri(text) => text,
@@ -34,8 +67,8 @@ impl Target {
     }
 
     /// Returns whether calls to the target come back to a user with these addresses.
-    pub(crate) fn is_one_of(&self, own: &[Party]) -> bool {
-        let target = Party::parse(self.as_str());
+    pub(crate) fn is_one_of(&self, own: &[Identity]) -> bool {
+        let target = Identity::parse(self.as_str());
         let is_own_domain =
             |domain: &str| own.iter().flat_map(|own| &own.address).any(|own| own.domain() == domain);
         own.iter().any(|own| {
@@ -54,14 +87,14 @@ impl FromStr for Target {
 
     fn from_str(text: &str) -> Result<Target, String> {
         let text = text.trim();
-        if let Some(number) = number::normalise(text) {
+        if let Some(number) = normalise_number(text) {
             return Ok(Target::Number(number));
         }
         let refuse = |reason: &str| Err(format!("{} {reason}", quoted(text)));
         match Scheme::of(text) {
             Scheme::Tel => {
                 let (number, params) = text[4..].split_at(text[4..].find(';').unwrap_or(text.len() - 4));
-                let uri = number::normalise(number).map(|number| format!("tel:{number}{params}"));
+                let uri = normalise_number(number).map(|number| format!("tel:{number}{params}"));
                 match uri.filter(|uri| Uri::parse(uri).is_ok()) {
                     Some(uri) => Ok(Target::Uri(uri)),
                     None => refuse("is not a tel URI; write for example tel:+43123456"),
@@ -151,7 +184,7 @@ mod tests {
 
     #[test]
     fn every_form_of_an_own_address_is_recognised() {
-        let own = ["sip:alice@lab.test", "sip:100@lab.test", "tel:+43-1-23456"].map(Party::parse);
+        let own = ["sip:alice@lab.test", "sip:100@lab.test", "tel:+43-1-23456"].map(Identity::parse);
 
         for target in [
             "alice@lab.test",

@@ -235,7 +235,9 @@ fn call_refused(refusal: CallRefusal) -> Status {
         CallRefusal::Disabled | CallRefusal::PickupDisabled => {
             (Code::FailedPrecondition, "enable it in the settings of the PBX")
         }
-        CallRefusal::BadNumber => (Code::InvalidArgument, "send the number as the phone would dial it"),
+        CallRefusal::BadNumber | CallRefusal::UnclearNumber(_) => {
+            (Code::InvalidArgument, "send the number as the phone would dial it")
+        }
         CallRefusal::NotAllowed(_) => (Code::PermissionDenied, "dial it at the phone, or have it added"),
         CallRefusal::NoExtension => (
             Code::FailedPrecondition,

@@ -89,8 +89,8 @@ fn a_call_that_cannot_ring_is_reported_but_a_busy_or_declined_one_is_not() {
 }
 
 #[test]
-fn an_allowed_number_that_was_meant_as_several_is_refused() {
-    for text in ["100-199", "_1XX,_2XX", "1*", "1XX", "101 102"] {
+fn an_allowed_number_that_is_ambiguous_or_no_number_is_refused() {
+    for text in ["101-110", "*", "*@lab.test", "1XX", "101 102"] {
         assert!(Numbers::default().add(text).is_err(), "{text}");
     }
     for text in ["030 1234-56", "*97", "_1[0-5]X"] {

@@ -433,8 +433,11 @@ proptest! {
             if let Ok(target) = text.parse::<Target>() {
                 prop_assert_eq!(target.to_string().parse(), Ok(target));
             }
-            if let Ok(callers) = text.parse::<Callers>() {
-                prop_assert_eq!(callers.to_string().parse(), Ok(callers));
+            if let Ok(target) = Target::read(&text) {
+                prop_assert_eq!(Target::read(target.as_str()), Ok(target));
+            }
+            for callers in Callers::read(&text).unwrap_or_default() {
+                prop_assert_eq!(json::Line::restored(&callers.to_string()), Ok(callers));
             }
             let call = Call { caller: &text, aliases: &[], visited: &[], status: Status::Away, now: Timestamp(now) };
             parse(RULES).decide(&call, Some(&text));

@@ -70,7 +70,8 @@ const API_WAITS: Duration = Duration::from_secs(1);
 const UNAVAILABLE: &str = "Temporarily Unavailable";
 
 impl Decisions {
-    pub fn ask(&mut self, cx: &mut Context<'_>, question: Question) {
+    pub fn ask(&mut self, cx: &mut Context<'_>, mut question: Question) {
+        question.caller = notation::without_display_name(&question.caller).to_owned();
         let patience = if matches!(question.asker, Asker::Api(_)) { API_WAITS } else { DISPATCHER_WAITS };
         self.count += 1;
         self.proceed(cx, QuestionId(cx.now.monotonic + patience, self.count), question);
@@ -326,6 +327,16 @@ mod tests {
         assert_eq!(decide(Status::Available, rules), rings);
         let refused = decide(Status::DoNotDisturb, "{}");
         assert!(matches!(&refused, Decision::Refuse { reason } if reason.contains("till 3")), "{refused:?}");
+    }
+
+    #[test]
+    fn a_caller_is_known_by_the_address_behind_its_display_name() {
+        let alice = PresentityKey::restored("alice@lab.test");
+        let mut manager = manager(Status::DoNotDisturb, r#"{"do_not_disturb": {"ring_through": "100"}}"#);
+        let mut rings = |caller| matches!(manager.decide(&alice, caller), Decision::Ring { .. });
+
+        assert!(rings(r#""Bob" <sip:100@lab.test>;tag=1"#) && rings("Bob <100>"));
+        assert!(!rings(r#""100" <sip:101@lab.test>"#));
     }
 
     #[test]
