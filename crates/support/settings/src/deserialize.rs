@@ -5,9 +5,12 @@
 //!
 //! A struct with `#[serde(rename = "*")]` on a field passes all keys that it does not know to the struct in that field. Serde's own
 //! `flatten` cannot be used: it reads values before their types are known, and loses their lines.
+//!
+//! A field whose name, or the name of whose struct, has an ending in [`UNITS`] is a duration. It gets `"1h"` as a number in that unit.
 
 use std::time::Duration;
 
+use notation::TimeUnit;
 use serde::de::value::StringDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
@@ -15,6 +18,13 @@ use serde::{Deserialize, forward_to_deserialize_any};
 use crate::problem::{Problem, REST, Step, quotable};
 use crate::unquoted;
 use crate::value::{Kind, Origin, Table, Value};
+
+const UNITS: [(&str, TimeUnit); 4] = [
+    ("_ms", TimeUnit::Milliseconds),
+    ("_seconds", TimeUnit::Seconds),
+    ("_duration", TimeUnit::Seconds),
+    ("_days", TimeUnit::Days),
+];
 
 impl<'de> IntoDeserializer<'de, Problem> for Value {
     type Deserializer = Value;
@@ -135,7 +145,7 @@ impl<'de> Deserializer<'de> for Value {
 
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        _: &'static str,
+        name: &'static str,
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Problem> {
@@ -145,6 +155,12 @@ impl<'de> Deserializer<'de> for Value {
             let is_other = |key: &String, _: &mut Value| key == REST || !fields.contains(&key.as_str());
             let rest = Kind::Table(entries.extract_if(.., is_other).collect());
             entries.insert(REST.to_owned(), Value::new(rest, &origin));
+        }
+        for (key, value) in entries.iter_mut().filter(|(key, _)| fields.contains(&key.as_str())) {
+            if let Some((_, unit)) = UNITS.iter().find(|(ending, _)| key.ends_with(ending) || name == *ending)
+            {
+                convert_duration(value, *unit).map_err(|problem| problem.under(Step::Key(key.clone())))?;
+            }
         }
         // `Entries` skips null values, so serde does not check their keys.
         let unset =
@@ -267,13 +283,7 @@ fn whole_number(text: &str) -> Result<i64, Problem> {
         return Ok(number);
     }
     let with_exponent = text.contains(['e', 'E']).then(|| text.parse().ok()).flatten();
-    match with_exponent.and_then(whole) {
-        Some(number) => Ok(number),
-        None => Err(match in_milliseconds(text) {
-            Some(milliseconds) => Problem::time(text, milliseconds),
-            None => invalid(text, "not a whole number: write its digits alone"),
-        }),
-    }
+    with_exponent.and_then(whole).ok_or_else(|| invalid(text, "not a whole number: write its digits alone"))
 }
 
 /// Returns the integer that a float represents exactly.
@@ -286,19 +296,18 @@ fn has_zeros(text: &str) -> bool {
     text.len() > 1 && text.starts_with('0') && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Converts a number with a unit of time.
-fn in_milliseconds(text: &str) -> Option<u64> {
-    let digits = text.find(|char: char| !char.is_ascii_digit())?;
-    let (number, unit) = text.split_at(digits);
-    let unit = match unit.trim().to_ascii_lowercase().as_str() {
-        "ms" => 1,
-        "s" | "sec" | "secs" | "second" | "seconds" => 1_000,
-        "m" | "min" | "mins" | "minute" | "minutes" => 60_000,
-        "h" | "hour" | "hours" => 3_600_000,
-        "d" | "day" | "days" => 86_400_000,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit)
+/// Replaces a duration with units by its number of `unit`. A plain number stays, and is read as any other number.
+fn convert_duration(value: &mut Value, unit: TimeUnit) -> Result<(), Problem> {
+    let (Kind::Text(text) | Kind::Unquoted(text)) = &value.kind else { return Ok(()) };
+    let text = unquoted::text(text);
+    if text.parse::<f64>().is_err() {
+        let number = notation::duration(&text, unit).map_err(|bad| {
+            let shown = quotable(&text).map_or("the text here".to_owned(), |text| format!("{text:?}"));
+            Problem::new(format!("{shown} {}: {}", bad.reason, bad.remedy)).at(&value.origin)
+        })?;
+        value.kind = Kind::Unquoted(number.to_string());
+    }
+    Ok(())
 }
 
 fn invalid(text: &str, what: &str) -> Problem {

@@ -33,11 +33,6 @@ enum Reason {
         found: String,
         known: Vec<&'static str>,
     },
-    /// A number with a unit of time. The remedy converts it to the unit of its key.
-    Time {
-        given: String,
-        milliseconds: u64,
-    },
 }
 
 /// The name of the field that gets the keys which its struct does not know.
@@ -51,11 +46,6 @@ const MAX_LISTED: usize = 16;
 impl Problem {
     pub fn new(reason: impl Into<String>) -> Problem {
         Problem { origin: None, steps: Vec::new(), reason: Reason::Text(reason.into()) }
-    }
-
-    pub(crate) fn time(given: &str, milliseconds: u64) -> Problem {
-        let reason = Reason::Time { given: given.to_owned(), milliseconds };
-        Problem { reason, ..Problem::new("") }
     }
 
     /// Formats the message with its place: the variable or flag, or the file, the line and the key.
@@ -126,26 +116,17 @@ impl std::error::Error for Problem {}
 /// The reason and the remedy, without the place.
 impl Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (given, milliseconds) = match &self.reason {
-            Reason::Text(text) => return f.write_str(text),
+        match &self.reason {
+            Reason::Text(text) => f.write_str(text),
             Reason::UnknownKey { found, known } => {
                 write!(f, "unknown field `{found}`: ")?;
-                return match closest(found, known) {
+                match closest(found, known) {
                     Some(known) => write!(f, "did you mean `{known}`?"),
                     None if known.len() > MAX_LISTED => f.write_str("check how it is written"),
                     None => write!(f, "there are {}", listed(known, "and")),
-                };
+                }
             }
-            Reason::Time { given, milliseconds } => (given, milliseconds),
-        };
-        let key = self.keys().next_back().unwrap_or_default();
-        let (unit, length) = match key {
-            key if key.ends_with("_ms") => ("milliseconds", 1),
-            key if key.ends_with("_days") => ("days", 86_400_000),
-            _ => ("seconds", 1_000),
-        };
-        write!(f, "{given:?} is not a whole number: write the {unit} without a unit")?;
-        if milliseconds.is_multiple_of(length) { write!(f, ", {}", milliseconds / length) } else { Ok(()) }
+        }
     }
 }
 

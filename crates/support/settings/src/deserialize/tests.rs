@@ -77,19 +77,21 @@ fn a_file_may_put_numbers_and_single_values_as_people_do() {
 }
 
 #[test]
+fn a_duration_is_converted_to_the_unit_of_its_key() {
+    let read = file("wait_ms = '1min 2s'\n[inner.a]\nkeep_days = '2 weeks'").unwrap();
+
+    assert_eq!((read.wait_ms, read.inner["a"].keep_days), (62_000, 14));
+    assert_eq!(typed("wait_ms", "2s").unwrap().wait_ms, 2_000);
+}
+
+#[test]
 fn a_refusal_names_the_place_the_reason_and_the_remedy() {
     for (read, expected) in [
+        (typed("seconds", "1h"), "VARIABLE_seconds: \"1h\" is not a whole number: write its digits alone"),
+        (typed("keep_days", "36h"), "VARIABLE_keep_days: \"36h\" is not a whole number of days: round it"),
         (
-            typed("seconds", "1h"),
-            "VARIABLE_seconds: \"1h\" is not a whole number: write the seconds without a unit, 3600",
-        ),
-        (
-            typed("wait_ms", "2s"),
-            "VARIABLE_wait_ms: \"2s\" is not a whole number: write the milliseconds without a unit, 2000",
-        ),
-        (
-            typed("keep_days", "7d"),
-            "VARIABLE_keep_days: \"7d\" is not a whole number: write the days without a unit, 7",
+            file("\nwait_ms = '0123456789abcdef!'"),
+            "settings.toml:2: wait_ms: the text here has a unit that is none of ms, s, min, h, d and w: write for example 90s, 15min, 1h 30min or 7d",
         ),
         (
             typed("seconds", "3.600"),
