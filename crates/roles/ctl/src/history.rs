@@ -6,6 +6,9 @@ use super::client::Client;
 use super::failure::Failure;
 use super::{answer, view};
 
+/// The changes that the API returns without a range and a limit.
+const LATEST: usize = 32;
+
 #[derive(Debug, clap::Args)]
 pub struct History {
     /// An address such as alice@vedette.test, or a domain. With --from alone: everybody
@@ -41,7 +44,7 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
         Format::Csv => "csv",
         Format::Ndjson => "ndjson",
     });
-    let one = uri.as_deref().filter(|uri| uri.trim_start_matches('@').contains(['@', ':']));
+    let one = uri.as_deref().filter(|uri| uri.trim_start_matches(['*', '@']).contains(['@', ':']));
     let mut query = Vec::new();
     let mut add = |name, value| query.extend(Option::map(value, |value| (name, value)));
     // HTTP roles of level 1 know `since` only.
@@ -57,10 +60,26 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
             let deleted = serde_json::json!({ "presentity": uri, "deleted": true });
             answer(out, as_json, &deleted, |_| format!("Deleted the recorded changes of {uri}"))
         }
-        (Some(uri), None) => answer(out, as_json, &client.history(uri, &query).await?, view::history),
-        (Some(uri), Some(format)) => {
-            add("format", Some(format));
-            Ok(out.write_all(client.exported(uri, &query).await?.as_bytes())?)
+        (Some(uri), format) => {
+            let count = match format {
+                Some(format) => {
+                    add("format", Some(format));
+                    let text = client.exported(uri, &query).await?;
+                    out.write_all(text.as_bytes())?;
+                    text.lines().count().saturating_sub(usize::from(format == "csv"))
+                }
+                None => {
+                    let history = client.history(uri, &query).await?;
+                    answer(out, as_json, &history, view::history)?;
+                    history.changes.len()
+                }
+            };
+            if count >= LATEST && from.is_none() && to.is_none() && limit.is_none() {
+                eprintln!(
+                    "vedette ctl: these are the latest {LATEST} changes; --from or --limit gives earlier ones"
+                );
+            }
+            Ok(())
         }
         (None, format) => {
             add("domain", uri.as_deref());

@@ -12,6 +12,7 @@ mod client;
 mod connectors;
 mod failure;
 mod history;
+mod list_file;
 mod member;
 mod pbx;
 mod policy;
@@ -133,7 +134,7 @@ Examples:
     /// Set the status of a presentity as a source beside its phones, or remove it
     #[command(after_help = "\
 Examples:
-  vedette ctl publish alice@vedette.test away --note \"Back at two\"
+  vedette ctl publish alice@vedette.test away --note \"Back at two\" --expires 2h
   vedette ctl publish alice@vedette.test donotdisturb --expires 0
   vedette ctl publish alice@vedette.test --remove
   vedette ctl publish alice@vedette.test --remove --source calendar
@@ -145,7 +146,7 @@ The token is read from VEDETTE_TOKEN, or from the file that `vedette up` writes 
     #[command(after_help = "\
 Examples:
   vedette ctl policy alice@vedette.test                                        list the rules
-  vedette ctl policy alice@vedette.test allow bob@vedette.test
+  vedette ctl policy alice@vedette.test allow bob@vedette.test 101..110 --until 2027-03-01
   vedette ctl policy alice@vedette.test allow '*@partner.test' --shows availability
   vedette ctl policy alice@vedette.test block eve@vedette.test
   vedette ctl policy alice@vedette.test remove eve@vedette.test
@@ -157,6 +158,7 @@ A rule about somebody by name takes precedence over those about domains and ever
     #[command(after_help = "\
 Examples:
   vedette ctl list reception@vedette.test alice@vedette.test bob@vedette.test
+  vedette ctl list reception@vedette.test --set keys.csv
   vedette ctl list reception@vedette.test
   vedette ctl list reception@vedette.test --remove")]
     List(policy::ListArgs),
@@ -244,8 +246,8 @@ struct Publish {
     /// A text that is displayed with the status
     #[arg(long, value_name = "T", default_value = "", hide_default_value = true)]
     note: String,
-    /// The lifetime in seconds; 0 keeps the status until --remove
-    #[arg(long, value_name = "S", default_value_t = DEFAULT_EXPIRES, value_parser = seconds)]
+    /// The lifetime, in seconds or such as 90min; 0 keeps the status until --remove
+    #[arg(long, value_name = "DURATION", default_value_t = DEFAULT_EXPIRES, value_parser = seconds)]
     expires: u64,
     /// Remove the source instead of setting a status
     #[arg(long, conflicts_with_all = ["status", "contact", "note", "expires"])]
@@ -328,6 +330,9 @@ async fn perform(
                 mailbox: None,
             };
             let done = client.publish(&publish.uri, &publish.source, &body).await?;
+            if !done.warning.is_empty() {
+                eprintln!("vedette ctl: warning: {}", table::printable(&done.warning));
+            }
             answer(out, as_json, &done, |done| view::published(done, &body))
         }
         Command::Policy(args) => policy::policy(client, args, as_json, out).await,
@@ -344,9 +349,9 @@ async fn perform(
     }
 }
 
-/// Parses a number like the API; the server checks its range.
-fn seconds(text: &str) -> Result<u64, String> {
-    json::whole_in(text).ok_or_else(|| "write a number of seconds such as 3600".to_owned())
+/// Reads a duration as the API does; the server checks its range.
+fn seconds(text: &str) -> Result<u64, notation::BadInput> {
+    notation::duration(text, notation::TimeUnit::Seconds)
 }
 
 /// Parses an address with an optional priority after the last comma.

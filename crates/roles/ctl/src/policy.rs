@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
+use std::path::PathBuf;
 
+use notation::{BadInput, ListedParty, Party};
 use web::json::{Explanation, List, Rule, Rules};
 
 use super::client::Client;
@@ -21,7 +23,7 @@ pub struct Policy {
     /// What happens to the watchers; without it the rules are listed
     #[arg(value_enum, requires = "watchers")]
     handling: Option<Handling>,
-    /// Addresses, '*@vedette.test' for a domain, or '*' for everybody
+    /// Addresses, names, ranges such as 101..110, '*@vedette.test' for a domain, or '*' for everybody
     #[arg(value_name = "WATCHER")]
     watchers: Vec<String>,
     /// Exceptions from the watchers
@@ -30,10 +32,10 @@ pub struct Policy {
     /// What they see: everything, or some of availability, activities, note, ..., location
     #[arg(long, value_name = "PART", value_delimiter = ',')]
     shows: Vec<String>,
-    /// The rule applies from this time on, such as 2026-03-01T08:00:00Z
+    /// The rule applies from this time on, such as 2026-03-01 in UTC, or '2026-03-01 08:00 Europe/Vienna'
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     from: String,
-    /// The rule applies until this time
+    /// The rule applies until this time; a date includes its day
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     until: String,
 }
@@ -60,8 +62,12 @@ pub struct ListArgs {
     /// the present ones. Without them the list is shown
     #[arg(value_name = "ENTRY")]
     entries: Vec<String>,
+    /// Replace the entries by those in a file: one in each line, or a table with the columns address and name; - is the
+    /// standard input
+    #[arg(long, value_name = "FILE", conflicts_with = "entries")]
+    set: Option<PathBuf>,
     /// Remove the list
-    #[arg(long, conflicts_with = "entries")]
+    #[arg(long, conflicts_with_all = ["entries", "set"])]
     remove: bool,
 }
 
@@ -97,25 +103,58 @@ pub async fn policy(
     let Policy { owner, watchers, except, shows, from, until, .. } = args;
     // A name without a domain belongs to that of the owner.
     let domain = owner.rsplit_once('@').map_or(&*owner, |(_, domain)| domain);
-    let whole = |name: String| if name.contains(['@', '*']) { name } else { format!("{name}@{domain}") };
-    let watchers: Vec<_> = watchers.into_iter().map(whole).collect();
+    // Release ff99d2f stored each text as one watcher, whatever it meant. Such a rule is replaced or removed too.
+    let whole =
+        |text: &String| if text.contains(['@', '*']) { text.clone() } else { format!("{text}@{domain}") };
+    let names = watchers.iter().map(|text| spellings(text, domain).unwrap_or_else(|_| vec![whole(text)]));
+    let mut names: Vec<_> = names.flatten().collect();
     // The rule about these watchers always has the same id, so that a new one replaces it.
-    let id = id(&watchers);
+    let id = id(&names);
+    names.extend(watchers.iter().map(whole));
     let rules = match args.handling {
         None => client.rules(&owner).await?,
-        Some(Handling::Remove) => match leave_other_rules(client, &owner, &id, &watchers).await? {
+        Some(Handling::Remove) => match leave_other_rules(client, &owner, &id, &names).await? {
             Some(rules) if rules.rules.iter().all(|rule| rule.id != id) => rules,
             _ => client.remove_rule(&owner, &id).await?,
         },
         Some(handling) => {
             let handling = handling.name().to_owned();
-            leave_other_rules(client, &owner, &id, &watchers).await?;
             let shows = Some(shows).filter(|shows| !shows.is_empty());
+            let sent = |texts: &[String]| {
+                let sent = texts.iter().map(|text| for_server(text, domain)).collect::<Result<Vec<_>, _>>();
+                sent.map(|sent| sent.concat()).map_err(|bad| Failure::Usage(bad.to_string()))
+            };
+            let (watchers, except) = (sent(&watchers)?, sent(&except)?);
             let rule = Rule { watchers, except, shows, from, until, handling, ..Rule::default() };
-            client.set_rule(&owner, &id, &rule).await?
+            // The other rules stay as they are if this one is refused.
+            let rules = client.set_rule(&owner, &id, &rule).await?;
+            leave_other_rules(client, &owner, &id, &names).await?.unwrap_or(rules)
         }
     };
     super::answer(out, as_json, &rules, view_rules)
+}
+
+/// Returns the watchers of a text as the API lists them.
+fn spellings(text: &str, domain: &str) -> Result<Vec<String>, BadInput> {
+    let listed = notation::parties(text)?;
+    Ok(listed.iter().map(|listed| spelled(listed, domain)).collect::<Result<Vec<_>, _>>()?.concat())
+}
+
+/// Returns the watchers of a text in a form that servers of every release understand. A name that may be no user stays as it is,
+/// because only the server knows the accounts.
+fn for_server(text: &str, domain: &str) -> Result<Vec<String>, BadInput> {
+    let sent = |listed: &ListedParty<'_>| match listed.doubt(domain) {
+        Some(_) => Ok(vec![listed.text.to_owned()]),
+        None => spelled(listed, domain),
+    };
+    Ok(notation::parties(text)?.iter().map(sent).collect::<Result<Vec<_>, _>>()?.concat())
+}
+
+fn spelled(listed: &ListedParty<'_>, domain: &str) -> Result<Vec<String>, BadInput> {
+    match &listed.party {
+        Party::Everybody | Party::Domain(_) => Ok(vec![listed.party.to_string()]),
+        _ => Ok(listed.users(domain)?.iter().map(|user| user.uri()).collect()),
+    }
 }
 
 /// Removes these watchers from the other rules, because of several rules about a watcher the most permissive counts. Returns the rules
@@ -134,6 +173,15 @@ async fn leave_other_rules(
         rule.watchers.retain(|one| !is_named(one));
         if rule.id == id || rule.watchers.len() == before {
             continue;
+        }
+        if !rule.watchers.iter().any(|one| one.starts_with('*')) {
+            // The API refuses an exception from watchers that the rule does not have.
+            let domain = |text: &str| text.rsplit('@').next().map(str::to_owned);
+            let is_of_rule = |except: &String| match except.starts_with('*') {
+                true => rule.watchers.iter().any(|one| domain(one) == domain(except)),
+                false => rule.watchers.contains(except),
+            };
+            rule.except.retain(is_of_rule);
         }
         changed = Some(match rule.watchers.is_empty() {
             true => client.remove_rule(owner, &rule.id).await?,
@@ -159,15 +207,24 @@ pub async fn list(
     as_json: bool,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
-    let ListArgs { uri, entries, remove } = args;
+    let ListArgs { uri, entries, set, remove } = args;
     if remove {
         client.remove_list(&uri).await?;
         let removed = List { list: uri, ..List::default() };
         return super::answer(out, as_json, &removed, |list| format!("removed {}\n", printable(&list.list)));
     }
-    let list = match entries.is_empty() {
-        true => client.list(&uri).await?,
-        false => client.set_list(&uri, &with_names(&entries)).await?,
+    let list = match set {
+        Some(file) => {
+            let list = super::list_file::read(&super::calls::text(&file)?);
+            client
+                .set_list(
+                    &uri,
+                    &list.map_err(|reason| Failure::Usage(format!("{}: {reason}", file.display())))?,
+                )
+                .await?
+        }
+        None if entries.is_empty() => client.list(&uri).await?,
+        None => client.set_list(&uri, &List { entries, ..List::default() }).await?,
     };
     super::answer(out, as_json, &list, |list| {
         let line = |entry: &String| match list.names.get(entry) {
@@ -177,19 +234,6 @@ pub async fn list(
         let entries: String = list.entries.iter().map(line).collect();
         format!("{} with {} entries\n{entries}", printable(&list.list), list.entries.len())
     })
-}
-
-/// Parses entries as `address` or `Name <address>`.
-fn with_names(entries: &[String]) -> List {
-    let mut list = List::default();
-    for entry in entries {
-        let named = entry.trim().strip_suffix('>').and_then(|entry| entry.rsplit_once('<'));
-        let (name, address) = named.unwrap_or(("", entry));
-        let name = name.trim().trim_matches('"');
-        list.names.extend((!name.is_empty()).then(|| (address.to_owned(), name.to_owned())));
-        list.entries.push(address.to_owned());
-    }
-    list
 }
 
 pub async fn explain(
@@ -325,10 +369,13 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_a_list_may_have_a_name() {
-        let list = with_names(&["a@x", "\"Miller, Bob\" <sip:b@x>", "<c@x>"].map(String::from));
+    fn watchers_are_sent_one_by_one_and_a_doubtful_name_as_it_was_typed() {
+        let text = "sip:*@Partner.test,bob;101-102, john.doe";
 
-        assert_eq!(list.entries, ["a@x", "sip:b@x", "c@x"]);
-        assert_eq!(list.names, [("sip:b@x".to_owned(), "Miller, Bob".to_owned())].into());
+        assert_eq!(
+            for_server(text, "x").unwrap(),
+            ["*@partner.test", "sip:bob@x", "sip:101@x", "sip:102@x", "john.doe"]
+        );
+        assert_eq!(spellings(text, "x").unwrap()[4], "sip:john.doe@x");
     }
 }

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use axum::http::StatusCode;
+use notation::BadInput;
 use placement::PresentityKey;
 use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_listed_name, is_source_name};
 use proto::v1;
@@ -12,6 +14,12 @@ use crate::error::ApiError;
 const MAX_CONTACTS: usize = 8;
 /// Presentities that one stream follows.
 const MAX_FOLLOWED: usize = 32;
+
+impl From<BadInput> for ApiError {
+    fn from(bad: BadInput) -> ApiError {
+        ApiError::bad_request(bad.fault(), bad.remedy)
+    }
+}
 
 /// Parses an address with or without a scheme. `domain` is used in the suggestion if the domain is missing.
 pub fn presentity(text: &str, domain: &str) -> Result<PresentityKey, ApiError> {
@@ -50,6 +58,12 @@ pub fn lifetime(expires: u64) -> Result<u32, ApiError> {
         let hint = "write the seconds from now until the source expires, not a Unix time; 0 keeps it until it is removed";
         ApiError::bad_request(format!("`expires` is {expires} seconds, which is more than a year"), hint)
     })
+}
+
+/// `what_needs` is the subject of the refusal with its verb.
+pub fn needs_level_3(what_needs: &str) -> ApiError {
+    let error = format!("{what_needs} level 3, and the upgrade of the cluster is not finished");
+    ApiError::new(StatusCode::CONFLICT, error, "finish the upgrade with `vedette ctl upgrade finish`")
 }
 
 pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {

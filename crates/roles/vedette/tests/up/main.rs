@@ -15,4 +15,5 @@ mod released;
 mod restart;
 mod server;
 mod start;
+mod typed;
 mod watching;

@@ -14,7 +14,7 @@ pub struct Server {
     pub sip: SocketAddr,
     pub http: SocketAddr,
     /// For its temporary files, which a killed server leaves, and for the token file instead of the user's own.
-    folder: TempDir,
+    pub folder: TempDir,
 }
 
 pub fn vedette() -> Command {

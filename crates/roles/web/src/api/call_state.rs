@@ -10,6 +10,7 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use notation::TimeUnit;
 use placement::PresentityKey;
 use presence::status::MAX_NOTE;
 use proto::v1;
@@ -20,7 +21,6 @@ use utoipa::IntoParams;
 use super::input::{Parameters, Shared};
 use crate::checks::with_plus;
 use crate::error::ApiError;
-use crate::json::whole_in;
 use crate::managers::ManagerClients;
 use crate::server::Peer;
 use crate::service::Service;
@@ -136,7 +136,9 @@ impl CallState {
         let max = u32::try_from(self.max_call_duration.as_secs()).unwrap_or(u32::MAX);
         let expires = match &*expires {
             "" => max,
-            seconds => u32::try_from(whole_in(seconds)?).unwrap_or(u32::MAX).min(max),
+            seconds => u32::try_from(notation::duration(seconds, TimeUnit::Seconds).ok()?)
+                .unwrap_or(u32::MAX)
+                .min(max),
         };
         let user = with_plus(&user).into_owned();
         let key = PresentityKey::of_username(&user, &domain, None)?;

@@ -10,9 +10,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use utoipa::IntoParams;
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, parameters};
+use super::input::{Parameters, Presentity, Reply, Sent, Shared, parameters, utf_8};
 use crate::caller::Caller;
-use crate::checks::with_plus;
+use crate::checks::{needs_level_3, with_plus};
 use crate::error::ApiError;
 use crate::json;
 
@@ -20,7 +20,7 @@ use crate::json;
 #[serde(deny_unknown_fields)]
 pub struct Call {
     called: String,
-    /// A URI or a number.
+    /// A URI or a number, also with a display name.
     #[serde(default)]
     caller: String,
 }
@@ -42,9 +42,14 @@ pub async fn set_rules(
     Presentity(owner): Presentity,
     sent: Sent,
 ) -> Reply<Value> {
-    let hint = r#"send {"forward": {"default": {"busy": "201", "no_answer": "201"}}}"#;
-    let rules = checked(&body::<Value>(sent, hint)?, &owner)?;
-    let stored = service.overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into()).await?;
+    let rules = checked(&utf_8(sent)?, &owner)?;
+    let stored = service.overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into()).await;
+    let is_early = rules.has_caller_domains() && !service.managers.has_level_3();
+    let stored = stored.map_err(|error| match is_early && error.reason().contains("\"@") {
+        // A manager of level 2 takes the domain for a wrong address.
+        true => needs_level_3("a domain in `ring_through` needs"),
+        false => error,
+    })?;
     written(&stored.document)
 }
 
@@ -57,8 +62,8 @@ pub async fn remove_rules(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub fn checked(rules: &Value, owner: &PresentityKey) -> Result<CallRules, ApiError> {
-    CallRules::parse_for(rules.to_string().as_bytes(), &[owner.uri()])
+pub fn checked(rules: &[u8], owner: &PresentityKey) -> Result<CallRules, ApiError> {
+    CallRules::parse_for(rules, &[owner.uri()])
         .map_err(|bad| ApiError::bad_request(bad.to_string(), "docs/calls.md describes the rules"))
 }
 

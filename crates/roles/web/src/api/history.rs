@@ -1,29 +1,41 @@
 //! The history of a presentity, as a JSON document, as lines of JSON, or as a table; its deletion; and the export of all
 //! histories that a token covers.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use facts::Fact;
 use futures_util::{StreamExt, stream};
+use notation::{BadInput, DayEdge, ListedParty, Party};
+use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use tonic::Streaming;
 use utoipa::IntoParams;
 
 use super::csv;
-use super::input::{DayEdge, Parameters, Presentity, Shared, parameters, time};
+use super::input::{Parameters, Presentity, Shared, parameters, time};
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::json::{Change, History, whole_in};
+use crate::json::{Change, History};
+use crate::service::Service;
 
 const CSV: &str = "text/csv; charset=utf-8; header=present";
 pub const NDJSON: &str = "application/x-ndjson";
 /// The default name of a downloaded export.
 const CSV_FILE: &str = "attachment; filename=\"history.csv\"";
+/// The changes that a manager returns at a time.
+const PAGE: u32 = 10_000;
 /// The maximum of changes in an answer about a presentity, and their number without a range.
-const MAX_CHANGES: u32 = 10_000;
+const MAX_CHANGES: u32 = 50_000;
 const LATEST: u32 = 32;
+/// How long the record is searched for a domain that is not served.
+const SEARCH_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -38,8 +50,9 @@ pub struct HistoryQuery {
     since: Option<String>,
     /// Changes before this time. A date includes its day.
     to: Option<String>,
-    /// The maximum number of changes; the latest are returned. The default is 32, and 10,000 with `since` or `to`.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 10000)]
+    /// The maximum number of changes; the latest are returned. The default is 32, and all with `since` or `to`. An answer
+    /// that would have more than 50,000 is refused.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 50000)]
     limit: Option<String>,
 }
 
@@ -94,32 +107,69 @@ pub async fn history(
         "there are `format=json`, `csv` or `ndjson`, `since=` with a time or a position, `to=` and `limit=`";
     let HistoryQuery { format, since, to, limit } = parameters(query, hint)?;
     let has_range = since.is_some() || to.is_some();
-    let since = since.as_deref().map_or(Some(Since::Ever), Since::parse).ok_or_else(|| {
-        let hint =
-            "write a time such as 2026-03-01T00:00:00Z, or the position of the last entry that you have";
-        ApiError::bad_request("`since` is neither a time nor a position", hint)
-    })?;
+    let since = since.as_deref().map_or(Ok(Since::Ever), Since::parse)?;
     let to = end(to.as_deref())?;
-    let limit = match limit.as_deref().map(whole_in) {
-        None if has_range => MAX_CHANGES,
+    check_range(since.request().from, to)?;
+    let limit = match limit.as_deref().map(notation::whole_number) {
+        None if has_range => u32::MAX,
         None => LATEST,
-        Some(Some(limit @ 1..)) => u32::try_from(limit).unwrap_or(u32::MAX).min(MAX_CHANGES),
+        Some(Some(limit @ 1..)) => u32::try_from(limit).unwrap_or(u32::MAX),
         Some(_) => {
             let hint = format!("write a number from 1 to {MAX_CHANGES}");
             return Err(ApiError::bad_request("`limit` is not a number of changes", hint));
         }
     };
-    let request = v1::HistoryRequest { to, limit, ..since.request() };
-    let found = service.history(&caller, &presentity, request).await?.changes;
-    // A manager of an older release ignores the range.
-    let found = found.into_iter().filter(|change| since.admits(change) && (to == 0 || change.at < to));
-    let mut changes: Vec<Change> = found.map(Change::from).collect();
-    changes.drain(..changes.len().saturating_sub(limit as usize));
+    let page = |to, limit| page(&service, &caller, &presentity, &since, to, limit);
+    let changes: Vec<Change> = latest(page, to, limit).await?.into_iter().map(Change::from).collect();
     Ok(match format {
         Format::Json => Json(History { presentity: presentity.uri(), changes }).into_response(),
         Format::Ndjson => ([(header::CONTENT_TYPE, NDJSON)], lines(changes.iter())).into_response(),
         Format::Csv => ([(header::CONTENT_TYPE, CSV)], csv::table(&changes)).into_response(),
     })
+}
+
+async fn page(
+    service: &Service,
+    caller: &Caller,
+    presentity: &PresentityKey,
+    since: &Since,
+    to: u64,
+    limit: u32,
+) -> Result<Vec<v1::Change>, ApiError> {
+    let mut found =
+        service.history(caller, presentity, v1::HistoryRequest { to, limit, ..since.request() }).await?;
+    // A manager of an older release ignores the range.
+    found.changes.retain(|change| since.admits(change) && (to == 0 || change.at < to));
+    Ok(found.changes)
+}
+
+/// Returns the latest `limit` changes before `to`, oldest first. `page` does the same for up to [`PAGE`] changes.
+async fn latest<F: Future<Output = Result<Vec<v1::Change>, ApiError>>>(
+    page: impl Fn(u64, u32) -> F,
+    mut to: u64,
+    limit: u32,
+) -> Result<Vec<v1::Change>, ApiError> {
+    let (mut changes, wanted) = (Vec::<v1::Change>::new(), limit.min(MAX_CHANGES + 1) as usize);
+    loop {
+        let mut earlier = page(to, limit.min(PAGE)).await?;
+        let is_last = earlier.len() < PAGE as usize;
+        if let Some(first) = changes.first().map(|first| Position::parse(&first.position)) {
+            earlier.retain(|change| Position::parse(&change.position) < first);
+        }
+        // The millisecond at which a page begins may have more changes.
+        let next = earlier.first().map(|first| first.at + 1);
+        changes.splice(..0, earlier);
+        match next {
+            Some(next) if !is_last && changes.len() < wanted => to = next,
+            _ => break,
+        }
+    }
+    changes.drain(..changes.len().saturating_sub(wanted));
+    if changes.len() > MAX_CHANGES as usize {
+        let hint = "ask for a shorter range, for the latest with `limit`, or for the export of the domain, which has any length";
+        return Err(ApiError::bad_request(format!("the range has more than {MAX_CHANGES} changes"), hint));
+    }
+    Ok(changes)
 }
 
 pub async fn delete(
@@ -139,9 +189,16 @@ pub async fn export(
 ) -> Result<Response, ApiError> {
     let hint = "there are `domain=`, `format=csv` or `ndjson`, `from=` and `to=` with times";
     let ExportQuery { format, domain, from, to } = parameters(query, hint)?;
-    let from = from.map_or(Some(0), |text| time(&text, DayEdge::Begin)).ok_or_else(|| no_time("from"))?;
+    let from = from.map_or(Ok(0), |text| time("from", &text, DayEdge::Begin))?;
     let to = end(to.as_deref())?;
-    let pieces = service.export(&caller, domain.as_deref(), from, to).await?;
+    check_range(from, to)?;
+    let domain = domain.as_deref().map(domain_of).transpose()?;
+    let mut pieces = service.export(&caller, domain.as_deref(), from, to).await?;
+    let first = match &domain {
+        Some(domain) => first_if_not_served(&service, domain, &mut pieces).await?,
+        None => None,
+    };
+    let pieces = stream::iter(first.map(Ok)).chain(pieces);
     let (media_type, head) = match format {
         ExportFormat::Csv => (CSV, csv::export_head()),
         ExportFormat::Ndjson => (NDJSON, String::new()),
@@ -154,6 +211,36 @@ pub async fn export(
         response.headers_mut().insert(header::CONTENT_DISPOSITION, name);
     }
     Ok(response)
+}
+
+fn domain_of(text: &str) -> Result<String, ApiError> {
+    let with_at = if text.contains('@') { text.to_owned() } else { format!("@{}", text.trim()) };
+    match &notation::parties(&with_at)?[..] {
+        [ListedParty { party: Party::Domain(domain), .. }] => Ok(domain.clone()),
+        _ => Err(BadInput::new(text, "is not one domain", "write for example domain=example.com").into()),
+    }
+}
+
+/// Refuses a domain that is not served, unless the record has changes from a time when it was. Returns the piece that shows this.
+async fn first_if_not_served(
+    service: &Service,
+    domain: &str,
+    pieces: &mut Streaming<v1::ExportPiece>,
+) -> Result<Option<v1::ExportPiece>, ApiError> {
+    // Only the managers know the served domains, and they refuse to look up a document of another domain.
+    let found = service.stored_document(&PresentityKey::of_domain(domain), Fact::CallRules).await;
+    let Some(refusal) = found.err().filter(|error| error.status() == StatusCode::BAD_REQUEST) else {
+        return Ok(None);
+    };
+    let first = async {
+        loop {
+            match pieces.message().await? {
+                Some(piece) if piece.changes.is_empty() => {}
+                piece => return Ok::<_, ApiError>(piece),
+            }
+        }
+    };
+    timeout(SEARCH_TIME, first).await.unwrap_or(Ok(None))?.map(Some).ok_or(refusal)
 }
 
 fn exported(piece: v1::ExportPiece, format: ExportFormat) -> String {
@@ -169,12 +256,14 @@ fn exported(piece: v1::ExportPiece, format: ExportFormat) -> String {
 
 /// Parses the end of a range; 0 without one.
 fn end(text: Option<&str>) -> Result<u64, ApiError> {
-    text.map_or(Ok(0), |text| time(text, DayEdge::End).map(|at| at.max(1)).ok_or_else(|| no_time("to")))
+    text.map_or(Ok(0), |text| time("to", text, DayEdge::End).map(|at| at.max(1)))
 }
 
-fn no_time(parameter: &str) -> ApiError {
-    let hint = "write it as 2026-03-01T08:00:00Z, or as a date such as 2026-03-01";
-    ApiError::bad_request(format!("`{parameter}` is not a time"), hint)
+fn check_range(from: u64, to: u64) -> Result<(), ApiError> {
+    match to != 0 && to < from {
+        true => Err(ApiError::bad_request("the range ends before it begins", "swap `from` and `to`")),
+        false => Ok(()),
+    }
 }
 
 /// Writes a line of JSON for each item.
@@ -193,10 +282,10 @@ enum Since {
 }
 
 impl Since {
-    fn parse(text: &str) -> Option<Since> {
+    fn parse(text: &str) -> Result<Since, ApiError> {
         match Position::parse(text) {
-            Some(position) => Some(Since::Position(position)),
-            None => time(text, DayEdge::Begin).map(Since::Time),
+            Some(position) => Ok(Since::Position(position)),
+            None => time("since", text, DayEdge::Begin).map(Since::Time),
         }
     }
 
@@ -227,10 +316,10 @@ mod tests {
     #[test]
     fn since_is_a_time_or_a_position() {
         let position = Position::new(812, 3);
-        assert_eq!(Since::parse("812.3"), Some(Since::Position(position)));
-        assert_eq!(Since::parse("1970-01-02T00:00:00.5Z"), Some(Since::Time(86_400_500)));
+        assert_eq!(Since::parse("812.3").ok(), Some(Since::Position(position)));
+        assert_eq!(Since::parse("1970-01-02T00:00:00.5Z").ok(), Some(Since::Time(86_400_500)));
         for text in ["", "yesterday", "812", "1.2.3"] {
-            assert_eq!(Since::parse(text), None, "{text}");
+            assert_eq!(Since::parse(text).ok(), None, "{text}");
         }
     }
 
@@ -241,5 +330,23 @@ mod tests {
         assert!(Since::Time(500).admits(&change) && !Since::Time(501).admits(&change));
         let after = |index, offset| Since::Position(Position::new(index, offset)).admits(&change);
         assert!(after(7, 0) && !after(7, 1) && !after(8, 0));
+    }
+
+    #[tokio::test]
+    async fn a_range_is_complete_or_refused() {
+        // Seven changes have the same millisecond.
+        let change =
+            |index: u64| v1::Change { position: format!("{index}.0"), at: index / 7, ..Default::default() };
+        let read = async |count: u64, limit| {
+            let page = |to: u64, limit: u32| async move {
+                let end = if to == 0 { count } else { count.min(to * 7) };
+                Ok((end.saturating_sub(limit.into())..end).map(change).collect())
+            };
+            latest(page, 0, limit).await.map_err(|error| error.to_string())
+        };
+
+        assert_eq!(read(25_000, u32::MAX).await, Ok((0..25_000).map(change).collect()));
+        assert_eq!(read(60_000, 12_000).await, Ok((48_000..60_000).map(change).collect()));
+        assert!(read(50_001, u32::MAX).await.unwrap_err().contains("more than 50000 changes"));
     }
 }

@@ -1,5 +1,7 @@
 //! What handlers get and return: parses paths, parameters and bodies. Errors contain the valid form.
 
+pub mod accounts;
+
 use std::sync::Arc;
 
 use axum::Json;
@@ -8,9 +10,7 @@ use axum::extract::rejection::{BytesRejection, QueryRejection};
 use axum::extract::{FromRequestParts, Path, Query, State};
 use axum::http::request::Parts;
 use facts::Fact;
-use jiff::Timestamp;
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
+use notation::DayEdge;
 use placement::PresentityKey;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
@@ -57,6 +57,12 @@ pub fn parameters<T>(query: Parameters<T>, hint: &str) -> Result<T, ApiError> {
 }
 
 pub fn body<T: DeserializeOwned>(body: Sent, hint: &str) -> Result<T, ApiError> {
+    serde_json::from_slice(&utf_8(body)?)
+        .map_err(|error| ApiError::bad_request(format!("the body is not understood: {error}"), hint))
+}
+
+/// Returns the body without a byte-order mark, which editors on Windows write.
+pub fn utf_8(body: Sent) -> Result<Bytes, ApiError> {
     let body = body.map_err(|error| {
         let hint =
             format!("a body has at most {MAX_BODY} bytes, a list or a rule {}", Fact::List.max_bytes());
@@ -65,32 +71,18 @@ pub fn body<T: DeserializeOwned>(body: Sent, hint: &str) -> Result<T, ApiError> 
     if body.starts_with(&[0xff, 0xfe]) || body.starts_with(&[0xfe, 0xff]) {
         return Err(ApiError::bad_request("the body is UTF-16", "save it as UTF-8 and send it again"));
     }
-    // Editors on Windows write a byte-order mark.
-    serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&body))
-        .map_err(|error| ApiError::bad_request(format!("the body is not understood: {error}"), hint))
+    if let Err(error) = std::str::from_utf8(&body) {
+        let error = format!("the body is not UTF-8 at byte {}", error.valid_up_to());
+        return Err(ApiError::bad_request(error, "save it as UTF-8 and send it again"));
+    }
+    Ok(body.slice_ref(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&body)))
 }
 
-/// Which moment a date without a time means.
-#[derive(Clone, Copy, PartialEq)]
-pub enum DayEdge {
-    Begin,
-    End,
-}
-
-/// Parses a time as people and programs write it: `2026-03-01T08:00:00+01:00`, `2026-03-01 08:00` or `2026-03-01`.
-/// Without an offset it is UTC. Returns milliseconds since 1970; an earlier time is 0.
-pub fn time(text: &str, edge: DayEdge) -> Option<u64> {
-    let text = text.trim();
-    // A query decodes the `+` of an offset to a space.
-    let with_plus = text.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
-    let at = text.parse::<Timestamp>().ok();
-    let at = at.or_else(|| with_plus?.parse().ok()).or_else(|| {
-        let is_date = text.len() == "2026-03-01".len();
-        let at = text.parse::<DateTime>().ok()?;
-        let at = if is_date && edge == DayEdge::End { at.tomorrow().ok()? } else { at };
-        Some(at.to_zoned(TimeZone::UTC).ok()?.timestamp())
-    })?;
-    Some(at.as_millisecond().try_into().unwrap_or(0))
+/// Reads the moment in a field or parameter. Returns milliseconds since 1970; an earlier time is 0.
+pub fn time(name: &str, text: &str, edge: DayEdge) -> Result<u64, ApiError> {
+    let refusal =
+        |bad: notation::BadInput| ApiError::bad_request(format!("`{name}`: {}", bad.fault()), bad.remedy);
+    Ok(notation::moment(text, edge).map_err(refusal)?.as_millisecond().try_into().unwrap_or(0))
 }
 
 /// Parses `true` as programs write it: Python writes `True`.
@@ -110,6 +102,7 @@ mod tests {
 
     #[test]
     fn a_time_may_be_written_without_an_offset_or_as_a_date() {
+        let time = |text, edge| time("to", text, edge).ok();
         let day = 86_400_000;
         for (text, at) in [
             ("1970-01-02T00:00:00.5Z", day + 500),
@@ -146,10 +139,10 @@ mod tests {
             body::<SetSource>(Ok(text.into()), "").ok().map(|set| set.expires)
         };
 
-        for written in ["3600", "3600.0", "3.6e3", r#""3600""#, r#"" 3600.0 ""#] {
+        for written in ["3600", "3600.0", "3.6e3", r#""3600""#, r#"" 3600.0 ""#, r#""1h""#] {
             assert_eq!(expires(written), Some(3600), "{written}");
         }
-        for wrong in ["-1", "0.5", r#""""#, r#""soon""#, r#""1h""#, "null", "true", "1e300"] {
+        for wrong in ["-1", "0.5", r#""""#, r#""soon""#, r#""1:00""#, "null", "true", "1e300"] {
             assert_eq!(expires(wrong), None, "{wrong}");
         }
     }

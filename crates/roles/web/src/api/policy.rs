@@ -6,14 +6,17 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
+use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, Entry};
+use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, flag, parameters};
+use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, flag, parameters};
 use crate::caller::Caller;
+use crate::checks::needs_level_3;
 use crate::error::ApiError;
+use crate::gate::Operation;
 use crate::json;
 
 /// Other parameters are ignored, as in every release.
@@ -84,32 +87,39 @@ pub async fn set_list(
 ) -> Reply<json::List> {
     let hint = r#"send {"entries": ["alice@vedette.test", "bob@vedette.test"], "names": {"bob@vedette.test": "Bob"}}"#;
     let json::List { entries, names, .. } = body(sent, hint)?;
+    let (mut entries, doubts) = read_entries(&entries, address.domain())?;
     if entries.is_empty() {
         return Err(ApiError::bad_request(
             "the list has no entries",
             "`DELETE /v1/lists/{uri}` removes a list",
         ));
     }
-    let uri = |address: &str| service.presentity(address).map(|key| key.uri());
-    let uris = entries.iter().map(|entry| uri(entry)).collect::<Result<Vec<_>, _>>()?;
-    let names = names.into_iter().map(|(entry, name)| Ok((uri(&entry)?, name)));
-    let mut names = names.collect::<Result<BTreeMap<_, _>, ApiError>>()?;
-    let entries: Vec<_> =
-        uris.into_iter().map(|uri| Entry { name: names.remove(&uri).unwrap_or_default(), uri }).collect();
-    if let Some(uri) = names.keys().next() {
+    let mut named = BTreeMap::new();
+    for (text, name) in names {
+        let [entry] = &read_entries(std::slice::from_ref(&text), address.domain())?.0[..] else {
+            return Err(ApiError::bad_request(
+                format!("{} in `names` is not one address", quoted(&text)),
+                hint,
+            ));
+        };
+        named.insert(entry.uri.clone(), name);
+    }
+    for entry in &mut entries {
+        entry.name = named.remove(&entry.uri).unwrap_or_else(|| std::mem::take(&mut entry.name));
+    }
+    if let Some(uri) = named.keys().next() {
         return Err(ApiError::bad_request(format!("{uri} has a name and is not in `entries`"), hint));
+    }
+    if !doubts.is_empty() {
+        service.authorize(Operation::Write, &caller, &address).await?;
+        accounts::settle(&service, address.domain(), doubts).await?;
     }
     let document = facts::lists::list(&entries, address.domain());
     let is_early = document.starts_with('<') && !service.managers.has_level_3();
     let stored = match service.overwrite_document(&caller, &address, Fact::List, document.into()).await {
         // A manager of level 2 takes the XML for a wrong address.
         Err(error) if is_early && error.reason().contains("<?xml") => {
-            let error = "names, and more than 1,000 entries, need level 3, and the upgrade of the cluster is not finished";
-            return Err(ApiError::new(
-                StatusCode::CONFLICT,
-                error,
-                "finish the upgrade with `vedette ctl upgrade finish`",
-            ));
+            return Err(needs_level_3("names, and more than 1,000 entries, need"));
         }
         stored => stored?,
     };
@@ -123,6 +133,32 @@ pub async fn remove_list(
 ) -> Result<StatusCode, ApiError> {
     service.overwrite_document(&caller, &address, Fact::List, Bytes::new()).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Returns the entries, and those of them that may be no users.
+fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<Entry>, Vec<Doubt>), ApiError> {
+    let (mut entries, mut doubts) = (Vec::new(), Vec::new());
+    for text in texts {
+        for listed in notation::parties(text)? {
+            let users = listed.users(domain)?;
+            // The head of a column, or the name of a person, would be an entry that never has a state.
+            let unknown_name = || {
+                let remedy = format!("write {} if it is a list or a future account", users[0].uri());
+                let refusal = BadInput::new(listed.text, "is not the name of an account", remedy);
+                Doubt { user: users[0].clone(), refusal, is_likely: false }
+            };
+            doubts.extend(
+                listed.doubt(domain).or_else(|| matches!(listed.party, Party::Name(_)).then(unknown_name)),
+            );
+            entries.extend(users.iter().map(|user| Entry { uri: user.uri(), name: listed.name.to_owned() }));
+            // Ranges make many entries of a short text. The managers name the exact count of a list that is less long.
+            if entries.len() > 2 * MAX_ENTRIES {
+                let error = format!("the list has more than {MAX_ENTRIES} entries, which is the limit");
+                return Err(ApiError::bad_request(error, "use several lists"));
+            }
+        }
+    }
+    Ok((entries, doubts))
 }
 
 fn written(address: &PresentityKey, document: &[u8]) -> Result<json::List, ApiError> {

@@ -7,6 +7,7 @@ use proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
+use super::input::accounts::{self, Account};
 use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, body, flag, parameters};
 use crate::caller::Caller;
 use crate::checks::lifetime;
@@ -71,17 +72,29 @@ pub async fn set_source(
     let presentity = service.presentity(&uri)?;
     let hint = r#"send {"status": "away", "note": "Lunch", "expires": 3600, "contacts": [{"uri": "tel:+4930123456", "priority": 0.8}]}; a status or contacts are needed"#;
     let set: json::SetSource = body(sent, hint)?;
+    let expires = lifetime(set.expires)?;
     let request = v1::PublishRequest {
         source: source.clone(),
         status: set.status,
         note: set.note,
-        expires: lifetime(set.expires)?,
+        expires,
         contacts: set.contacts.into_iter().map(contact).collect::<Result<_, _>>()?,
         mailbox: set.mailbox.map(|json::Mailbox { new, old }| v1::Mailbox { new, old }),
         ..v1::PublishRequest::default()
     };
+    // A shared mailbox needs no account.
+    let is_of_user = request.mailbox.is_none();
     let done = service.publish(&caller, &presentity, request).await?;
-    Ok(Json(json::SourceChanged { presentity: presentity.uri(), source, position: done.position }))
+    let is_unknown = is_of_user && accounts::lookup(&service, &presentity).await == Account::Unknown;
+    let warning =
+        is_unknown.then(|| format!("billing has no account {}; check the spelling", presentity.uri()));
+    Ok(Json(json::SourceChanged {
+        presentity: presentity.uri(),
+        source,
+        position: done.position,
+        expires: Some(expires).filter(|expires| *expires > 0),
+        warning: warning.unwrap_or_default(),
+    }))
 }
 
 pub async fn remove_source(
@@ -91,7 +104,12 @@ pub async fn remove_source(
 ) -> Reply<json::SourceChanged> {
     let presentity = service.presentity(&uri)?;
     let done = service.remove(&caller, &presentity, &source).await?;
-    Ok(Json(json::SourceChanged { presentity: presentity.uri(), source, position: done.position }))
+    Ok(Json(json::SourceChanged {
+        presentity: presentity.uri(),
+        source,
+        position: done.position,
+        ..Default::default()
+    }))
 }
 
 pub async fn dial(

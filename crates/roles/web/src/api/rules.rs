@@ -7,6 +7,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
 use jiff::Timestamp as Moment;
+use notation::{BadInput, DayEdge, Doubt, Party};
 use placement::PresentityKey;
 use presence::policy::{
     AttributeList, BadDocument, Condition, Except, Granted, Handling, Period, Permissions, PresenceAttribute,
@@ -15,9 +16,10 @@ use presence::policy::{
 use presence::time::Timestamp;
 use xcap::Stored;
 
-use super::input::{Reply, Segments, Sent, Shared, body};
+use super::input::{Reply, Segments, Sent, Shared, accounts, body, time};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::gate::Operation;
 use crate::json;
 use crate::service::{self, Service};
 
@@ -25,6 +27,8 @@ const EVERYTHING: &str = "everything";
 /// Whether the presentity can be reached, and how.
 const AVAILABILITY: &str = "availability";
 const LOCATION: &str = "location";
+/// The watchers or exceptions of one rule. Ranges make many of a short text.
+const MAX_NAMED: usize = 20_000;
 
 pub async fn rules(service: Shared, caller: Caller, Segments(owner): Segments<String>) -> Reply<json::Rules> {
     let owner = service.owner(&owner)?;
@@ -41,7 +45,12 @@ pub async fn set_rule(
     let owner = service.owner(&owner)?;
     let hint =
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
-    let rule = rule(json::Rule { id, ..body(sent, hint)? }, owner.domain())?;
+    let mut doubts = Vec::new();
+    let rule = rule(json::Rule { id, ..body(sent, hint)? }, owner.domain(), &mut doubts)?;
+    if !doubts.is_empty() {
+        service.authorize(Operation::Write, &caller, &owner).await?;
+        accounts::settle(&service, owner.domain(), doubts).await?;
+    }
     let set = |present: &Ruleset| {
         let mut rules = present.rules().to_vec();
         match rules.iter_mut().find(|known| known.id == rule.id) {
@@ -120,37 +129,34 @@ fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
     }
 }
 
-/// Checks a rule. Addresses without a domain belong to `domain`.
-fn rule(sent: json::Rule, domain: &str) -> Result<Rule, ApiError> {
-    let handling = Handling::parse(&sent.handling).ok_or_else(|| {
+/// Checks a rule. Addresses without a domain belong to `domain`. `doubts` gets the names that may be no users.
+fn rule(sent: json::Rule, domain: &str, doubts: &mut Vec<Doubt>) -> Result<Rule, ApiError> {
+    let handling = Handling::parse(&sent.handling.trim().to_ascii_lowercase()).ok_or_else(|| {
         let hint = "use allow, polite-block, confirm or block";
         ApiError::bad_request(format!("the handling {:?} is unknown", sent.handling), hint)
     })?;
-    let except = sent.except.iter().map(|text| except(text, domain)).collect::<Result<Vec<_>, _>>()?;
-    let watchers =
-        sent.watchers.iter().map(|text| watchers(text, domain, &except)).collect::<Result<Vec<_>, _>>()?;
+    let mut watchers = read_watchers(&sent.watchers, domain, doubts)?;
     if watchers.is_empty() {
         // A program that removes the last name from its list means nobody.
         let hint = "name them in `watchers`, with * for everybody, or remove the rule";
         return Err(ApiError::bad_request("the rule has no watchers", hint));
     }
-    // The watchers that the rule names, and that a block on the page has excepted.
-    let is_named =
-        |except: &Except| matches!(except, Except::Id(uri) if watchers.contains(&Watchers::One(uri.clone())));
-    let suspended: Vec<_> = except.into_iter().filter(is_named).collect();
+    let except = read_watchers(&sent.except, domain, doubts)?;
+    let from_named = apply_exceptions(&mut watchers, except)?;
     let mut conditions = vec![Condition::Identity(watchers)];
     if !sent.spheres.is_empty() {
         conditions.push(Condition::Sphere(sent.spheres));
     }
     if !sent.from.is_empty() || !sent.until.is_empty() {
-        let (from, until) = (moment(&sent.from, Timestamp(0))?, moment(&sent.until, END_OF_TIME)?);
+        let from = moment("from", &sent.from, DayEdge::Begin)?.unwrap_or(Timestamp(0));
+        let until = moment("until", &sent.until, DayEdge::End)?.unwrap_or(END_OF_TIME);
         if from >= until {
             return Err(ApiError::bad_request("the rule ends before it begins", "swap `from` and `until`"));
         }
         conditions.push(Condition::Validity(vec![Period { from, until }]));
     }
-    if !suspended.is_empty() {
-        conditions.push(Condition::excluding(suspended));
+    if !from_named.is_empty() {
+        conditions.push(Condition::excluding(from_named));
     }
     let shows = match &sent.shows {
         None if handling == Handling::Allow => Permissions::everything(),
@@ -162,43 +168,89 @@ fn rule(sent: json::Rule, domain: &str) -> Result<Rule, ApiError> {
 /// The year 9999, the last one that XML Schema can write with four digits.
 const END_OF_TIME: Timestamp = Timestamp(253_402_300_799_000);
 
-fn moment(text: &str, missing: Timestamp) -> Result<Timestamp, ApiError> {
-    if text.is_empty() {
-        return Ok(missing);
+fn moment(field: &str, text: &str, edge: DayEdge) -> Result<Option<Timestamp>, ApiError> {
+    let last = Moment::MAX.as_millisecond().unsigned_abs();
+    let at = (!text.is_empty()).then(|| time(field, text, edge)).transpose()?;
+    Ok(at.map(|at| if at < last { Timestamp(at) } else { END_OF_TIME }))
+}
+
+fn read_watchers(texts: &[String], domain: &str, doubts: &mut Vec<Doubt>) -> Result<Vec<Watchers>, ApiError> {
+    let mut watchers = Vec::new();
+    for text in texts {
+        for listed in notation::parties(text)? {
+            doubts.extend(listed.doubt(domain));
+            let many = |domain| Watchers::Many { domain, except: Vec::new() };
+            match listed.party {
+                Party::Everybody => watchers.push(many(None)),
+                Party::Domain(domain) => watchers.push(many(Some(domain))),
+                _ => watchers.extend(listed.users(domain)?.iter().map(|user| Watchers::One(user.uri()))),
+            }
+            if watchers.len() > MAX_NAMED {
+                let error = format!("the rule names more than {MAX_NAMED} addresses");
+                return Err(ApiError::bad_request(error, "name a whole domain"));
+            }
+        }
     }
-    let at = text.parse::<Moment>().ok().and_then(|at| u64::try_from(at.as_millisecond()).ok());
-    at.map(Timestamp).ok_or_else(|| {
-        ApiError::bad_request(format!("{text:?} is not a time"), "write it as 2026-03-01T08:00:00Z")
-    })
+    Ok(watchers)
 }
 
-fn watchers(text: &str, domain: &str, except: &[Except]) -> Result<Watchers, ApiError> {
-    let except = except.to_vec();
-    Ok(match text.strip_prefix('*') {
-        Some("") => Watchers::Many { domain: None, except },
-        Some(of) => Watchers::Many { domain: Some(of.trim_start_matches('@').to_owned()), except },
-        None => Watchers::One(address(text, domain)?),
-    })
-}
-
-fn except(text: &str, domain: &str) -> Result<Except, ApiError> {
-    Ok(match text.strip_prefix("*@") {
-        Some(of) => Except::Domain(of.to_owned()),
-        None => Except::Id(address(text, domain)?),
-    })
-}
-
-fn address(text: &str, domain: &str) -> Result<String, ApiError> {
-    let full = if text.contains('@') { text.to_owned() } else { format!("{text}@{domain}") };
-    let key = PresentityKey::read(&full);
-    key.map(|key| key.uri()).map_err(|bad| ApiError::bad_request(bad.fault(), bad.remedy()))
+/// Gives the exceptions to the domains among the watchers. Returns the exceptions from the named watchers, which RFC 4745 has only
+/// as a further condition; a block on the page makes them too.
+fn apply_exceptions(watchers: &mut [Watchers], except: Vec<Watchers>) -> Result<Vec<Except>, BadInput> {
+    let (mut uris, mut domains, mut groups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for watchers in &*watchers {
+        match watchers {
+            Watchers::One(uri) => {
+                uris.insert(uri.clone());
+                domains.insert(uri.rsplit('@').next().unwrap_or_default().to_owned());
+            }
+            Watchers::Many { domain, .. } => drop(groups.insert(domain.clone())),
+        }
+    }
+    let nobody = |text: &str| BadInput::new(text, "in `except` leaves no watcher", "remove it, or the rule");
+    let (mut all, mut from_named) = (Vec::new(), Vec::new());
+    let (mut groups_left, mut domains_left) = (groups.clone(), domains.clone());
+    for one in except {
+        // Beside a domain, a named watcher stays although its own domain is excepted.
+        let (text, is_named, one) = match one {
+            Watchers::One(uri) => (uri.clone(), uris.contains(&uri), Except::Id(uri)),
+            Watchers::Many { domain: None, .. } => return Err(nobody("*")),
+            Watchers::Many { domain: Some(domain), .. } => {
+                let is_named = groups.is_empty() && domains.contains(&domain);
+                if is_named {
+                    domains_left.remove(&domain);
+                }
+                groups_left.remove(&Some(domain.clone()));
+                if groups_left.is_empty() && domains_left.is_empty() {
+                    return Err(nobody(&format!("*@{domain}")));
+                }
+                (format!("*@{domain}"), is_named, Except::Domain(domain))
+            }
+        };
+        if groups.is_empty() && !is_named {
+            let remedy = "remove it, or name a domain or * as the watchers";
+            return Err(BadInput::new(&text, "in `except` is none of the rule's watchers", remedy));
+        }
+        from_named.extend(is_named.then(|| one.clone()));
+        all.push(one);
+    }
+    if watchers.iter().filter(|one| matches!(one, Watchers::Many { .. })).count() * all.len() > MAX_NAMED {
+        let remedy = "write a rule for each domain, with its own exceptions";
+        return Err(BadInput::new("except", "has too many entries for so many domains", remedy));
+    }
+    for watchers in watchers {
+        if let Watchers::Many { except, .. } = watchers {
+            except.clone_from(&all);
+        }
+    }
+    Ok(from_named)
 }
 
 fn permissions(shows: &[String]) -> Result<Permissions, ApiError> {
     let mut permissions = Permissions::default();
     let mut list = AttributeList::default();
-    for name in shows {
-        match name.as_str() {
+    for name in shows.iter().flat_map(|text| text.split([',', ';'])) {
+        match name.trim().to_ascii_lowercase().as_str() {
             EVERYTHING => {
                 permissions = Permissions { location: permissions.location, ..Permissions::everything() };
             }
@@ -305,6 +357,53 @@ mod tests {
 
     fn sent(text: &str) -> json::Rule {
         serde_json::from_str(text).unwrap()
+    }
+
+    fn rule(sent: json::Rule, domain: &str) -> Result<Rule, ApiError> {
+        super::rule(sent, domain, &mut Vec::new())
+    }
+
+    #[test]
+    fn watchers_and_dates_are_answered_as_they_were_understood() {
+        let typed = r#"{"watchers": ["sip:*@a.test,*@b.test", "bob; 101-102", 7.0], "handling": "Block", "until": "2027-03-01"}"#;
+
+        let written = written(&rule(sent(typed), "x").unwrap());
+
+        assert_eq!(
+            written.watchers,
+            ["*@a.test", "*@b.test", "sip:bob@x", "sip:101@x", "sip:102@x", "sip:7@x"]
+        );
+        assert_eq!(written.until, "2027-03-02T00:00:00Z");
+    }
+
+    #[test]
+    fn an_exception_applies_or_is_refused() {
+        let applies = |watchers: &str, except: &str, address: &str| {
+            let text = format!(
+                r#"{{"id": "a", "watchers": "{watchers}", "except": "{except}", "handling": "allow"}}"#
+            );
+            let rules = Ruleset::new(vec![rule(sent(&text), "x").ok()?]).unwrap();
+            let watcher = presence::policy::Watcher {
+                address,
+                further_addresses: &[],
+                sphere: None,
+                now: Timestamp(1),
+            };
+            Some(parsed(rules.document().as_bytes()).unwrap().decide(&watcher).is_some())
+        };
+
+        assert_eq!(
+            ["a@x", "b@y"].map(|address| applies("a@x, b@y", "*@y", address)),
+            [Some(true), Some(false)]
+        );
+        assert_eq!(
+            ["b@y", "c@y"].map(|address| applies("*, b@y", "*@y", address)),
+            [Some(true), Some(false)]
+        );
+        for (watchers, except) in [("a@x", "b@x"), ("a@x", "*@y"), ("a@x", "*@x"), ("*@x", "*@x"), ("*", "*")]
+        {
+            assert_eq!(applies(watchers, except, "a@x"), None, "{watchers} except {except}");
+        }
     }
 
     #[test]

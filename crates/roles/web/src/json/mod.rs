@@ -32,7 +32,6 @@ pub use pbxs::*;
 pub use policy::*;
 pub use presence::*;
 use serde::{Deserialize, Serialize};
-pub use typed::whole_in;
 use utoipa::ToSchema;
 
 /// The body of every error.

@@ -6,6 +6,8 @@ use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::typed;
+
 /// `GET` and `PUT /v1/lists/{uri}`: a list to which phones subscribe under its address.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -13,7 +15,9 @@ pub struct List {
     /// The address of the list; ignored in a request.
     #[serde(default)]
     pub list: String,
-    /// The addresses of people, or of other lists.
+    /// The addresses of people, or of other lists. A text may have several, also with display names, ranges, and without the domain of
+    /// the list.
+    #[serde(deserialize_with = "typed::texts")]
     pub entries: Vec<String>,
     /// The names that phones show, by the address of the entry. A response has them if the request has, or `?names=true`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -43,11 +47,11 @@ pub struct Rule {
     /// Ignored in a request, whose path has it.
     #[serde(default)]
     pub id: String,
-    /// Addresses, `*@vedette.test` for a domain, `*` for everybody. Absent: everybody; empty: an error.
-    #[serde(default = "everybody")]
+    /// Addresses, `*@vedette.test` for a domain, `*` for everybody. A text may have several. Absent: everybody; empty: an error.
+    #[serde(default = "everybody", deserialize_with = "typed::texts")]
     pub watchers: Vec<String>,
     /// Addresses and domains to which the rule does not apply.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, deserialize_with = "typed::texts", skip_serializing_if = "Vec::is_empty")]
     pub except: Vec<String>,
     /// `allow`, `polite-block` (the presentity seems to be offline), `confirm` (the watcher waits) or `block`.
     #[schema(pattern = "allow|polite-block|confirm|block")]
@@ -57,12 +61,12 @@ pub struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shows: Option<Vec<String>>,
     /// The rule applies while the presentity is in one of these spheres, such as `work`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, deserialize_with = "typed::texts", skip_serializing_if = "Vec::is_empty")]
     pub spheres: Vec<String>,
-    /// RFC 3339; the rule applies from then on.
+    /// The rule applies from this time or date on. Without an offset or a zone it is in UTC; a response has RFC 3339.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub from: String,
-    /// RFC 3339; the rule applies until then.
+    /// The rule applies until then. A date includes its day.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub until: String,
     /// The rule has conditions or permissions that only XCAP can change.

@@ -112,8 +112,9 @@ pub struct SetSource {
     /// At most 1,024 bytes.
     #[serde(default)]
     pub note: String,
-    /// Seconds until the source is dropped; 0, as when absent, keeps it until it is removed. At most a year.
-    #[serde(default, deserialize_with = "typed::whole")]
+    /// Seconds until the source is dropped; 0, as when absent, keeps it until it is removed. At most a year. A text may have
+    /// units, as `"1h 30min"`.
+    #[serde(default, deserialize_with = "typed::seconds")]
     #[schema(value_type = u32, maximum = 31622400)]
     pub expires: u64,
     /// Other contacts of the presentity. Each makes it reachable.
@@ -149,13 +150,20 @@ pub struct Contact {
 }
 
 /// The response to a PUT or DELETE of a source.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct SourceChanged {
     pub presentity: String,
     pub source: String,
     /// A log position, "index.offset".
     #[schema(examples("812.3"))]
     pub position: String,
+    /// The seconds that `expires` was understood as; absent for a source that does not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub expires: Option<u32>,
+    /// The change is stored, and probably not the intended one: billing has no account with the address.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub warning: String,
 }
 
 /// `GET /v1/history/{uri}`, oldest first.

@@ -1,19 +1,26 @@
 //! Accepts the JSON types that people and programs write: a number may be `3600`, `3600.0` (spreadsheets, floats) or
-//! `"3600"` (forms, shell variables).
+//! `"3600"` (forms, shell variables), and a list of one text may be that text.
 
+use notation::{TimeUnit, whole_number};
 use serde::de::{Error, Unexpected};
 use serde::{Deserialize, Deserializer};
-use serde_json::{Number, Value};
+use serde_json::Value;
 
-/// Larger floats do not represent all integers.
-const LARGEST: f64 = 9_007_199_254_740_991.0;
-
-/// An integer from 0.
-pub fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-    read(deserializer, "a whole number from 0 on", |value| match value {
-        Value::Number(number) => integer(number),
-        Value::String(text) => whole_in(text),
+/// A number of seconds, or a duration with units.
+pub fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    let text = read(deserializer, "a duration such as 3600 or \"1h\"", |value| match value {
+        Value::Number(number) => Some(number.to_string()),
+        Value::String(text) => Some(text.clone()),
         _ => None,
+    })?;
+    notation::duration(&text, TimeUnit::Seconds).map_err(D::Error::custom)
+}
+
+/// A list of texts, or one text. A number is converted to its digits.
+pub fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    read(deserializer, "a text or a list of texts", |value| match value {
+        Value::Array(values) => values.iter().map(text).collect(),
+        value => text(value).map(|text| vec![text]),
     })
 }
 
@@ -28,25 +35,15 @@ pub fn real<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error>
 
 /// A text that mostly has digits, such as a dialled number. A number is converted to its digits.
 pub fn digits<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    read(deserializer, "a text of digits", |value| match value {
-        Value::Number(number) => integer(number).map(|number| number.to_string()),
+    read(deserializer, "a text of digits", text)
+}
+
+fn text(value: &Value) -> Option<String> {
+    match value {
+        Value::Number(number) => whole_number(&number.to_string()).map(|number| number.to_string()),
         Value::String(text) => Some(text.clone()),
         _ => None,
-    })
-}
-
-/// Parses an integer from 0: `3600` or `3600.0`.
-pub fn whole_in(text: &str) -> Option<u64> {
-    let text = text.trim();
-    text.parse().ok().or_else(|| whole_of(text.parse().ok()?))
-}
-
-fn integer(number: &Number) -> Option<u64> {
-    number.as_u64().or_else(|| whole_of(number.as_f64()?))
-}
-
-fn whole_of(number: f64) -> Option<u64> {
-    ((0.0..=LARGEST).contains(&number) && number.fract() == 0.0).then_some(number as u64)
+    }
 }
 
 fn read<'de, D: Deserializer<'de>, T>(

@@ -104,7 +104,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     }
     let change = |stored: &v1::Document| {
         let rules = changed(parsed(stored), &fields);
-        let document = checked(&rules, &who)?.to_json();
+        let document = checked(rules.to_string().as_bytes(), &who)?.to_json();
         Ok::<_, ApiError>(Bytes::from(if document == "{}" { String::new() } else { document }))
     };
     match pages.service.change_document(caller, &who, Fact::CallRules, change).await {
@@ -122,7 +122,7 @@ fn check(fields: &Fields) -> Result<(), ApiError> {
         for Target { field, label, .. } in forwards.targets {
             let wanted = fields.get(&field);
             let is_new = !wanted.is_empty() && wanted != fields.get(&format!("was-{field}"));
-            if let Some(Err(problem)) = is_new.then(|| wanted.parse::<call_rules::Target>()) {
+            if let Some(Err(problem)) = is_new.then(|| call_rules::Target::read(wanted)) {
                 return Err(ApiError::bad_request(format!("{} – {label}", forwards.label), problem));
             }
         }

@@ -2,12 +2,12 @@
 //! others.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 
 use askama::Template;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use notation::TimeUnit;
 use placement::PresentityKey;
 use presence::compositor::Origin;
 use presence::policy::Handling;
@@ -334,11 +334,16 @@ impl StatusChange {
         }
         let expires = match fields.get("for") {
             "time" => {
-                until(fields.get("time"), fields.get("zone"), session::unix_now()).ok_or_else(|| {
+                let time = fields.get("time");
+                if !time.is_empty() {
+                    notation::minute_of_day(time)?;
+                }
+                until(time, fields.get("zone"), session::unix_now()).ok_or_else(|| {
                     ApiError::bad_request("the time is missing", "choose a time, or a duration")
                 })?
             }
-            seconds => seconds.parse().unwrap_or(0),
+            "" => 0,
+            duration => notation::duration(duration, TimeUnit::Seconds)?,
         };
         Ok(StatusChange { status, note, expires })
     }
@@ -375,12 +380,10 @@ impl StatusChange {
 /// Returns the seconds until a time of day such as `17:30`. `zone` is the browser's offset: minutes from its time to
 /// UTC.
 fn until(time: &str, zone: &str, now: u64) -> Option<u64> {
-    let (hours, minutes) = time.split_once(':')?;
-    let number = |text: &str, range: RangeInclusive<i64>| text.parse().ok().filter(|n| range.contains(n));
-    let (hours, minutes) = (number(hours, 0..=23)?, number(minutes.get(..2)?, 0..=59)?);
-    let zone = number(zone, -24 * 60..=24 * 60)?;
+    let minute = i64::from(notation::minute_of_day(time).ok()?);
+    let zone = zone.parse().ok().filter(|zone: &i64| (-24 * 60..=24 * 60).contains(zone))?;
     let today = i64::try_from(now % DAY).ok()?;
-    let left = ((hours * 60 + minutes + zone) * 60 - today).rem_euclid(DAY as i64);
+    let left = ((minute + zone) * 60 - today).rem_euclid(DAY as i64);
     // The present minute means tomorrow.
     Some(if left == 0 { DAY } else { left.unsigned_abs() })
 }
@@ -438,7 +441,7 @@ mod tests {
 
         assert!(parse("status=away") && parse("status=custom&note=In+the+lab&for=3600"));
         assert!(!parse("") && !parse("status=custom&note=+") && !parse("status=ringing"));
-        assert!(!parse("status=away&for=time"));
+        assert!(!parse("status=away&for=time") && !parse("status=away&for=soon"));
     }
 
     #[test]

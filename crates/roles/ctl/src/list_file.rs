@@ -1,0 +1,89 @@
+//! Reads the file of `vedette ctl list --set`: a table from a spreadsheet, the JSON of the API, or an entry in each line.
+
+use csv::{ReaderBuilder, StringRecord, Trim};
+use web::json::List;
+
+/// The heads of columns, in lower case and without spaces. If a table has several of a kind, the first here counts.
+const ADDRESS_HEADS: [&str; 9] =
+    ["address", "sipaddress", "uri", "sipuri", "entry", "extension", "ext", "number", "user"];
+const NAME_HEADS: [&str; 4] = ["name", "displayname", "fullname", "label"];
+
+/// The error is the reason and the remedy.
+pub fn read(text: &str) -> Result<List, String> {
+    if text.trim_start().starts_with('{') {
+        return serde_json::from_str(text).map_err(|error| format!("the JSON is not understood: {error}"));
+    }
+    let tables = [b',', b';', b'\t', b'|'].into_iter().filter_map(|delimiter| table(text, delimiter));
+    // With a wrong delimiter the head has one cell at most.
+    match tables.max_by_key(|(columns, _)| *columns) {
+        Some((_, list)) => list,
+        None => Ok(List { entries: vec![text.to_owned()], ..List::default() }),
+    }
+}
+
+/// Returns the number of columns and the entries; `None` if no row is a head. Rows above the head are a title.
+fn table(text: &str, delimiter: u8) -> Option<(usize, Result<List, String>)> {
+    let mut format = ReaderBuilder::new();
+    let reader = format
+        .has_headers(false)
+        .flexible(true)
+        .trim(Trim::All)
+        .delimiter(delimiter)
+        .from_reader(text.as_bytes());
+    let mut rows = reader.into_records().map_while(Result::ok);
+    let mut title = rows.by_ref().take_while(|row| !row.as_slice().contains('@'));
+    let (address, head) = title.find_map(|row| Some((column(&row, &ADDRESS_HEADS)?, row)))?;
+    let name = column(&head, &NAME_HEADS);
+    let mut list = List::default();
+    for row in rows.filter(|row| !row.as_slice().is_empty() && *row != head) {
+        let line = row.position().map_or(0, csv::Position::line);
+        let refusal = |reason: &str| Some((head.len(), Err(format!("line {line} {reason}"))));
+        if row.iter().skip(head.len()).any(|cell| !cell.is_empty()) {
+            return refusal("has more cells than the head; write a name with a separator in quotes");
+        }
+        let Some(entry) = row.get(address).filter(|entry| !entry.is_empty()) else {
+            return refusal(&format!(
+                "has nothing in the column {:?}; fill it in, or remove the line",
+                &head[address]
+            ));
+        };
+        let name = name.and_then(|name| row.get(name)).filter(|name| !name.is_empty());
+        list.names.extend(name.map(|name| (entry.to_owned(), name.to_owned())));
+        list.entries.push(entry.to_owned());
+    }
+    Some((head.len(), Ok(list)))
+}
+
+fn column(row: &StringRecord, heads: &[&str]) -> Option<usize> {
+    let plain =
+        |cell: &str| cell.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_lowercase();
+    let cells: Vec<_> = row.iter().map(plain).collect();
+    heads.iter().find_map(|head| cells.iter().position(|cell| cell == head))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_is_read_as_spreadsheets_save_it() {
+        for text in [
+            "address,name\n101,\"Miller, Bob\"\nann@x,\n",
+            "Keys of the reception;;\r\n\r\nDisplay Name;Room;Extension\r\nMiller, Bob;7; 101 \r\n;;\r\n;8;ann@x",
+            "sep=\t\nName\tURI\nMiller, Bob\t101\n\tann@x",
+            r#"{"entries": [101, "ann@x"], "names": {"101": "Miller, Bob"}}"#,
+        ] {
+            let list = read(text).unwrap();
+
+            assert_eq!(list.entries, ["101", "ann@x"], "{text}");
+            assert_eq!(list.names, [("101".to_owned(), "Miller, Bob".to_owned())].into(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_row_is_not_left_out_without_a_word() {
+        assert!(read("name,address\nBob,\n").unwrap_err().starts_with("line 2 has nothing"));
+        assert!(read("name,address\nMiller, Bob,101\n").unwrap_err().starts_with("line 2 has more cells"));
+        assert_eq!(read("bob@x\nuser\n").unwrap().entries, ["bob@x\nuser\n"]);
+    }
+}

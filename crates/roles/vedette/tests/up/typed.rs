@@ -1,0 +1,39 @@
+//! What people type into `vedette ctl` is understood or refused, with the help of the accounts.
+
+use crate::server::{Server, vedette};
+
+const ALICE: &str = "alice@vedette.test";
+
+#[test]
+fn a_typed_value_works_or_gets_a_message_with_its_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let accounts = folder.path().join("accounts.toml");
+    let account = |user| format!("[[account]]\nuri = \"sip:{user}@vedette.test\"\npassword = \"pw\"\n");
+    std::fs::write(&accounts, ["alice", "bob", "anna.li"].map(account).concat()).unwrap();
+    let server = Server::up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
+    let errors = |args: &[&str]| {
+        let mut command = vedette();
+        command.args(["ctl", "--api", &format!("http://{}", server.http)]).args(args);
+        let output = command.env("XDG_RUNTIME_DIR", server.folder.path()).output().unwrap();
+        (output.status.success(), String::from_utf8(output.stderr).unwrap())
+    };
+
+    let rules = server.ctl(&["--json", "policy", ALICE, "block", "bob,anna.li"]);
+    assert!(
+        rules.contains("\"sip:bob@vedette.test\"") && rules.contains("\"sip:anna.li@vedette.test\""),
+        "{rules}"
+    );
+    for (args, succeeds, message) in [
+        (&["policy", ALICE, "block", "partner.solutions"][..], false, "*@partner.solutions"),
+        (&["policy", ALICE, "allow", "bob", "--until", "03/01/2027"], false, "2027-03-01"),
+        (&["list", "team@vedette.test", "Name,bob"], false, "\"Name\" is not the name of an account"),
+        (&["history", "vedete.test"], false, "\"vedete.test\" is not served"),
+        (&["publish", "alcie@vedette.test", "away"], true, "no account sip:alcie@vedette.test"),
+    ] {
+        let (is_success, errors) = errors(args);
+
+        assert!(is_success == succeeds && errors.contains(message), "{args:?}: {errors}");
+    }
+    assert_eq!(server.ctl(&["--json", "policy", ALICE]), rules, "a refused rule changes no other rule");
+    assert_eq!(errors(&["publish", ALICE, "away", "--expires", "1h"]), (true, String::new()));
+}

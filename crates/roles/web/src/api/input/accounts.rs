@@ -1,0 +1,52 @@
+//! Asks billing whether typed names are accounts: `john.doe` is a user, and `partner.test` is a domain that lacks its `*@`.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use notation::Doubt;
+use placement::PresentityKey;
+use tokio::time::timeout;
+
+use crate::error::ApiError;
+use crate::service::Service;
+use crate::throttle::RequestKind;
+
+/// The names of one request that billing is asked about.
+const MAX_LOOKUPS: usize = 32;
+/// A request does not depend on the answer, so it does not wait for a billing server that is down.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Account {
+    Exists,
+    Unknown,
+    /// The server has no accounts, does not serve the domain, or billing does not answer.
+    NoAnswer,
+}
+
+/// The rights of the caller must have been checked.
+pub async fn lookup(service: &Service, address: &PresentityKey) -> Account {
+    match timeout(PATIENCE, service.readers.resolve(RequestKind::Read, address)).await {
+        Ok(Ok(owner)) if owner.is_account => Account::Exists,
+        Ok(Ok(owner)) if owner.is_denied => Account::Unknown,
+        _ => Account::NoAnswer,
+    }
+}
+
+/// Refuses the first name that is probably not meant as a user. `domain` is that of the document's owner, whose rights were
+/// checked. The caller learns nothing about the accounts of other domains.
+pub async fn settle(service: &Service, domain: &str, mut doubts: Vec<Doubt>) -> Result<(), ApiError> {
+    doubts.sort_by_key(|doubt| !doubt.is_likely);
+    let ask =
+        async |(place, doubt): (usize, &Doubt)| match place < MAX_LOOKUPS && doubt.user.domain() == domain {
+            true => lookup(service, &doubt.user).await,
+            false => Account::NoAnswer,
+        };
+    let accounts = join_all(doubts.iter().enumerate().map(ask).collect::<Vec<_>>()).await;
+    let is_refused = |(doubt, account): &(Doubt, Account)| match account {
+        Account::Exists => false,
+        Account::Unknown => true,
+        Account::NoAnswer => doubt.is_likely,
+    };
+    doubts.into_iter().zip(accounts).find(is_refused).map_or(Ok(()), |(doubt, _)| Err(doubt.refusal.into()))
+}
