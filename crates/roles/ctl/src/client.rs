@@ -447,7 +447,7 @@ mod tests {
     #[tokio::test]
     async fn a_source_is_removed_by_its_name() {
         let removed = async |Path((presentity, source)): Path<(String, String)>| {
-            Json(json::SourceChanged { presentity, source, position: "9.0".into() })
+            Json(json::SourceChanged { presentity, source, position: "9.0".into(), ..Default::default() })
         };
         let api = Router::new().route("/v1/presence/{uri}/sources/{id}", delete(removed));
         let client =

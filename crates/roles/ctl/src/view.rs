@@ -190,7 +190,7 @@ pub fn published(done: &SourceChanged, set: &SetSource) -> String {
         0 => "until it is removed".to_owned(),
         seconds => format!("for {}", span(seconds)),
     };
-    let SourceChanged { presentity, source, position } = done;
+    let SourceChanged { presentity, source, position, .. } = done;
     let reached: Vec<_> = set.contacts.iter().map(|contact| contact.uri.as_str()).collect();
     let state_text = match (&*set.status, &*reached) {
         (status, []) => status.to_owned(),
@@ -203,7 +203,7 @@ pub fn published(done: &SourceChanged, set: &SetSource) -> String {
 }
 
 pub fn removed(done: &SourceChanged) -> String {
-    let SourceChanged { presentity, source, position } = done;
+    let SourceChanged { presentity, source, position, .. } = done;
     printable(&format!("source {source} of {presentity} is removed, position {position}"))
 }
 

@@ -1,6 +1,7 @@
 //! Writes of API clients: sources and stored documents. Each has a repeat key and a deadline in log time.
 
 use bytes::Bytes;
+use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::compositor::Origin;
@@ -166,6 +167,9 @@ impl Agent {
             Fact::List | Fact::OwnLists if document.starts_with(b"<") => Capability::NamedLists,
             Fact::CallRules if String::from_utf8_lossy(&document).contains("\"busy_in_call\"") => {
                 Capability::BusyInCall
+            }
+            Fact::CallRules if CallRules::parse(&document).is_ok_and(|rules| rules.has_caller_domains()) => {
+                Capability::CallerDomains
             }
             _ => Capability::StoredDocuments,
         };

@@ -49,6 +49,8 @@ pub enum Capability {
     PbxSources,
     /// Call rules may have `busy_in_call`, which level 2 cannot parse.
     BusyInCall,
+    /// The callers that ring through may be a whole domain, which level 2 cannot parse.
+    CallerDomains,
     /// The publication of a PBX outlasts its lifetime by some seconds.
     PublicationGrace,
     /// A program can remove the publications of a phone or a PBX.
@@ -107,6 +109,7 @@ impl Capability {
             | CallRulesOnKeys
             | PbxSources
             | BusyInCall
+            | CallerDomains
             | PublicationGrace
             | RemovablePublications
             | Registrations => Level::THIRD,

@@ -217,6 +217,7 @@ fn a_published_status_is_confirmed_with_its_position() {
         presentity: "sip:alice@vedette.test".into(),
         source: "ctl".into(),
         position: "9.0".into(),
+        ..SourceChanged::default()
     };
     let set = SetSource {
         status: "away".into(),
