@@ -14,7 +14,7 @@ pub fn read(text: &str) -> Result<List, String> {
         return serde_json::from_str(text).map_err(|error| format!("the JSON is not understood: {error}"));
     }
     let tables = [b',', b';', b'\t', b'|'].into_iter().filter_map(|delimiter| table(text, delimiter));
-    // With a wrong delimiter the head has one cell at most.
+    // With a wrong delimiter the head has one cell.
     match tables.max_by_key(|(columns, _)| *columns) {
         Some((_, list)) => list,
         None => Ok(List { entries: vec![text.to_owned()], ..List::default() }),
@@ -47,6 +47,11 @@ fn table(text: &str, delimiter: u8) -> Option<(usize, Result<List, String>)> {
                 &head[address]
             ));
         };
+        if notation::parties(entry).is_ok_and(|parties| parties.len() > 1) {
+            return refusal(
+                "has several entries in one cell, or a number with a comma; write one entry in each line",
+            );
+        }
         let name = name.and_then(|name| row.get(name)).filter(|name| !name.is_empty());
         list.names.extend(name.map(|name| (entry.to_owned(), name.to_owned())));
         list.entries.push(entry.to_owned());
@@ -84,6 +89,7 @@ mod tests {
     fn a_row_is_not_left_out_without_a_word() {
         assert!(read("name,address\nBob,\n").unwrap_err().starts_with("line 2 has nothing"));
         assert!(read("name,address\nMiller, Bob,101\n").unwrap_err().starts_with("line 2 has more cells"));
+        assert!(read("number\n\"1,003\"\n").unwrap_err().starts_with("line 2 has several"));
         assert_eq!(read("bob@x\nuser\n").unwrap().entries, ["bob@x\nuser\n"]);
     }
 }
