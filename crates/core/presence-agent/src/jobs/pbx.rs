@@ -14,8 +14,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use placement::PresentityKey;
+use presence::document_summary::summarize;
 use presence::package::{self, Package};
 use presence::position::Position;
+use presence::status::Status;
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Transport};
 
@@ -233,9 +235,19 @@ impl PbxSources {
         if self.reported.remove(domain).is_none() {
             return;
         }
+        let mut without_call = BTreeSet::new();
         for (key, known) in self.names.iter_mut().filter(|(key, _)| key.domain() == domain) {
+            without_call.extend(known.superseded().contains(&package::DIALOG).then(|| key.clone()));
             known.reported.clear();
             self.woken.push(key.clone());
+        }
+        // A call that AMI has denied must not appear because AMI is gone.
+        let subscribed = self.names.values_mut().flat_map(|known| &mut known.subscribed);
+        for ((_, event), document) in subscribed.filter(|((address, _), _)| without_call.contains(address)) {
+            let is_call = |document: &&mut Bytes| {
+                *event == package::DIALOG || *event == package::PRESENCE && shows_call(document)
+            };
+            document.iter_mut().filter(is_call).for_each(Bytes::clear);
         }
     }
 
@@ -358,6 +370,10 @@ fn without_idle_notes(document: Bytes) -> Bytes {
         .into_iter()
         .flat_map(|word| ["note", "dm:note"].map(|name| format!("<{name}>{word}</{name}>")));
     notes.fold(text.to_owned(), |text, note| text.replace(&note, "")).into()
+}
+
+fn shows_call(presence: &[u8]) -> bool {
+    matches!(summarize(presence).status, Some(Status::Ringing | Status::OnThePhone))
 }
 
 pub(crate) fn is_own(source: &str) -> bool {

@@ -277,19 +277,8 @@ fn a_reported_state_is_stored_for_the_owner_of_the_number_until_ami_is_lost() {
     let mut office = beside(Pbx { remote: None, ..pbx() });
     office.billing =
         |subject, answer| answer.presentity = (subject.presentity == DESK).then(|| key("alice@lab.test"));
-    let document = presence::status::Status::document(
-        Some(presence::status::Status::Away),
-        "sip:101@lab.test",
-        None,
-        &[],
-    )
-    .into();
 
-    office.input(Input::Job(JobInput::PbxReported {
-        address: key(DESK),
-        package: package::PRESENCE,
-        document,
-    }));
+    report(&mut office, Status::Away);
     assert_eq!([office.sources("alice@lab.test"), office.sources(DESK)], [1, 0]);
 
     office.input(Input::Job(JobInput::PbxUnreported("lab.test".into())));
@@ -298,21 +287,30 @@ fn a_reported_state_is_stored_for_the_owner_of_the_number_until_ami_is_lost() {
 
 #[test]
 fn beside_ami_only_the_dialog_of_a_real_call_counts_from_sip() {
-    use presence::status::Status;
     for (status, sources, is_lit) in [(Status::DoNotDisturb, 1, false), (Status::OnThePhone, 2, true)] {
         let (mut office, lamp) = with_lit_lamp();
-        let document = Status::document(Some(status), "sip:101@lab.test", None, &[]).into();
 
-        office.input(Input::Job(JobInput::PbxReported {
-            address: key(DESK),
-            package: package::PRESENCE,
-            document,
-        }));
+        report(&mut office, status);
         assert_eq!((office.sources(DESK), office.is_lit(&lamp)), (sources, is_lit));
 
         office.input(Input::Job(JobInput::PbxUnreported("lab.test".into())));
-        assert_eq!((office.sources(DESK), office.is_lit(&lamp)), (2, true));
+        assert_eq!((office.sources(DESK), office.is_lit(&lamp)), (sources, is_lit));
+        office.set_busy("101", true, 1);
+        assert!(office.is_lit(&lamp));
     }
+}
+
+#[test]
+fn a_call_that_ended_during_a_takeover_is_dark_with_the_first_report_of_ami() {
+    let (mut office, lamp) = with_lit_lamp();
+    office.server.is_silent = true;
+    office.term = Some(2);
+    office.wait(100);
+    assert!(office.is_lit(&lamp));
+
+    report(&mut office, Status::Available);
+
+    assert!(!office.is_lit(&lamp));
 }
 
 #[test]
@@ -548,6 +546,15 @@ fn beside(pbx: Pbx) -> Office {
 
 fn set(office: &mut Office, pbx: Option<Pbx>) {
     office.input(Input::Job(JobInput::SetPbx { domain: "lab.test".into(), pbx: pbx.map(Arc::new) }));
+}
+
+fn report(office: &mut Office, status: Status) {
+    let document = Status::document(Some(status), "sip:101@lab.test", None, &[]).into();
+    office.input(Input::Job(JobInput::PbxReported {
+        address: key(DESK),
+        package: package::PRESENCE,
+        document,
+    }));
 }
 
 fn with_lit_lamp() -> (Office, String) {

@@ -6,14 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
-use presence::document_summary::summarize;
 use presence::package;
-use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_own};
+use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_own, shows_call};
 use crate::agent::pending::AuthorisationPurpose;
 use crate::auth::AuthorisationRequest;
 use crate::bound::Bound;
@@ -153,7 +151,7 @@ impl PbxSources {
         has_pbx: bool,
         cx: &mut Context<'_>,
     ) -> Option<v1::SetSource> {
-        let mut wanted = BTreeMap::new();
+        let (mut wanted, mut superseded) = (BTreeMap::new(), Vec::new());
         // A source waits for the first NOTIFY of its subscription only while the PBX answers.
         let is_up = self.subscriber.health(key.domain()).is_some_and(|health| health.is_up == Some(true));
         for ((address, event), document) in
@@ -165,7 +163,9 @@ impl PbxSources {
         for (address, of_address) in aliases.chain([(key, known)]).filter(|_| has_pbx && known.main.is_some())
         {
             for event in of_address.superseded() {
-                wanted.remove(&format!("{BY_SIP}{}:{event}", user_of(address)));
+                let name = format!("{BY_SIP}{}:{event}", user_of(address));
+                wanted.remove(&name);
+                superseded.push(name);
             }
             for (event, document) in &of_address.reported {
                 wanted.insert(format!("{BY_AMI}{}:{event}", user_of(address)), (*event, Some(document)));
@@ -198,7 +198,7 @@ impl PbxSources {
         let mut unwanted = stored.into_iter().flatten().filter(|(name, source)| {
             is_own(name)
                 && !wanted.contains_key(*name)
-                && !is_inherited(source.documented_at)
+                && (superseded.contains(*name) || !is_inherited(source.documented_at))
                 && !broken(Mutant::PbxSourceStays)
         });
         let (name, event, document) =
@@ -221,14 +221,9 @@ impl Known {
 
     /// Returns the packages whose state from SIP does not count beside that from AMI. Over SIP the PBX describes do not disturb, and a
     /// lamp that Vedette has lit, as a call. The dialog of a real call counts, because it names the other party.
-    fn superseded(&self) -> &'static [&'static str] {
-        let Some(status) = self.reported.get(package::PRESENCE).map(|document| summarize(document).status)
-        else {
-            return &[];
-        };
-        match matches!(status, Some(Status::Ringing | Status::OnThePhone))
-            || self.reported.contains_key(package::DIALOG)
-        {
+    pub(super) fn superseded(&self) -> &'static [&'static str] {
+        let Some(presence) = self.reported.get(package::PRESENCE) else { return &[] };
+        match shows_call(presence) || self.reported.contains_key(package::DIALOG) {
             true => &[package::PRESENCE],
             false => &[package::PRESENCE, package::DIALOG],
         }
