@@ -1,4 +1,4 @@
-//! The time zone of a user, from the database in the binary.
+//! The time zone of a user, from the system's database, or else from the copy in the binary.
 
 use std::fmt;
 use std::str::FromStr;
@@ -39,8 +39,12 @@ impl FromStr for Zone {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Zone, String> {
-        let zone = TimeZoneDatabase::bundled().get(text.trim());
-        zone.map(Zone).map_err(|_| {
+        let name = text.trim();
+        let bundled = TimeZoneDatabase::bundled().get(name).ok();
+        // Files such as `localtime` and `posixrules` are no zones, and other managers may lack them.
+        let is_zone = bundled.is_some() || name.contains('/');
+        let of_system = jiff::tz::db().get(name).ok().filter(|_| is_zone);
+        of_system.or(bundled).map(Zone).ok_or_else(|| {
             format!(
                 "{} is not a time zone; write a name of the IANA database, as Europe/Vienna",
                 quoted(text)
