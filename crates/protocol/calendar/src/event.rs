@@ -1,155 +1,210 @@
-//! Events and published busy times, as the times that they take (RFC 5545 sections 3.6.1 and 3.6.4).
+//! Reads events and published busy times (RFC 5545 sections 3.6.1 and 3.6.4).
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
-use jiff::ToSpan;
-use jiff::civil::{Date, DateTime, Time};
+use jiff::civil::{DateTime, Time};
 
 use crate::Kind;
 use crate::component::{Component, Property};
+use crate::edits::Occurrence;
 use crate::passed_over::{PassedOver, quote};
-use crate::rule::{Rule, Work};
+use crate::rule::{Counting, Rule, Work};
+use crate::timeline::Appearance;
 use crate::value::{Length, Moment};
 use crate::zone::{Instant, Zone, Zones};
 
-/// The longest summary, in characters. A status has less space than an event.
-const SUMMARY: usize = 200;
-
-/// The cost of an occurrence, compared with that of a day without one: its time zone is applied.
-const OCCURRENCE: usize = 10;
-
-/// Something that keeps the owner of the calendar busy.
+/// An event without its repetitions.
 #[derive(Debug)]
 pub struct Event {
-    pub kind: Kind,
-    pub summary: Option<String>,
-    /// The addresses of those who do not take part. The owner may be one.
-    pub declined: Vec<String>,
-    /// DTSTART and each RDATE, perhaps with an end of its own.
-    starts: Vec<(DateTime, Option<Instant>)>,
-    rule: Option<Rule>,
-    zone: Zone,
-    length: Length,
-    excluded: BTreeSet<Excluded>,
-    /// Excluded because other events replace them.
-    replaced: Option<Arc<BTreeSet<Excluded>>>,
+    /// `None` if the event does not keep the owner busy.
+    pub appearance: Option<Appearance>,
+    pub start: DateTime,
+    pub zone: Zone,
+    pub length: Length,
+    pub is_all_day: bool,
+    /// The event has no zone of its own.
+    pub is_floating: bool,
 }
 
-/// An occurrence that does not take place (EXDATE), or at another time (RECURRENCE-ID).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Excluded {
-    At(Instant),
-    /// Some programs write the date alone, also of events with a time.
-    On(Date),
+/// When an event takes place again, and when not.
+#[derive(Debug, Default)]
+pub struct Repetitions {
+    /// Each RDATE, perhaps with an end of its own.
+    pub dates: Vec<(DateTime, Option<Instant>)>,
+    pub rules: Vec<Rule>,
+    pub excluded: BTreeSet<Occurrence>,
+    /// EXRULE (RFC 2445 section 4.8.5.2).
+    pub excluding_rules: Vec<Rule>,
 }
 
 /// Reads the events of a file, one after the other.
-pub struct EventReader<'f> {
-    pub zones: Zones<'f>,
+pub struct EventReader {
+    pub zones: Zones,
     pub passed_over: PassedOver,
-    /// What the rules with COUNT may still cost.
-    pub work: Work,
-    /// The replaced occurrences, by the UID of their event.
-    replaced: BTreeMap<&'f str, Arc<BTreeSet<Excluded>>>,
+    /// The addresses of the owner, in lower case.
+    pub owner: Vec<String>,
 }
 
-impl<'f> EventReader<'f> {
-    pub fn new(events: &'f [Component], zones: Zones<'f>, passed_over: PassedOver, work: Work) -> Self {
-        let mut reader = EventReader { zones, passed_over, work, replaced: BTreeMap::new() };
-        let mut replaced = BTreeMap::<&str, BTreeSet<Excluded>>::new();
-        for event in events {
-            if let (Some(uid), Some(original)) = (event.property("UID"), event.property("RECURRENCE-ID")) {
-                replaced.entry(&uid.value).or_default().extend(reader.excluded(original, event.line));
-            }
-        }
-        reader.replaced = replaced.into_iter().map(|(uid, replaced)| (uid, Arc::new(replaced))).collect();
-        reader
-    }
+/// The properties of events that are read.
+pub const PROPERTIES: [&str; 20] = [
+    "ATTENDEE",
+    "CLASS",
+    "DTEND",
+    "DTSTAMP",
+    "DTSTART",
+    "DURATION",
+    "EXDATE",
+    "EXRULE",
+    "FREEBUSY",
+    "RDATE",
+    "RECURRENCE-ID",
+    "RRULE",
+    "SEQUENCE",
+    "STATUS",
+    "SUMMARY",
+    "TRANSP",
+    "UID",
+    "X-MICROSOFT-CDO-BUSYSTATUS",
+    "X-MICROSOFT-CDO-INTENDEDSTATUS",
+    "X-NEXTCLOUD-OUT-OF-OFFICE",
+];
 
-    /// Reads a VEVENT or VFREEBUSY.
-    pub fn read(&mut self, component: &Component) -> Vec<Event> {
-        if component.name == "VFREEBUSY" {
-            return component
-                .all("FREEBUSY")
-                .filter_map(|times| self.published(times, component.line))
-                .collect();
-        }
-        let event = self.event(component).unwrap_or_else(|reason| {
-            let reason = format_args!("this event is passed over, because {reason}");
-            self.passed_over.add(component.line, reason);
-            None
-        });
-        event.into_iter().collect()
-    }
+/// The longest summary, in characters. A status has less space than an event.
+const MAX_SUMMARY: usize = 200;
+/// The most RRULEs of an event, and the most EXRULEs.
+const MAX_RULES: usize = 16;
 
-    /// Returns nothing if the event does not keep its owner busy, and the reason if it is passed over.
-    fn event(&mut self, component: &Component) -> Result<Option<Event>, String> {
-        let Some(kind) = kind(component) else { return Ok(None) };
-        let property = component.property("DTSTART").ok_or("it has no DTSTART")?;
+impl EventReader {
+    /// Reads a VEVENT. Returns the reason if it is passed over.
+    pub fn single(&mut self, component: &Component) -> Result<Event, String> {
+        let appearance = self.appearance(component);
+        let original = component.property("RECURRENCE-ID");
+        original.map(moment).transpose()?;
+        // A cancellation needs no DTSTART (RFC 5546 section 3.2.5).
+        let property = component.property("DTSTART").or(original.filter(|_| appearance.is_none()));
+        let property = property.ok_or("it has no DTSTART")?;
         let start = moment(property)?;
-        let zone = match start {
-            Moment::Date(_) => self.zones.default(),
-            Moment::Local(_) => self.zones.of(property, component.line, &mut self.passed_over),
-            Moment::Utc(_) => Zone::UTC,
+        let own_zone = match start {
+            Moment::Date(_) => None,
+            Moment::Local(_) => self.named_zone(property, component.line),
+            Moment::Utc(_) => Some(Zone::UTC),
         };
-        let length = self.length(component, start, &zone)?;
-        if length == Length::default() {
-            return Ok(None);
-        }
+        let (is_floating, zone) = (own_zone.is_none(), own_zone.unwrap_or_else(|| self.zones.default()));
+        let (length, is_all_day) = (self.length(component, start, &zone)?, matches!(start, Moment::Date(_)));
+        Ok(Event { appearance, start: start.written(), zone, length, is_all_day, is_floating })
+    }
+
+    /// Returns `None` if an event does not keep the owner busy.
+    pub fn appearance(&self, component: &Component) -> Option<Appearance> {
+        let has_declined = component.all("ATTENDEE").any(|attendee| {
+            attendee.parameter("PARTSTAT").is_some_and(|status| status.eq_ignore_ascii_case("DECLINED"))
+                && attendee.address().is_some_and(|address| self.owner.contains(&address))
+        });
+        let kind = kind(component).filter(|_| !has_declined)?;
         let is_private =
             component.property("CLASS").is_some_and(|class| !class.is("PUBLIC") && !class.is(""));
         let summary =
             component.property("SUMMARY").filter(|summary| !is_private && !summary.value.is_empty());
-        let declined = component.all("ATTENDEE").filter(|attendee| {
-            attendee.parameter("PARTSTAT").is_some_and(|status| status.eq_ignore_ascii_case("DECLINED"))
-        });
-        let mut event = Event {
-            kind,
-            summary: summary.map(|summary| summary.value.chars().take(SUMMARY).collect()),
-            declined: declined.filter_map(Property::address).collect(),
-            starts: vec![(start.written(), None)],
-            rule: None,
-            zone,
-            length,
-            excluded: BTreeSet::new(),
-            replaced: None,
-        };
-        if component.property("RECURRENCE-ID").is_none() {
-            self.repeat(&mut event, component, matches!(start, Moment::Date(_)));
-        }
-        Ok(Some(event))
+        let summary = summary.map(|summary| summary.value.chars().take(MAX_SUMMARY).collect::<String>());
+        Some(Appearance { kind, summary: summary.map(Into::into) })
     }
 
-    /// Reads when the event takes place again. What is damaged here does not affect the other occurrences.
-    fn repeat(&mut self, event: &mut Event, component: &Component, is_all_day: bool) {
-        let line = component.line;
-        if let Some(rule) = component.property("RRULE") {
-            let to_local = |until: DateTime| {
-                // The time has no meaning for whole days, and many programs write it without a conversion.
-                let time = until.time();
-                let is_written = is_all_day && (time == Time::midnight() || time.second() == 59);
-                if is_written { until } else { event.zone.local(Zone::UTC.instant(until)) }
+    /// Reads the repetitions of an event that matter before `until`. What is damaged here does not affect the other occurrences.
+    pub fn repetitions(
+        &mut self,
+        event: &Event,
+        component: &Component,
+        until: Instant,
+        work: &mut Work,
+    ) -> Repetitions {
+        let (line, until) = (component.line, event.zone.local(until));
+        let mut repetitions = Repetitions {
+            rules: self.rules(event, component, "RRULE", until, work),
+            excluding_rules: self.rules(event, component, "EXRULE", until, work),
+            ..Repetitions::default()
+        };
+        for property in component.all("RDATE") {
+            let zone = self.named_zone(property, line).unwrap_or_else(|| event.zone.clone());
+            repetitions.dates.extend(self.list(property, line, |text| match Moment::parse(text) {
+                Some(Moment::Date(date)) => Some((date.to_datetime(event.start.time()), None)),
+                _ => period(text, &zone).map(|(start, end)| (event.zone.local(start), end)),
+            }));
+        }
+        for property in component.all("EXDATE") {
+            let zone = self.named_zone(property, line);
+            let moments = self.list(property, line, Moment::parse).into_iter();
+            repetitions.excluded.extend(moments.flat_map(|moment| Occurrence::named(moment, zone.as_ref())));
+        }
+        repetitions
+    }
+
+    /// Reads the times of a FREEBUSY property, unless they are free.
+    pub fn published(&mut self, times: &Property, line: usize) -> Option<(Kind, Vec<(Instant, Instant)>)> {
+        let kind = match times.parameter("FBTYPE").map(str::to_ascii_uppercase).as_deref() {
+            Some("FREE") => return None,
+            // Exchange publishes this type while the owner is out of office.
+            Some("BUSY-UNAVAILABLE") => Kind::Away,
+            _ => Kind::Meeting,
+        };
+        let zone = self.named_zone(times, line).unwrap_or_else(|| self.zones.default());
+        let whole = |text: &str| period(text, &zone).and_then(|(start, end)| Some((start, end?)));
+        Some((kind, self.list(times, line, whole)))
+    }
+
+    /// Returns the zone that the TZID of a property names.
+    pub fn named_zone(&mut self, property: &Property, line: usize) -> Option<Zone> {
+        self.zones.get(property.parameter("TZID")?, line, &mut self.passed_over)
+    }
+
+    fn rules(
+        &mut self,
+        event: &Event,
+        component: &Component,
+        name: &str,
+        until: DateTime,
+        work: &mut Work,
+    ) -> Vec<Rule> {
+        let to_local = |until: DateTime| {
+            // The time has no meaning for whole days, and many programs write it without a conversion.
+            let time = until.time();
+            let is_written = event.is_all_day && (time == Time::midnight() || time.second() == 59);
+            if is_written { until } else { event.zone.local(Zone::UTC.instant(until)) }
+        };
+        let effect = match component.all(name).count() {
+            1 if name == "RRULE" => "this event is not repeated",
+            _ => "a rule of this event is passed over",
+        };
+        let mut rules = Vec::new();
+        for property in component.all(name) {
+            let counting = Counting { until, includes_start: name == "RRULE" && rules.is_empty() };
+            let rule = match rules.len() < MAX_RULES {
+                true => Rule::parse_counting(&property.value, event.start, to_local, counting, work)
+                    .map_err(|reason| format!("in its {name} {reason}")),
+                false => Err(format!("the event has more than {MAX_RULES} of {name}")),
             };
-            match Rule::parse(&rule.value, event.starts[0].0, to_local, &mut self.work) {
-                Ok(rule) => event.rule = Some(rule),
+            match rule {
+                Ok(rule) => rules.push(rule),
                 Err(reason) => {
-                    let reason = format_args!("this event is not repeated, because in its RRULE {reason}");
-                    self.passed_over.add(line, reason);
+                    self.passed_over.add(component.line, format_args!("{effect}, because {reason}"))
                 }
             }
         }
-        for property in component.all("RDATE") {
-            let zone = self.zones.of(property, line, &mut self.passed_over);
-            event
-                .starts
-                .extend(periods(&property.value, &zone).map(|(start, end)| (event.zone.local(start), end)));
-        }
-        for property in component.all("EXDATE") {
-            event.excluded.extend(self.excluded(property, line));
-        }
-        event.replaced =
-            component.property("UID").and_then(|uid| self.replaced.get(uid.value.as_str())).cloned();
+        rules
+    }
+
+    /// Parses the values of a list, and reports the invalid ones.
+    fn list<T>(&mut self, property: &Property, line: usize, parse: impl Fn(&str) -> Option<T>) -> Vec<T> {
+        let values = property.value.split(',').filter(|text| !text.trim().is_empty());
+        let parsed = values.filter_map(|text| {
+            let value = parse(text);
+            if value.is_none() {
+                let (name, text) = (property.name, quote(text));
+                self.passed_over
+                    .add(line, format_args!("the {name} {text} is passed over, because it is invalid"));
+            }
+            value
+        });
+        parsed.collect()
     }
 
     fn length(&mut self, component: &Component, start: Moment, zone: &Zone) -> Result<Length, String> {
@@ -157,7 +212,7 @@ impl<'f> EventReader<'f> {
         let duration =
             duration.map(|property| Length::parse(&property.value).ok_or_else(|| invalid(property)));
         let end = component.property("DTEND").map(|property| {
-            let zone = self.zones.of(property, component.line, &mut self.passed_over);
+            let zone = self.named_zone(property, component.line).unwrap_or_else(|| zone.clone());
             moment(property).map(|end| (end, zone))
         });
         let (end, duration) = (end.transpose()?, duration.transpose()?);
@@ -176,73 +231,11 @@ impl<'f> EventReader<'f> {
             (_, None, duration) => Ok(duration.unwrap_or_default()),
         }
     }
-
-    fn excluded(&mut self, property: &Property, line: usize) -> Vec<Excluded> {
-        let zone = self.zones.of(property, line, &mut self.passed_over);
-        let moments = property.value.split(',').filter_map(Moment::parse);
-        moments
-            .map(|moment| match moment {
-                Moment::Date(date) => Excluded::On(date),
-                moment => Excluded::At(instant(moment, &zone)),
-            })
-            .collect()
-    }
-
-    /// Reads the times of a FREEBUSY property.
-    fn published(&mut self, times: &Property, line: usize) -> Option<Event> {
-        let kind = match times.parameter("FBTYPE").map(str::to_ascii_uppercase).as_deref() {
-            Some("FREE") => return None,
-            // Exchange publishes this type while the owner is out of office.
-            Some("BUSY-UNAVAILABLE") => Kind::Away,
-            _ => Kind::Meeting,
-        };
-        let zone = self.zones.of(times, line, &mut self.passed_over);
-        Some(Event {
-            kind,
-            summary: None,
-            declined: Vec::new(),
-            starts: periods(&times.value, &zone).map(|(start, end)| (Zone::UTC.local(start), end)).collect(),
-            rule: None,
-            zone: Zone::UTC,
-            length: Length::default(),
-            excluded: BTreeSet::new(),
-            replaced: None,
-        })
-    }
 }
 
 impl Event {
-    /// Returns the periods that the event takes within a window, by their begin and end. Those that cost too much are absent.
-    pub fn periods(&self, from: Instant, until: Instant, work: &mut Work) -> Vec<(Instant, Instant)> {
-        let mut starts = self.starts.clone();
-        if let Some(rule) = &self.rule {
-            // A day more, because the offsets of both ends can differ.
-            let first = self.zone.local(from).saturating_sub((self.length.whole_days() + 1).days());
-            let last = self.zone.local(until).saturating_add(1.day());
-            let found = rule.occurrences(first, last, *work as usize / OCCURRENCE, work).into_iter();
-            starts.extend(found.filter(|start| *start != self.starts[0].0).map(|start| (start, None)));
-        }
-        let periods = starts.into_iter().filter_map(|(start, end)| {
-            let begin = self.zone.instant(start);
-            let end = end.unwrap_or_else(|| self.zone.end(start, self.length));
-            let is_within = begin < until && end > from && begin < end;
-            (is_within && !self.excludes(Excluded::At(begin)) && !self.excludes(Excluded::On(start.date())))
-                .then_some((begin, end))
-        });
-        periods.collect()
-    }
-
-    /// Returns whether the event has a rule that may have occurrences in this window.
-    pub fn repeats_within(&self, from: Instant, until: Instant) -> bool {
-        self.rule.as_ref().is_some_and(|rule| {
-            let end = rule.end().saturating_add((self.length.whole_days() + 1).days());
-            self.zone.local(from) <= end && self.zone.instant(self.starts[0].0) < until
-        })
-    }
-
-    fn excludes(&self, occurrence: Excluded) -> bool {
-        let replaced = self.replaced.as_ref();
-        self.excluded.contains(&occurrence) || replaced.is_some_and(|replaced| replaced.contains(&occurrence))
+    pub fn begin(&self) -> Instant {
+        self.zone.instant(self.start)
     }
 }
 
@@ -267,25 +260,22 @@ fn invalid(property: &Property) -> String {
 }
 
 /// `zone`: of a time that is not in UTC.
-fn instant(moment: Moment, zone: &Zone) -> Instant {
+pub fn instant(moment: Moment, zone: &Zone) -> Instant {
     match moment {
         Moment::Utc(at) => Zone::UTC.instant(at),
         moment => zone.instant(moment.written()),
     }
 }
 
-/// Reads a list of times and periods; a period has an end or a duration (RFC 5545 section 3.3.9).
-fn periods(text: &str, zone: &Zone) -> impl Iterator<Item = (Instant, Option<Instant>)> {
-    text.split(',').filter_map(|period| {
-        let (start, end) = period.split_once('/').map_or((period, None), |(start, end)| (start, Some(end)));
-        let start = instant(Moment::parse(start)?, zone);
-        let end = end.map(|end| match Length::parse(end) {
-            Some(length) => Some(zone.end(zone.local(start), length)),
-            None => Moment::parse(end).map(|end| instant(end, zone)),
-        });
-        match end {
-            Some(None) => None,
-            end => Some((start, end.flatten())),
-        }
-    })
+/// Reads a time or a period; a period has an end or a duration (RFC 5545 section 3.3.9).
+fn period(text: &str, zone: &Zone) -> Option<(Instant, Option<Instant>)> {
+    let Some((start, end)) = text.split_once('/') else {
+        return Some((instant(Moment::parse(text)?, zone), None));
+    };
+    let start = instant(Moment::parse(start)?, zone);
+    let end = match Length::parse(end) {
+        Some(length) => zone.end(zone.local(start), length),
+        None => instant(Moment::parse(end)?, zone),
+    };
+    (start <= end).then_some((start, Some(end)))
 }

@@ -3,57 +3,89 @@
 //! Calendars are written by many programs and edited by hand. What is damaged in one event does not affect the others: the
 //! event is passed over, and the reason returned.
 //!
+//! A published calendar has the events of many years, in any order. It is read in three passes, and each pass has one event in
+//! memory at a time.
+//!
 //! | file | what |
 //! |---|---|
+//! | `file` | gzip and ZIP |
 //! | `component` | encodings, folded lines, components and properties |
+//! | `survey` | the first pass: time zones and the owner |
+//! | `edits` | the second pass: versions of events, and changed occurrences |
+//! | `search` | the third pass: the occurrences of each event |
+//! | `event` | the properties of events and of published busy times |
 //! | `value` | dates, times and durations |
 //! | `zone`, `windows_zones` | time zones |
 //! | `rule` | recurrence rules |
-//! | `event` | events and published busy times |
 //! | `timeline` | joins the times of all events |
 //! | `user_calendar` | the stored form, and the status during a meeting |
 //! | `passed_over` | the reasons for what is passed over |
-//!
-//! Not read are EXRULE, which RFC 5545 deprecates, RECURRENCE-ID for all following occurrences (RANGE), and working hours
-//! (VAVAILABILITY, RFC 7953).
 
 mod component;
+mod edits;
 mod event;
+mod file;
 mod passed_over;
 mod rule;
+mod search;
+mod survey;
 mod timeline;
 mod user_calendar;
 mod value;
 mod windows_zones;
 mod zone;
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use component::{Components, Property};
-use event::{Event, EventReader};
-use passed_over::PassedOver;
+use edits::Edits;
+use event::EventReader;
+use file::Packed;
+use passed_over::{PassedOver, quote};
 use presence::time::Timestamp;
-use rule::Work;
-use timeline::{Period, merge};
-pub use user_calendar::{Meeting, UserCalendar};
+use search::Search;
+use serde::{Deserialize, Serialize};
+use survey::Survey;
+use timeline::Timeline;
+pub use user_calendar::{LastRead, Meeting, UserCalendar};
 use zone::{Instant, Zones};
 
-/// The largest file, in bytes.
-pub const MAX_BYTES: usize = 1 << 20;
-/// The most events in a file; a repeated event is one.
-pub const MAX_EVENTS: usize = 10_000;
+/// The default for the largest file, in bytes, also after decompression.
+pub const DEFAULT_MAX_BYTES: usize = 64 << 20;
 
-/// What a search for busy times may cost, divided equally among the events that are repeated.
-const SEARCH: Work = 2_000_000;
-/// What it may cost to find the ends of all rules with COUNT in a file.
-const COUNTS: Work = 10_000_000;
+/// What is wanted of a calendar file, and what is known about its user.
+#[derive(Clone, Copy, Debug)]
+pub struct BusyQuery<'q> {
+    pub from: Timestamp,
+    pub until: Timestamp,
+    pub max_periods: usize,
+    pub max_bytes: usize,
+    /// The mail addresses of the owner, whose declined events are left out.
+    pub owner: &'q [String],
+    /// The addresses of the user's account. Without `owner` they count, and the owner is guessed if the file has none of them.
+    pub account: &'q [String],
+    /// The zone of whole days and of times without one, unless the file declares a zone. If it is empty, the zone is guessed.
+    pub time_zone: &'q str,
+}
 
-/// The events of a calendar that keep its owner busy.
-#[derive(Debug)]
-pub struct Calendar {
-    events: Vec<Event>,
-    /// The addresses of the owner, in lower case.
-    owner: BTreeSet<String>,
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BusyTimes {
+    /// In order and without overlaps. A period is whole also if it begins or ends outside of the query. Periods that follow each
+    /// other are one if they have the same kind and summary.
+    pub busy: Vec<Busy>,
+    /// The time from which the calendar has more periods than `busy`.
+    pub cut_at: Option<Timestamp>,
+    pub guessed: Guessed,
+    /// With the reasons, in at most 10 lines.
+    pub passed_over: Vec<String>,
+}
+
+/// What neither the file nor the user has stated.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Guessed {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// Only if a period depends on the zone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 /// A period in which the owner of the calendar is busy.
@@ -76,94 +108,124 @@ pub enum Kind {
 /// The whole file is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadCalendar {
-    #[error("the calendar has {0} bytes, and at most {MAX_BYTES} are allowed: export a shorter time")]
+    /// With the limit.
+    #[error(
+        "the calendar is larger than the limit of {} (limits.calendar), which also counts after decompression: export a shorter time",
+        size(*.0)
+    )]
     TooLarge(usize),
-    #[error("the calendar has {0} events, and at most {MAX_EVENTS} are allowed: export a shorter time")]
-    TooManyEvents(usize),
+    #[error("the compressed calendar cannot be unpacked ({0}): use the .ics file itself")]
+    Compressed(String),
     #[error(
         "this is not a calendar, because BEGIN:VCALENDAR is missing: export it in the format iCalendar (.ics)"
     )]
     NotCalendar,
 }
 
-impl Calendar {
-    /// Reads a file. Also returns what was passed over, with the reasons, in at most 10 lines.
-    pub fn parse(bytes: &[u8]) -> Result<(Calendar, Vec<String>), BadCalendar> {
-        Calendar::parse_in("", bytes)
-    }
-
-    /// Reads a file whose times without a zone are in this one, unless the file names another. An empty name means UTC.
-    pub fn parse_in(time_zone: &str, bytes: &[u8]) -> Result<(Calendar, Vec<String>), BadCalendar> {
-        if bytes.len() > MAX_BYTES {
-            return Err(BadCalendar::TooLarge(bytes.len()));
-        }
+impl BusyQuery<'_> {
+    /// Reads a file, which may be compressed by gzip or in a ZIP archive.
+    pub fn read(&self, file: &[u8]) -> Result<BusyTimes, BadCalendar> {
+        let known = if self.owner.is_empty() { self.account } else { self.owner };
+        let mut owner: Vec<_> = known.iter().map(|address| mail_address(address)).collect();
         let mut passed_over = PassedOver::default();
-        let components = Components::read(bytes, &mut passed_over);
-        if !components.is_calendar {
-            return Err(BadCalendar::NotCalendar);
+        let mut file = Packed::open(file, self.max_bytes, &owner, &mut passed_over)?;
+
+        let mut survey = Survey::of(&mut file, &owner)?;
+        let guessed_owner = survey.guess_owner().filter(|_| self.owner.is_empty());
+        owner.extend(guessed_owner.clone());
+        if !self.owner.is_empty() && survey.lacks_user() {
+            passed_over.note("no meeting has an address of `owner`, so declined meetings count too");
         }
-        let events = components.entries.iter().filter(|entry| entry.name == "VEVENT").count();
-        if events > MAX_EVENTS {
-            return Err(BadCalendar::TooManyEvents(events));
-        }
-        let zones = Zones::new(&components, time_zone, &mut passed_over);
-        let mut reader = EventReader::new(&components.entries, zones, passed_over, COUNTS);
-        let entries =
-            components.entries.iter().filter(|entry| ["VEVENT", "VFREEBUSY"].contains(&&*entry.name));
-        let events = entries.flat_map(|entry| reader.read(entry)).collect();
-        let calendar = Calendar { events, owner: owner(&components).into_iter().collect() };
-        Ok((calendar, reader.passed_over.into_lines()))
+        let mut zones = Zones::new(std::mem::take(&mut survey.definitions));
+        let guessed_zone = self.choose_zone(&survey, &mut zones, &mut passed_over);
+
+        let mut reader = EventReader { zones, passed_over, owner };
+        let edits = Edits::of(&mut file, survey.identities, &mut reader)?;
+
+        let [from, until] = [self.from.0 / 1000, self.until.0.div_ceil(1000)].map(to_instant);
+        let mut search = Search::new(reader, &edits, Timeline::new(from, until));
+        component::read_components(&mut file, &event::PROPERTIES, &mut |component| search.add(&component))?;
+
+        let guessed = Guessed {
+            owner: guessed_owner,
+            time_zone: guessed_zone.filter(|_| search.has_used_default_zone),
+        };
+        Ok(self.finish(search, guessed))
     }
 
-    /// Sets the mail addresses of the owner, whose declined events are left out. Without them the owner is who the file
-    /// suggests: the address in the name of the calendar, or the one that takes part in more meetings than any other.
-    pub fn set_owner<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>) {
-        self.owner = addresses.into_iter().map(str::to_lowercase).collect();
+    /// Sets the zone of whole days and of times without one. Returns its name if it is guessed: Exchange and Nextcloud declare no
+    /// zone, so the zone that most events name is taken, or else UTC.
+    fn choose_zone(
+        &self,
+        survey: &Survey,
+        zones: &mut Zones,
+        passed_over: &mut PassedOver,
+    ) -> Option<String> {
+        let own = self.time_zone.trim();
+        let has_own = !own.is_empty() && zones.set_default(own);
+        if !own.is_empty() && !has_own {
+            passed_over.note(unknown_zone(own));
+        }
+        match survey.declared_zone.as_deref() {
+            Some(declared) if zones.set_default(declared) => {
+                if has_own && !declared.eq_ignore_ascii_case(own) {
+                    let declared = quote(declared);
+                    passed_over.note(format_args!(
+                        "`time_zone` is passed over, because the file declares {declared}"
+                    ));
+                }
+                return None;
+            }
+            Some(declared) => {
+                passed_over.note(format_args!("the X-WR-TIMEZONE {} is unknown", quote(declared)))
+            }
+            None => {}
+        }
+        (!has_own)
+            .then(|| survey.usual_zone().filter(|usual| zones.set_default(usual)).unwrap_or("UTC".into()))
     }
 
-    /// Returns the periods in which the owner is busy, in order and without overlaps, and of these the first `max`.
-    ///
-    /// A period is returned whole if it begins before `from` or ends after `until`. Periods that follow each other are one
-    /// if they have the same kind and summary. The time is bounded: of events that are repeated very often, only the first
-    /// periods are found.
-    pub fn busy(&self, from: Timestamp, until: Timestamp, max: usize) -> Vec<Busy> {
-        let [start, end] = [from.0 / 1000, until.0.div_ceil(1000)].map(to_instant);
-        let repeated = self.events.iter().filter(|event| event.repeats_within(start, end)).count();
-        let share = SEARCH / Work::try_from(repeated.max(1)).unwrap_or(Work::MAX);
-        let attended =
-            self.events.iter().filter(|event| !event.declined.iter().any(|one| self.owner.contains(one)));
-        let periods = attended.flat_map(|event| {
-            let mut work = share;
-            let periods = event.periods(start, end, &mut work).into_iter();
-            periods.map(move |(from, until)| Period { from, until, event })
-        });
-        let busy = merge(periods.collect()).into_iter().map(|period| Busy {
+    fn finish(&self, search: Search<'_>, guessed: Guessed) -> BusyTimes {
+        let (mut passed_over, until) = (search.reader.passed_over, search.timeline.until());
+        let (periods, cut_at) = search.timeline.finish(self.max_periods);
+        if let Some((at, line)) = search.exhausted.filter(|(at, _)| *at < cut_at.unwrap_or(until)) {
+            let at = to_timestamp(at).date();
+            passed_over
+                .add(line, format_args!("this event is repeated too often, and is passed over after {at}"));
+        }
+        let busy = periods.into_iter().map(|period| Busy {
             from: to_timestamp(period.from),
             until: to_timestamp(period.until),
-            kind: period.event.kind,
-            summary: period.event.summary.clone(),
+            kind: period.appearance.kind,
+            summary: period.appearance.summary.as_deref().map(str::to_owned),
         });
-        busy.filter(|busy| busy.from < until && busy.until > from).take(max).collect()
+        BusyTimes {
+            busy: busy.filter(|busy| busy.from < self.until && busy.until > self.from).collect(),
+            cut_at: cut_at.map(to_timestamp),
+            guessed,
+            passed_over: passed_over.into_lines(),
+        }
     }
 }
 
-/// Returns the address of the owner if the file suggests one. Google names the first calendar of a user by the address.
-fn owner(components: &Components) -> Option<String> {
-    let name = components.properties.iter().find(|property| property.name == "X-WR-CALNAME");
-    let named =
-        name.map(|name| name.value.to_lowercase()).filter(|name| name.contains('@') && !name.contains(' '));
-    named.or_else(|| {
-        let mut meetings = BTreeMap::<String, usize>::new();
-        for event in &components.entries {
-            let people = event.all("ATTENDEE").chain(event.all("ORGANIZER"));
-            for address in people.filter_map(Property::address).collect::<BTreeSet<_>>() {
-                *meetings.entry(address).or_default() += 1;
-            }
-        }
-        let max = *meetings.values().max()?;
-        let mut frequent = meetings.into_iter().filter(|(_, meetings)| *meetings == max);
-        frequent.next().filter(|_| frequent.next().is_none()).map(|(address, _)| address)
-    })
+/// Returns the address in `Ann Lee <ann@example.com>` or `mailto:ann@example.com`, in lower case.
+fn mail_address(text: &str) -> String {
+    let address = text.rsplit(['<', ':']).next().unwrap_or(text);
+    address.trim().trim_end_matches('>').to_lowercase()
+}
+
+fn unknown_zone(name: &str) -> String {
+    format!(
+        "the `time_zone` {} is passed over, because it is unknown; write a name such as Europe/Berlin",
+        quote(name)
+    )
+}
+
+fn size(bytes: usize) -> String {
+    match bytes.is_multiple_of(1 << 20) {
+        true => format!("{} MiB", bytes >> 20),
+        false => format!("{bytes} bytes"),
+    }
 }
 
 /// Seconds of a time that a caller passes, within the years of the calendar.

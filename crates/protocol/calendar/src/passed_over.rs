@@ -15,8 +15,13 @@ pub struct PassedOver {
 
 impl PassedOver {
     pub fn add(&mut self, line: usize, reason: impl Display) {
+        self.note(format_args!("line {line}: {reason}"));
+    }
+
+    /// Adds a reason that is about no single line.
+    pub fn note(&mut self, reason: impl Display) {
         match self.reasons.len() < MAX_REASONS {
-            true => self.reasons.push(format!("line {line}: {reason}")),
+            true => self.reasons.push(reason.to_string()),
             false => self.more += 1,
         }
     }

@@ -37,6 +37,15 @@ pub struct Rule {
     positions: Vec<i16>,
 }
 
+/// How the occurrences of a rule with COUNT are counted.
+#[derive(Clone, Copy, Debug)]
+pub struct Counting {
+    /// Later occurrences are not needed.
+    pub until: DateTime,
+    /// DTSTART counts also if the rule does not match it: only in the first RRULE of an event.
+    pub includes_start: bool,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Frequency {
     Yearly,
@@ -54,6 +63,22 @@ impl Rule {
         text: &str,
         start: DateTime,
         to_local: impl Fn(DateTime) -> DateTime,
+        work: &mut Work,
+    ) -> Result<Rule, String> {
+        Rule::parse_counting(
+            text,
+            start,
+            to_local,
+            Counting { until: DateTime::MAX, includes_start: true },
+            work,
+        )
+    }
+
+    pub fn parse_counting(
+        text: &str,
+        start: DateTime,
+        to_local: impl Fn(DateTime) -> DateTime,
+        counting: Counting,
         work: &mut Work,
     ) -> Result<Rule, String> {
         let mut rule = Rule {
@@ -102,7 +127,7 @@ impl Rule {
         }
         rule.complete();
         if let Some(count) = count {
-            rule.end = rule.end.min(rule.last_of(count, work)?);
+            rule.end = rule.end.min(rule.last_of(count, counting, work)?);
         }
         Ok(rule)
     }
@@ -167,19 +192,19 @@ impl Rule {
         }
     }
 
-    /// Returns the time of the last of `count` occurrences.
-    fn last_of(&self, count: usize, work: &mut Work) -> Result<DateTime, String> {
+    /// Returns the time of the last of `count` occurrences, or a later time if that occurrence is not needed.
+    fn last_of(&self, count: usize, counting: Counting, work: &mut Work) -> Result<DateTime, String> {
         let mut own = COUNTED.min(*work);
         *work -= own;
-        let found = self.occurrences(self.start, DateTime::MAX, count, &mut own);
+        let found = self.occurrences(self.start, counting.until, count, &mut own);
         *work += own;
-        // DTSTART counts, also if the rule itself does not match it.
         let is_matched = found.first() == Some(&self.start);
-        let last = if is_matched { count } else { count - 1 };
+        let last = if is_matched || !counting.includes_start { count } else { count - 1 };
         match (last.checked_sub(1), own) {
             (None, _) => Ok(self.start),
             (Some(index), _) if index < found.len() => Ok(found[index]),
-            _ => Err("its COUNT covers too long a time".to_owned()),
+            (_, 0) => Err("its COUNT covers too long a time".to_owned()),
+            _ => Ok(DateTime::MAX),
         }
     }
 

@@ -8,7 +8,8 @@ use presence::status::Status;
 use presence::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{BadCalendar, Busy, Calendar, Kind};
+use crate::zone::{Definitions, Zones};
+use crate::{BadCalendar, Busy, BusyQuery, Guessed, Kind, unknown_zone};
 
 /// The periods of a calendar that are kept, and of these the days.
 const MAX_MEETINGS: usize = 250;
@@ -22,10 +23,10 @@ pub struct UserCalendar {
     /// Where the calendar is read every quarter of an hour. Without it `busy` counts.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub url: String,
-    /// The mail addresses of the owner, whose declined meetings do not count. Without them the calendar suggests one.
+    /// The mail addresses of the owner, whose declined meetings do not count. Without them those of the account count.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub owner: Vec<String>,
-    /// The zone of whole days and of times without one, such as `Europe/Berlin`, if the file names none. The default is UTC.
+    /// The zone of whole days and of times without one, such as `Europe/Berlin`, if the file declares none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub time_zone: String,
     /// Meetings mean "do not disturb".
@@ -35,6 +36,23 @@ pub struct UserCalendar {
     /// The meetings of a calendar that was sent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub busy: Vec<Meeting>,
+    /// Stored from level 3: level 2 refuses a document with this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_read: Option<LastRead>,
+}
+
+/// How the reading of a calendar went. Times are milliseconds since 1970; 0 is never.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LastRead {
+    pub last_success: u64,
+    pub last_failure: u64,
+    pub last_error: String,
+    /// This field and the following ones are those of the last success.
+    pub passed_over: Vec<String>,
+    pub guessed: Guessed,
+    /// The time from which the calendar has more meetings than are kept.
+    pub cut_at: Option<Date>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -50,26 +68,61 @@ pub struct Meeting {
 }
 
 impl UserCalendar {
-    /// Returns the meetings of a calendar file from `now` on, and what was passed over.
-    pub fn meetings(&self, file: &[u8], now: Timestamp) -> Result<(Vec<Meeting>, Vec<String>), BadCalendar> {
-        let (mut calendar, passed_over) = Calendar::parse_in(&self.time_zone, file)?;
-        if !self.owner.is_empty() {
-            calendar.set_owner(self.owner.iter().map(String::as_str));
-        }
-        let until = Timestamp(now.0.saturating_add(DAYS * 86_400_000));
-        let busy = calendar.busy(now, until, MAX_MEETINGS).into_iter();
-        Ok((busy.map(|busy| self.meeting(busy)).collect(), passed_over))
+    /// Returns the meetings of a calendar file from `now` on. `account` has the addresses of the user.
+    pub fn meetings(
+        &self,
+        file: &[u8],
+        account: &[String],
+        now: Timestamp,
+        max_bytes: usize,
+    ) -> Result<(Vec<Meeting>, LastRead), BadCalendar> {
+        let query = BusyQuery {
+            from: now,
+            until: Timestamp(now.0.saturating_add(DAYS * 86_400_000)),
+            max_periods: MAX_MEETINGS,
+            max_bytes,
+            owner: &self.owner,
+            account,
+            time_zone: &self.time_zone,
+        };
+        let times = query.read(file)?;
+        let last_read = LastRead {
+            last_success: now.0,
+            passed_over: times.passed_over,
+            guessed: times.guessed,
+            cut_at: times.cut_at.map(Timestamp::date),
+            ..LastRead::default()
+        };
+        Ok((times.busy.into_iter().map(|busy| self.meeting(busy)).collect(), last_read))
     }
 
-    /// Returns the document to store, without the latest meetings if it would exceed the limit of stored documents.
-    pub fn document(mut self) -> Vec<u8> {
-        loop {
-            let document = serde_json::to_vec(&self).expect("texts and dates are valid JSON");
-            if document.len() <= STORED_DOCUMENT_BYTES || self.busy.is_empty() {
-                return document;
+    /// Returns why `time_zone` has no effect, if no database has the zone.
+    pub fn check_time_zone(&self) -> Result<(), String> {
+        let name = self.time_zone.trim();
+        let is_known = name.is_empty() || Zones::new(Definitions::default()).find(name).is_some();
+        if is_known { Ok(()) } else { Err(unknown_zone(name)) }
+    }
+
+    /// Returns whether both calendars get the same meetings from the same URL.
+    pub fn reads_like(&self, other: &UserCalendar) -> bool {
+        (&self.url, &self.owner, &self.time_zone, self.shows_titles)
+            == (&other.url, &other.owner, &other.time_zone, other.shows_titles)
+    }
+
+    /// Drops the latest meetings until the calendar is within the limit of stored documents.
+    pub fn fit(&mut self) {
+        while !self.busy.is_empty() && self.document().len() > STORED_DOCUMENT_BYTES {
+            let kept = self.busy.len() * 9 / 10;
+            if let Some(last_read) = &mut self.last_read {
+                last_read.cut_at = Some(self.busy[kept].from);
             }
-            self.busy.truncate(self.busy.len() * 9 / 10);
+            self.busy.truncate(kept);
         }
+    }
+
+    /// Returns the document to store.
+    pub fn document(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("texts and dates are valid JSON")
     }
 
     /// Returns the status during a meeting, and its note.
@@ -109,9 +162,10 @@ mod tests {
         for (time_zone, from) in [("", "2026-03-02T00:00:00Z"), ("Europe/Berlin", "2026-03-01T23:00:00Z")] {
             let calendar = UserCalendar { time_zone: time_zone.into(), ..UserCalendar::default() };
 
-            let (meetings, passed_over) = calendar.meetings(file, Timestamp(1_772_200_000_000)).unwrap();
+            let (meetings, read) =
+                calendar.meetings(file, &[], Timestamp(1_772_200_000_000), usize::MAX).unwrap();
 
-            assert_eq!((meetings[0].from.to_string(), passed_over.len()), (from.to_owned(), 0));
+            assert_eq!((meetings[0].from.to_string(), read.passed_over.len()), (from.to_owned(), 0));
         }
     }
 
@@ -124,13 +178,16 @@ mod tests {
                 "会".repeat(length)
             );
             let calendar = UserCalendar { shows_titles: true, ..UserCalendar::default() };
-            let (busy, _) = calendar.meetings(file.as_bytes(), Timestamp(1_772_400_000_000)).unwrap();
+            let (busy, read) =
+                calendar.meetings(file.as_bytes(), &[], Timestamp(1_772_400_000_000), usize::MAX).unwrap();
 
-            let document = UserCalendar { busy: busy.clone(), ..calendar }.document();
+            let mut calendar = UserCalendar { busy: busy.clone(), last_read: Some(read), ..calendar };
+            calendar.fit();
 
-            let kept = serde_json::from_slice::<UserCalendar>(&document).unwrap().busy;
-            assert!(document.len() <= STORED_DOCUMENT_BYTES, "{length}");
-            assert!(kept.len() > 200 && busy.starts_with(&kept), "{length}");
+            let (kept, cut_at) = (&calendar.busy, calendar.last_read.as_ref().unwrap().cut_at.unwrap());
+            assert!(calendar.document().len() <= STORED_DOCUMENT_BYTES, "{length}");
+            assert_eq!(cut_at.duration_since(kept[kept.len() - 1].from).as_hours(), 24, "{length}");
+            assert!(kept.len() > 200 && busy.starts_with(kept), "{length}");
         }
     }
 
@@ -144,7 +201,7 @@ mod tests {
         for (shows_titles, note) in [(false, "In a meeting"), (true, "Budget")] {
             let calendar = UserCalendar { shows_titles, ..UserCalendar::default() };
 
-            let (meetings, _) = calendar.meetings(FILE, now).unwrap();
+            let (meetings, _) = calendar.meetings(FILE, &[], now, usize::MAX).unwrap();
 
             assert_eq!(meetings[0].from.to_string(), "2026-03-02T09:00:00Z");
             assert_eq!(calendar.status(&meetings[0]), (Status::InConference, note.to_owned()));

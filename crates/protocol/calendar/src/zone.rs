@@ -7,7 +7,7 @@ use jiff::civil::{DateTime, date};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ToSpan};
 
-use crate::component::{Component, Components, Property};
+use crate::component::Component;
 use crate::passed_over::{PassedOver, quote};
 use crate::rule::{Rule, Work};
 use crate::value::{Length, Moment, parse_offset};
@@ -38,85 +38,101 @@ struct Change {
     offset: i64,
 }
 
+/// The VTIMEZONEs of a file by their names, except those of places and of Windows.
+#[derive(Debug, Default)]
+pub struct Definitions {
+    components: BTreeMap<String, Component>,
+    size: usize,
+}
+
 /// The time zones that a file names.
-pub struct Zones<'f> {
-    database: TimeZoneDatabase,
-    definitions: BTreeMap<&'f str, &'f Component>,
-    found: BTreeMap<String, Zone>,
+pub struct Zones {
+    definitions: Definitions,
+    /// `None` for an unknown name.
+    found: BTreeMap<String, Option<Zone>>,
     default: Zone,
 }
 
-/// The time zones of a file that are read from definitions.
-const DEFINITIONS: usize = 100;
-/// The years for which the changes of a definition are computed.
-const YEARS: (i16, i16) = (1990, 2060);
-/// What the changes of one definition may cost: the days of these years for several rules.
-const WORK: Work = 200_000;
+/// The time zones of a file that are read from definitions, and the memory that their text takes, in bytes.
+const MAX_DEFINITIONS: usize = 100;
+const MAX_DEFINITION_BYTES: usize = 4 << 20;
+/// The changes of one definition, and what they may cost.
+const MAX_CHANGES: usize = 2_000;
+const MAX_WORK: Work = 400_000;
+/// The years for which all changes of a definition are computed. Of a rule that ends earlier, the last change counts.
+const YEARS: (i16, i16) = (1970, 2100);
+/// Further names, and longer ones, are looked up each time.
+const MAX_FOUND: usize = 1_000;
+const MAX_NAME_BYTES: usize = 254;
 
-impl<'f> Zones<'f> {
-    /// Times without a zone are in that of X-WR-TIMEZONE. Exchange and Nextcloud do not write it; then they are in the zone
-    /// that most events name, else in `otherwise`.
-    pub fn new(components: &'f Components, otherwise: &str, passed_over: &mut PassedOver) -> Zones<'f> {
-        let definitions = components.entries.iter().filter(|entry| entry.name == "VTIMEZONE");
-        let named = definitions.filter_map(|entry| Some((entry.property("TZID")?.value.as_str(), entry)));
-        let mut zones = Zones {
-            database: TimeZoneDatabase::bundled(),
-            definitions: named.take(DEFINITIONS).collect(),
-            found: BTreeMap::new(),
-            default: Zone::UTC,
-        };
-        let mut events = BTreeMap::<&str, usize>::new();
-        for start in components.entries.iter().filter_map(|entry| entry.property("DTSTART")) {
-            if let Some(name) = start.parameter("TZID") {
-                *events.entry(name).or_default() += 1;
-            }
-        }
-        let declared = components.properties.iter().find(|property| property.name == "X-WR-TIMEZONE");
-        let usual = events.into_iter().max_by_key(|(_, events)| *events).map(|(name, _)| name);
-        let otherwise = Some(otherwise).filter(|name| !name.is_empty());
-        if let Some(name) = declared.map(|property| property.value.as_str()).or(usual).or(otherwise) {
-            zones.default = zones.get(name, 1, passed_over);
-        }
-        zones
-    }
-
-    /// Returns the zone in which a property has its times, if these are not in UTC.
-    pub fn of(&mut self, property: &Property, line: usize, passed_over: &mut PassedOver) -> Zone {
-        match property.parameter("TZID") {
-            Some(name) => self.get(name, line, passed_over),
-            None => self.default.clone(),
+impl Definitions {
+    pub fn add(&mut self, component: Component) {
+        let Some(name) = component.property("TZID").map(|name| name.value.clone()) else { return };
+        let has_room = self.components.len() < MAX_DEFINITIONS && self.size < MAX_DEFINITION_BYTES;
+        if has_room
+            && component.flaw.is_none()
+            && !self.components.contains_key(&name)
+            && place(&name).is_none()
+        {
+            self.size += component.size;
+            self.components.insert(name, component);
         }
     }
+}
 
+impl Zones {
+    pub fn new(definitions: Definitions) -> Zones {
+        Zones { definitions, found: BTreeMap::new(), default: Zone::UTC }
+    }
+
+    /// Returns the zone of whole days and of times without a known zone.
     pub fn default(&self) -> Zone {
         self.default.clone()
     }
 
-    fn get(&mut self, name: &str, line: usize, passed_over: &mut PassedOver) -> Zone {
+    /// Returns whether the zone is known.
+    pub fn set_default(&mut self, name: &str) -> bool {
+        self.find(name).map(|zone| self.default = zone).is_some()
+    }
+
+    /// Returns `None` for an unknown name, and reports the name once.
+    pub fn get(&mut self, name: &str, line: usize, passed_over: &mut PassedOver) -> Option<Zone> {
         if let Some(zone) = self.found.get(name) {
             return zone.clone();
         }
-        let zone = self.find(name).unwrap_or_else(|| {
+        let zone = self.find(name);
+        if zone.is_none() {
             passed_over.add(line, format_args!("the time zone {} is unknown", quote(name)));
-            self.default.clone()
-        });
-        self.found.insert(name.to_owned(), zone.clone());
+        }
+        let has_room = self.found.len() < MAX_FOUND && name.len() <= MAX_NAME_BYTES;
+        if has_room || self.definitions.components.contains_key(name) {
+            self.found.insert(name.to_owned(), zone.clone());
+        }
         zone
     }
 
     /// Places and Windows names are unambiguous, and definitions of them often lack past or future changes. Short names such
     /// as `EST` may be defined in another way than in the database.
-    fn find(&self, name: &str) -> Option<Zone> {
-        let known = |name: &str| self.database.get(name).ok().map(Zone::Known);
-        // Some programs write a path before the name: `/freeassociation.sourceforge.net/Europe/Berlin`.
-        let ends = name.match_indices('/').map(|(at, _)| &name[at + 1..]);
-        let mut places = std::iter::once(name).chain(ends).filter(|name| name.contains('/')).take(8);
-        places
-            .find_map(known)
-            .or_else(|| known(iana_name(name)?))
-            .or_else(|| Definition::parse(self.definitions.get(name)?).map(Arc::new).map(Zone::Defined))
+    pub fn find(&self, name: &str) -> Option<Zone> {
+        let defined = || Definition::parse(self.definitions.components.get(name)?);
+        place(name)
+            .or_else(|| defined().map(Arc::new).map(Zone::Defined))
             .or_else(|| known(name.rsplit('/').next()?))
     }
+}
+
+/// Returns the zone with the name of a place, or with a name of Windows.
+fn place(name: &str) -> Option<Zone> {
+    // Some programs write a path before the name: `/freeassociation.sourceforge.net/Europe/Berlin`.
+    let ends = name.match_indices('/').map(|(at, _)| &name[at + 1..]);
+    let mut places = std::iter::once(name).chain(ends).filter(|name| name.contains('/')).take(8);
+    places.find_map(known).or_else(|| known(iana_name(name)?))
+}
+
+/// The system's database gets new rules earlier than the copy in the binary. Its `localtime` differs between hosts.
+fn known(name: &str) -> Option<Zone> {
+    let of_system = jiff::tz::db().get(name).ok().filter(|_| !name.eq_ignore_ascii_case("localtime"));
+    of_system.or_else(|| TimeZoneDatabase::bundled().get(name).ok()).map(Zone::Known)
 }
 
 impl Zone {
@@ -150,28 +166,32 @@ impl Zone {
                 (&TimeZone::UTC, definition.offset(index))
             }
         };
-        let instant = Timestamp::from_second(instant.saturating_add(offset));
-        instant.map_or(DateTime::MAX, |instant| zone.to_datetime(instant))
+        let at = Timestamp::from_second(instant.saturating_add(offset));
+        at.map_or(if instant < 0 { DateTime::MIN } else { DateTime::MAX }, |at| zone.to_datetime(at))
     }
 }
 
 impl Definition {
     fn parse(component: &Component) -> Option<Definition> {
         let [from, until] = [YEARS.0, YEARS.1].map(|year| date(year, 1, 1).at(0, 0, 0, 0));
-        let mut work = WORK;
+        let mut work = MAX_WORK;
         let mut changes = Vec::new();
         for part in &component.parts {
             let offset = |name| parse_offset(&part.property(name)?.value);
             let (before, after) = (offset("TZOFFSETFROM")?, offset("TZOFFSETTO")?);
             let start = Moment::parse(&part.property("DTSTART")?.value)?.written();
             let mut onsets = vec![start];
-            if let Some(rule) = part.property("RRULE") {
+            for rule in part.all("RRULE") {
                 let to_local = |until: DateTime| until.saturating_add(before.seconds());
                 let rule = Rule::parse(&rule.value, start, to_local, &mut work).ok()?;
-                onsets.extend(rule.occurrences(from, until, usize::MAX, &mut work));
+                let from = from.min(rule.end().saturating_sub(2.years()));
+                onsets.extend(rule.occurrences(from, until, MAX_CHANGES, &mut work));
             }
             let dates = part.all("RDATE").flat_map(|dates| dates.value.split(','));
             onsets.extend(dates.filter_map(Moment::parse).map(Moment::written));
+            if work == 0 || changes.len() + onsets.len() > MAX_CHANGES {
+                return None;
+            }
             changes.extend(onsets.into_iter().map(|onset| {
                 let change = Change {
                     at: Zone::UTC.instant(onset) - before,

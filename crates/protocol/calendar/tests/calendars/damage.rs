@@ -1,12 +1,12 @@
 //! Damaged files.
 
-use calendar::{BadCalendar, Calendar};
+use calendar::{BadCalendar, BusyQuery};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, RngSeed};
 
-use crate::{busy, event};
+use crate::{answer, days, event};
 
 const GOOD: &str = "BEGIN:VEVENT\nDTSTART:20260330T080000Z\nDURATION:PT1H\nEND:VEVENT\n";
 
@@ -42,9 +42,9 @@ fn a_damaged_event_does_not_affect_the_others() {
     ] {
         let file = format!("BEGIN:VCALENDAR\n{damaged}{GOOD}END:VCALENDAR\n");
 
-        let (calendar, passed_over) = Calendar::parse(file.as_bytes()).unwrap();
+        let (busy, passed_over) = answer(days("2026-03-30", "2026-04-01"), file);
 
-        assert_eq!(busy(&calendar, "2026-03-30", "2026-04-01"), ["2026-03-30T08:00/09:00"], "{damaged}");
+        assert_eq!(busy, ["2026-03-30T08:00/09:00"], "{damaged}");
         assert_eq!(passed_over.join("\n"), reason, "{damaged}");
     }
 }
@@ -53,9 +53,9 @@ fn a_damaged_event_does_not_affect_the_others() {
 fn an_event_with_a_damaged_rule_takes_place_once() {
     let file = event("DTSTART:20260330T080000Z\nDURATION:PT1H\nRRULE:FREQ=DAILY;BYMOON=FULL");
 
-    let (calendar, passed_over) = Calendar::parse(file.as_bytes()).unwrap();
+    let (busy, passed_over) = answer(days("2026-03-30", "2026-04-01"), file);
 
-    assert_eq!(busy(&calendar, "2026-03-30", "2026-04-01"), ["2026-03-30T08:00/09:00"]);
+    assert_eq!(busy, ["2026-03-30T08:00/09:00"]);
     let reason = "line 2: this event is not repeated, because in its RRULE \"BYMOON=FULL\" is not supported";
     assert_eq!(passed_over, [reason]);
 }
@@ -64,16 +64,42 @@ fn an_event_with_a_damaged_rule_takes_place_once() {
 fn a_download_that_broke_off_keeps_its_whole_events() {
     let file = format!("BEGIN:VCALENDAR\n{GOOD}BEGIN:VEVENT\nDTSTART:20260331T080000Z\nDURATION:PT1H\nSUMM");
 
-    let (calendar, passed_over) = Calendar::parse(file.as_bytes()).unwrap();
+    let (busy, passed_over) = answer(days("2026-03-30", "2026-04-01"), file);
 
-    assert_eq!(busy(&calendar, "2026-03-30", "2026-04-01"), ["2026-03-30T08:00/09:00"]);
+    assert_eq!(busy, ["2026-03-30T08:00/09:00"]);
     assert_eq!(passed_over, ["line 6: this VEVENT is passed over, because its END:VEVENT is missing"]);
+}
+
+#[test]
+fn what_is_not_understood_is_named() {
+    let time = "DTSTART:20260330T080000Z\nDURATION:PT1H";
+    for (file, named) in [
+        (format!("BEGIN:VCALENDAR\n{GOOD}"), "END:VCALENDAR is missing"),
+        (format!("BEGIN:VEVENT\n{time}\nDTSTART:20260331\nEND:VEVENT"), "several DTSTART"),
+        (event(&format!("{time}\nEXDATE:never")), "the EXDATE \"never\""),
+        (event(&format!("{time}\nRDATE:20260331T080000Z/soon")), "the RDATE \"20260331T080000Z/soon\""),
+        (event(&format!("{time}\nEXRULE:FREQ=OFTEN")), "in its EXRULE \"FREQ=OFTEN\""),
+        (event(&format!("{time}\nUID:1\nRECURRENCE-ID;RANGE=THISANDPRIOR:20260330T070000Z")), "RANGE"),
+        (
+            format!("BEGIN:VCALENDAR\n{GOOD}BEGIN:VAVAILABILITY\nEND:VAVAILABILITY\nEND:VCALENDAR"),
+            "working hours",
+        ),
+    ] {
+        let (busy, passed_over) = answer(days("2026-03-30", "2026-04-01"), &file);
+
+        assert_eq!(busy, ["2026-03-30T08:00/09:00"], "{file}");
+        assert!(passed_over.len() == 1 && passed_over[0].contains(named), "{file}: {passed_over:?}");
+    }
 }
 
 #[test]
 fn a_file_that_is_no_calendar_is_refused() {
     for file in ["", "BEGIN:VCARD\nEND:VCARD\n", "<!DOCTYPE html><title>Log in</title>", "\u{FEFF}", "\0"] {
-        assert_eq!(Calendar::parse(file.as_bytes()).unwrap_err(), BadCalendar::NotCalendar, "{file}");
+        assert_eq!(
+            days("2026-03-30", "2026-04-01").read(file.as_bytes()).unwrap_err(),
+            BadCalendar::NotCalendar,
+            "{file}"
+        );
     }
 }
 
@@ -102,6 +128,11 @@ const LINES: &[&str] = &[
     "RDATE:00010101/99001231,20260330T080000/P1D",
     "EXDATE:20260330T080000Z,x",
     "RECURRENCE-ID:20260331T080000Z",
+    "RECURRENCE-ID;RANGE=THISANDFUTURE:00010101T000000",
+    "RECURRENCE-ID;RANGE=THISANDFUTURE;TZID=X:99001231T000000",
+    "END:VEVENT\nBEGIN:VEVENT\nUID:1",
+    "EXRULE:FREQ=SECONDLY;COUNT=1",
+    "SEQUENCE:4294967295",
     "FREEBUSY:20260330T080000Z/PT1H,/,99001231/P9999W",
     "RRULE:FREQ=SECONDLY",
     "RRULE:FREQ=YEARLY;BYWEEKNO=-53,1;BYDAY=5SU;BYSETPOS=-366,366",
@@ -126,10 +157,11 @@ proptest! {
             file[place] = byte;
         }
 
-        let Ok((calendar, passed_over)) = Calendar::parse(&file) else { return Ok(()) };
         let from = presence::time::Timestamp(from);
         let until = presence::time::Timestamp(from.0.saturating_add(length));
-        let found = calendar.busy(from, until, 50);
+        let query = BusyQuery { from, until, max_periods: 50, ..days("2026-03-30", "2026-04-01") };
+        let Ok(times) = query.read(&file) else { return Ok(()) };
+        let (found, passed_over) = (times.busy, times.passed_over);
 
         prop_assert!(passed_over.len() <= 10 && found.len() <= 50);
         prop_assert!(found.iter().all(|busy| busy.from < busy.until && busy.from < until && busy.until > from));
@@ -138,7 +170,10 @@ proptest! {
 
     #[test]
     fn bytes_without_a_form_are_no_panic(bytes in vec(any::<u8>(), 0..200)) {
-        let _ = Calendar::parse(&[b"BEGIN:VCALENDAR\nBEGIN:VEVENT\nDTSTART", bytes.as_slice()].concat());
-        prop_assert!(Calendar::parse(&bytes).is_err());
+        let query = days("2026-03-30", "2026-04-01");
+        let _ = query.read(&[b"BEGIN:VCALENDAR\nBEGIN:VEVENT\nDTSTART", bytes.as_slice()].concat());
+        for begin in [&b""[..], b"\x1f\x8b\x08", b"PK\x03\x04"] {
+            prop_assert!(query.read(&[begin, &bytes].concat()).is_err());
+        }
     }
 }

@@ -1,7 +1,9 @@
 //! Large files, and rules that would take long.
 
-use calendar::{BadCalendar, Calendar, MAX_BYTES, MAX_EVENTS};
+use calendar::BusyQuery;
 use presence::time::Timestamp;
+
+use crate::{answer, at, days};
 
 fn repeated(event: &str, times: usize) -> String {
     format!(
@@ -11,19 +13,41 @@ fn repeated(event: &str, times: usize) -> String {
 }
 
 #[test]
-fn larger_files_are_refused() {
-    let large = vec![b'\n'; MAX_BYTES + 1];
-    assert_eq!(Calendar::parse(&large).unwrap_err(), BadCalendar::TooLarge(MAX_BYTES + 1));
+fn a_calendar_that_is_cut_has_its_first_periods_and_the_time_of_the_cut() {
+    let hourly = (0..30_000).rev().map(|hour| {
+        let start = Timestamp(at("2026-03-30T00:00").0 + hour * 3_600_000).date();
+        format!("DTSTART:{start}\nDURATION:PT1M")
+    });
+    let weekly = "DTSTART:20260330T080000Z\nDURATION:PT1H\nRRULE:FREQ=WEEKLY";
+    for (events, periods, cut_at) in [
+        (hourly.collect::<Vec<_>>().join("\nEND:VEVENT\nBEGIN:VEVENT\n"), 100, Some("2026-04-03T04:00")),
+        (format!("{weekly};INTERVAL=52"), 5, Some("2030-12-01T00:00")),
+        (format!("{weekly};COUNT=100"), 100, None),
+    ] {
+        let times = days("2026-03-30", "2030-11-30").read(repeated(&events, 1).as_bytes()).unwrap();
 
-    let full = repeated("DTSTART:20260330\nTRANSP:OPAQUE", MAX_EVENTS);
-    assert!(Calendar::parse(full.as_bytes()).is_ok());
-    let many = repeated("DTSTART:20260330\nTRANSP:OPAQUE", MAX_EVENTS + 1);
-    assert_eq!(Calendar::parse(many.as_bytes()).unwrap_err(), BadCalendar::TooManyEvents(MAX_EVENTS + 1));
+        assert_eq!((times.busy.len(), times.cut_at, times.passed_over), (periods, cut_at.map(at), vec![]));
+    }
+}
+
+#[test]
+fn an_event_that_is_too_large_or_repeated_too_often_is_named() {
+    let time = "DTSTART:20260330T080000Z\nDURATION:PT1S";
+    for (more, named) in [
+        ("ATTENDEE:mailto:ann@example.com\n".repeat(30_000), "too many attendees"),
+        ("RRULE:FREQ=SECONDLY".to_owned(), "repeated too often"),
+        ("RRULE:FREQ=DAILY\n".repeat(17), "more than 16"),
+    ] {
+        let (_, passed_over) =
+            answer(days("2026-03-30", "2026-04-30"), repeated(&format!("{time}\n{more}"), 1));
+
+        assert!(passed_over.len() == 1 && passed_over[0].contains(named), "{passed_over:?}");
+    }
 }
 
 #[test]
 fn at_most_ten_lines_tell_what_was_passed_over() {
-    let (_, passed_over) = Calendar::parse(repeated("DTSTART:x", 30).as_bytes()).unwrap();
+    let (_, passed_over) = answer(days("2026-03-30", "2026-03-30"), repeated("DTSTART:x", 30));
 
     assert_eq!(passed_over.len(), 10);
     assert_eq!(passed_over[9], "and 21 more");
@@ -44,9 +68,9 @@ fn rules_that_never_match_or_always_do_are_read() {
     ] {
         let file = repeated(&format!("DTSTART:10260101T000000Z\nDURATION:PT1S\nRRULE:{rule}"), times);
 
-        let (calendar, _) = Calendar::parse(file.as_bytes()).unwrap();
+        let ever = BusyQuery { until: Timestamp(u64::MAX), ..days("1970-01-01", "1970-01-01") };
 
-        assert!(calendar.busy(Timestamp(0), Timestamp(u64::MAX), 100).len() <= 100, "{rule}");
+        assert!(answer(ever, file).0.len() <= 100, "{rule}");
     }
 }
 
@@ -57,9 +81,8 @@ fn a_meeting_is_found_beside_a_rule_for_every_second() {
         "END:VCALENDAR",
         "BEGIN:VEVENT\nDTSTART:20200101T090000Z\nDURATION:PT1H\nRRULE:FREQ=DAILY\nEND:VEVENT\nEND:VCALENDAR",
     );
-    let (calendar, _) = Calendar::parse(file.as_bytes()).unwrap();
 
-    let busy = crate::busy(&calendar, "2026-03-30", "2026-03-30");
+    let busy = crate::read(&file, "2026-03-30", "2026-03-30");
 
     assert_eq!(busy, ["2026-03-30T01:00/02:00", "2026-03-30T09:00/10:00"]);
 }

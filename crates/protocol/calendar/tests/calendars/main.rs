@@ -3,28 +3,43 @@
 mod damage;
 mod exceptions;
 mod limits;
+mod packed;
 mod programs;
 mod status;
+mod system_zones;
 mod zones;
 
-use calendar::{Busy, Calendar, Kind};
+use calendar::{Busy, BusyQuery, DEFAULT_MAX_BYTES, Kind};
 use jiff::tz::TimeZone;
 use presence::time::Timestamp;
 
-/// Returns the busy times of two days or more, from the begin of the first until the end of the last, both in UTC. Each has the
-/// times in UTC, `away` if the owner is, and the summary: `2026-03-27T08:00/09:30 Review`.
+/// Returns the query for two days or more, from the begin of the first until the end of the last, both in UTC.
+fn days(from: &str, until: &str) -> BusyQuery<'static> {
+    BusyQuery {
+        from: at(&format!("{from}T00:00")),
+        until: Timestamp(at(&format!("{until}T00:00")).0 + 86_400_000),
+        max_periods: 100,
+        max_bytes: DEFAULT_MAX_BYTES,
+        owner: &[],
+        account: &[],
+        time_zone: "",
+    }
+}
+
+/// Returns the busy times, and what was passed over. Each busy time has the times in UTC, `away` if the owner is, and the summary:
+/// `2026-03-27T08:00/09:30 Review`.
 #[track_caller]
-fn busy(calendar: &Calendar, from: &str, until: &str) -> Vec<String> {
-    let until = Timestamp(at(&format!("{until}T00:00")).0 + 86_400_000);
-    calendar.busy(at(&format!("{from}T00:00")), until, 100).iter().map(written).collect()
+fn answer(query: BusyQuery<'_>, file: impl AsRef<[u8]>) -> (Vec<String>, Vec<String>) {
+    let times = query.read(file.as_ref()).unwrap();
+    (times.busy.iter().map(written).collect(), times.passed_over)
 }
 
 /// Returns the busy times of a file in which nothing is passed over.
 #[track_caller]
-fn read(file: &str, from: &str, until: &str) -> Vec<String> {
-    let (calendar, passed_over) = Calendar::parse(file.as_bytes()).unwrap();
+fn read(file: &(impl AsRef<[u8]> + ?Sized), from: &str, until: &str) -> Vec<String> {
+    let (busy, passed_over) = answer(days(from, until), file);
     assert_eq!(passed_over, [""; 0]);
-    busy(&calendar, from, until)
+    busy
 }
 
 /// Returns a calendar with one event that has these lines, with spaces before them.

@@ -1,6 +1,6 @@
 //! Calendars in the form in which widespread programs export them.
 
-use crate::{busy, read};
+use crate::read;
 
 /// The private address of a calendar in its settings: no owner but its name, UTC for single events, a zone for repeated ones.
 const GOOGLE: &str = "BEGIN:VCALENDAR\r
@@ -259,6 +259,7 @@ fn the_form_of_a_file_does_not_matter() {
 
     for (form, file) in [
         ("line feeds", GOOGLE.replace('\r', "").into_bytes()),
+        ("carriage returns", GOOGLE.replace('\n', "").into_bytes()),
         ("unfolded", GOOGLE.replace("\r\n ", "").into_bytes()),
         ("folded with tabs", GOOGLE.replace("\r\n ", "\r\n\t").into_bytes()),
         ("folded everywhere", refolded(GOOGLE)),
@@ -270,10 +271,7 @@ fn the_form_of_a_file_does_not_matter() {
         ("UTF-16 with a mark", [b"\xFF\xFE".as_slice(), &utf_16(u16::to_le_bytes)].concat()),
         ("lower case", GOOGLE.replace("BEGIN:", "begin:").replace("DTSTART", "dtstart").into_bytes()),
     ] {
-        let (calendar, passed_over) = calendar::Calendar::parse(&file).unwrap();
-
-        assert_eq!(busy(&calendar, "2026-01-01", "2026-12-31"), expected, "{form}");
-        assert_eq!(passed_over, [""; 0], "{form}");
+        assert_eq!(read(&file, "2026-01-01", "2026-12-31"), expected, "{form}");
     }
 }
 
@@ -290,9 +288,7 @@ fn letters_are_read_if_a_fold_splits_them_or_the_file_is_in_windows_1252() {
     let western: Vec<u8> = NEXTCLOUD.chars().map(|letter| letter as u8).collect();
 
     for file in [split, western] {
-        let (calendar, _) = calendar::Calendar::parse(&file).unwrap();
-
-        let first = busy(&calendar, "2026-03-30", "2026-03-30");
+        let first = read(&file, "2026-03-30", "2026-03-30");
         assert_eq!(first, ["2026-03-30T20:00/2026-03-31T00:00 Déploiement"]);
     }
 }

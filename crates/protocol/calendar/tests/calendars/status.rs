@@ -1,8 +1,8 @@
 //! Which events keep their owner busy.
 
-use calendar::Calendar;
+use calendar::BusyQuery;
 
-use crate::{busy, event, read};
+use crate::{answer, days, event, read};
 
 const TIME: &str = "UID:1\nDTSTART:20260330T080000Z\nDTEND:20260330T090000Z\n";
 
@@ -62,19 +62,26 @@ fn a_meeting_that_the_owner_declined_is_left_out() {
         )
     };
     let file = format!("BEGIN:VCALENDAR\n{}{}END:VCALENDAR", meeting("bob", 8), meeting("eve", 9));
-    let (mut calendar, _) = Calendar::parse(file.as_bytes()).unwrap();
 
-    // Ann takes part in both, so it is her calendar.
-    assert_eq!(busy(&calendar, "2026-03-30", "2026-03-30"), [""; 0]);
+    for (owner, account, meetings, guessed) in [
+        // Ann takes part in both, so it is her calendar.
+        ("", "201@lab.test", 0, Some("ann@example.com")),
+        ("", "bob@example.com", 2, None),
+        ("", "ann@example.com", 0, None),
+        ("bob@example.com", "ann@example.com", 2, None),
+        ("Ann Lee <ann@example.COM>,ann@example.org", "bob@example.com", 0, None),
+    ] {
+        let (owner, account) =
+            (owner.split_terminator(',').map(Into::into).collect::<Vec<_>>(), [account.into()]);
+        let query = BusyQuery { owner: &owner, account: &account, ..days("2026-03-30", "2026-03-30") };
 
-    calendar.set_owner(["bob@example.com"]);
-    assert_eq!(
-        busy(&calendar, "2026-03-30", "2026-03-30"),
-        ["2026-03-30T08:00/08:30", "2026-03-30T09:00/09:30"]
-    );
+        let times = query.read(file.as_bytes()).unwrap();
 
-    calendar.set_owner(["ann@example.COM", "ann@example.org"]);
-    assert_eq!(busy(&calendar, "2026-03-30", "2026-03-30"), [""; 0]);
+        assert_eq!((times.busy.len(), times.guessed.owner.as_deref()), (meetings, guessed), "{query:?}");
+        assert_eq!(times.passed_over, [""; 0]);
+    }
+    let misspelt = BusyQuery { owner: &["anne@example.com".into()], ..days("2026-03-30", "2026-03-30") };
+    assert!(answer(misspelt, file).1[0].contains("no meeting has an address of `owner`"));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Time zones and changes to and from summer time.
 
-use calendar::Calendar;
+use calendar::BusyQuery;
 
-use crate::{busy, event, read};
+use crate::{answer, days, event, read};
 
 #[test]
 fn a_zone_is_found_by_all_names_that_programs_write() {
@@ -116,9 +116,49 @@ fn a_time_without_a_zone_is_in_that_of_the_calendar() {
 #[test]
 fn an_unknown_zone_is_reported_once() {
     let events = "DTSTART;TZID=Atlantis:20260115T090000\nDURATION:PT1H\nRRULE:FREQ=DAILY\nEXDATE;TZID=Atlantis:20260116T090000";
-    let (calendar, passed_over) = Calendar::parse(event(events).as_bytes()).unwrap();
+    let (busy, passed_over) = answer(days("2026-01-15", "2026-01-16"), event(events));
 
     assert_eq!(passed_over.len(), 1);
     assert!(passed_over[0].contains("\"Atlantis\""), "{passed_over:?}");
-    assert_eq!(busy(&calendar, "2026-01-15", "2026-01-16"), ["2026-01-15T09:00/10:00"]);
+    assert_eq!(busy, ["2026-01-15T09:00/10:00"]);
+}
+
+#[test]
+fn the_zone_of_the_user_outweighs_a_guess_but_not_the_zone_that_the_file_declares() {
+    let events = "DTSTART:20260715T090000\nDURATION:PT1H\nEND:VEVENT\nBEGIN:VEVENT\nDTSTART;TZID=Asia/Tokyo:20260720T090000";
+    for (declared, time_zone, start, guessed, passed_over) in [
+        ("", "", "00:00", Some("Asia/Tokyo"), 0),
+        ("", "Europe/Berlin", "07:00", None, 0),
+        ("", "Berlin", "00:00", Some("Asia/Tokyo"), 1),
+        ("Europe/London", "Europe/Berlin", "08:00", None, 1),
+        ("Atlantis", "Europe/Berlin", "07:00", None, 1),
+    ] {
+        let file =
+            event(events).replacen("BEGIN:VEVENT", &format!("X-WR-TIMEZONE:{declared}\nBEGIN:VEVENT"), 1);
+
+        let times =
+            BusyQuery { time_zone, ..days("2026-07-15", "2026-07-15") }.read(file.as_bytes()).unwrap();
+
+        let seen = (&crate::written(&times.busy[0])[11..16], times.guessed.time_zone.as_deref());
+        assert_eq!(
+            (seen, times.passed_over.len()),
+            ((start, guessed), passed_over),
+            "{declared} {time_zone}"
+        );
+    }
+}
+
+#[test]
+fn the_last_change_of_a_definition_counts_however_long_ago_it_was() {
+    let zone = "BEGIN:VTIMEZONE\nTZID:Japan time\n\
+        BEGIN:STANDARD\nDTSTART:19480912T010000\nTZOFFSETFROM:+1000\nTZOFFSETTO:+0900\n\
+        RRULE:FREQ=YEARLY;BYMONTH=9;BYDAY=2SU;UNTIL=19510908T150000Z\nEND:STANDARD\n\
+        BEGIN:DAYLIGHT\nDTSTART:19500507T000000\nTZOFFSETFROM:+0900\nTZOFFSETTO:+1000\n\
+        RRULE:FREQ=YEARLY;BYMONTH=5;BYDAY=1SU;UNTIL=19510505T150000Z\nEND:DAYLIGHT\nEND:VTIMEZONE\n";
+    let file = event("DTSTART;TZID=Japan time:20260115T100000\nDURATION:PT1H");
+
+    let busy =
+        read(&file.replace("END:VCALENDAR", &format!("{zone}END:VCALENDAR")), "2026-01-15", "2026-01-15");
+
+    assert_eq!(busy, ["2026-01-15T01:00/02:00"]);
 }
