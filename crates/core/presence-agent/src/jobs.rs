@@ -22,8 +22,8 @@ use crate::auth::{Authorisation, Invalidated};
 use crate::notifier::ListWatchers;
 pub use crate::subscriber::{Remote, RemoteHealth};
 use bytes::Bytes;
-use calendar::{Meeting, UserCalendar};
 use calendars::Calendars;
+pub use calendars::{CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth};
 use facts::Fact;
 pub use pbx::Pbx;
 use pbx::PbxSources;
@@ -76,7 +76,7 @@ pub enum JobOutput {
     /// The jobs begin in this term, or end. The shell drops all reports that it has not delivered.
     Term(Option<u64>),
     /// Reads the URL of a calendar, and answers with [`JobInput::CalendarRead`].
-    ReadCalendar { user: PresentityKey, calendar: Box<UserCalendar> },
+    ReadCalendar(Box<CalendarOrder>),
     /// A stored connector changed; see [`facts::connector_key`].
     ConnectorChanged(PresentityKey),
     /// A stored PBX changed; see [`facts::pbx_key`].
@@ -92,12 +92,8 @@ pub enum JobOutput {
 /// What the shell passes to a job.
 #[derive(Debug)]
 pub enum JobInput {
-    /// The meetings at the URL of a calendar; `None` if it could not be read.
-    CalendarRead {
-        user: PresentityKey,
-        url: String,
-        meetings: Option<Vec<Meeting>>,
-    },
+    /// What the URL of a calendar has.
+    CalendarRead(Box<CalendarOrder>, CalendarResult),
     /// Adds or replaces a connector until the end of the term. It reports these domains, or all if there are none.
     SetConnector {
         name: String,
@@ -272,9 +268,9 @@ impl Jobs {
 
     pub fn handle_input(&mut self, cx: &mut Context<'_>, input: JobInput) {
         match input {
-            JobInput::CalendarRead { user, url, meetings } => {
-                self.calendars.handle_read(&user, &url, meetings, cx.now.monotonic);
-                self.schedule(JobName::Calendars, user, self.term.and(Some(cx.now.monotonic)));
+            JobInput::CalendarRead(order, result) => {
+                self.calendars.handle_read(&order, result, cx);
+                self.schedule(JobName::Calendars, order.user, self.term.and(Some(cx.now.monotonic)));
             }
             JobInput::SetPbx { domain, pbx } => {
                 if self.pbx.set_pbx(cx, domain, pbx) && self.term.is_some() {
@@ -297,6 +293,10 @@ impl Jobs {
             JobInput::Room { connector, room } => self.reports.set_room(&connector, room),
         }
         self.wake_pbx(cx);
+    }
+
+    pub fn calendars_health(&self) -> CalendarsHealth {
+        self.calendars.health()
     }
 
     /// Returns whether a PBX stands beside this service for the domain.

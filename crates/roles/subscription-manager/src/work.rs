@@ -36,6 +36,7 @@ pub async fn collect(link: ApiLink, auth: Option<AuthLink>, collected: watch::Se
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
         all.extend(api.backup_health.work());
+        all.extend(calendars(&link, api).await);
         let all = Work::merged(all);
         gauges.show(&all);
         collected.send_replace(all);
@@ -73,6 +74,18 @@ async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
         Work { is_of_tenant: known.stored.is_some(), ..work("pbx", &domain, health) }
     });
     of_domain.collect()
+}
+
+async fn calendars(link: &ApiLink, api: &Api) -> Vec<Work> {
+    let groups = join_all(api.drivers.keys().map(|group| link.ask(*group, Input::CalendarsHealth))).await;
+    let with_urls = groups.into_iter().flatten().filter(|group| group.by_url > 0);
+    let of_group = with_urls.map(|group| Work {
+        is_of_tenant: true,
+        count: group.by_url,
+        failing: group.failing,
+        ..work("calendars", "", group.health)
+    });
+    of_group.collect()
 }
 
 fn work(kind: &str, name: &str, health: Health) -> Work {

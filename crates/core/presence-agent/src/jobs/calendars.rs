@@ -2,12 +2,14 @@
 //!
 //! The source expires with the meeting, so nothing remains if all managers fail. A source that is right is not set again, because it
 //! would then outweigh what the user has chosen during the meeting.
+//!
+//! The meetings at a URL stay in the leader's memory. How the reading went is stored in the calendar, for the API and the next leader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use calendar::{Meeting, UserCalendar};
+use calendar::{LastRead, Meeting, UserCalendar};
 use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
@@ -21,7 +23,7 @@ use super::{Job, JobOutput, Next};
 use crate::agent::Output;
 use crate::context::Context;
 use crate::features::{host_time, new_repeat_key};
-use crate::shard::Presentity;
+use crate::shard::{Capability, MAX_PART, Presentity};
 
 #[derive(Debug, Default)]
 pub(super) struct Calendars {
@@ -32,16 +34,60 @@ pub(super) struct Calendars {
     reads: usize,
 }
 
+/// The calendar that the shell reads from its URL.
+#[derive(Clone, Debug)]
+pub struct CalendarOrder {
+    pub user: PresentityKey,
+    /// The main address and the further addresses of the user.
+    pub account: Vec<String>,
+    pub calendar: UserCalendar,
+    /// The version of which the meetings are known. Its validators are empty if the file is needed in any case.
+    pub known: CalendarVersion,
+    pub max_bytes: usize,
+}
+
+/// The validators of a file (RFC 9110 section 8.8), and its size as it was received.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CalendarVersion {
+    pub etag: Option<String>,
+    pub last_modified: Option<String>,
+    pub bytes: usize,
+}
+
+#[derive(Debug)]
+pub enum CalendarResult {
+    Read(Vec<Meeting>, Box<LastRead>, CalendarVersion),
+    /// The file has the known version.
+    Unchanged,
+    /// With the reason. The known meetings count.
+    Failed(String),
+}
+
+/// The calendars that the leader of a group reads from URLs.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CalendarsHealth {
+    pub by_url: u64,
+    pub failing: u64,
+    /// Has no text of a user.
+    pub health: v1::Health,
+}
+
 #[derive(Debug, Default)]
 struct User {
-    /// With the meetings that were read last. It has no meetings if there is no stored calendar.
+    /// As it is stored. It has no meetings if there is no stored calendar.
     calendar: UserCalendar,
+    /// The meetings that were read from the URL in this term.
+    fetched: Option<Vec<Meeting>>,
+    version: CalendarVersion,
+    /// From this time the file is read also if it is unchanged, because later meetings are needed.
+    version_expires: Timestamp,
+    /// At least as new as the one in `calendar`.
+    last_read: Option<LastRead>,
     /// The position of the stored calendar.
     stored_at: Option<Position>,
     /// When to read the URL; `None` without a URL, and while a read waits or is in progress.
     read_at: Option<Instant>,
     is_in_unread: bool,
-    was_read: bool,
     /// The URL was not read in this term, so the source that the previous leader has set stays.
     is_inherited: bool,
     /// The document and the end of the meeting that was last seen in the source. If the user removes the source, it stays removed.
@@ -54,6 +100,10 @@ const SOURCE: &str = "icalendar";
 /// The interval at which a URL is read, and that while it was never read.
 const READ_EVERY: Duration = Duration::from_secs(15 * 60);
 const READ_AGAIN: Duration = Duration::from_secs(60);
+/// The same result is stored again after this time, so a URL that fails every minute causes few commands.
+const STORE_AGAIN: Duration = Duration::from_secs(10 * 60);
+/// The longest time for which an unchanged file is not read, and the least time that its known meetings must still cover.
+const DAY: Lifetime = Lifetime(86_400);
 const MAX_READS: usize = 8;
 /// After this time the leader has removed an expired source, unless expiry pauses.
 const OVERDUE: Lifetime = Lifetime(2);
@@ -92,7 +142,10 @@ impl Job for Calendars {
                 user.unsettled_until = now + SETTLE;
                 Next::Propose(Kind::SetSource(source))
             }
-            None if user.stored_at.is_some() => Next::VisitAfter(user.next_change(cx)),
+            None if user.stored_at.is_some() => match user.unstored_health(key, cx) {
+                Some(document) => Next::Propose(Kind::SetDocument(document)),
+                None => Next::VisitAfter(user.next_change(cx)),
+            },
             None if now < user.unsettled_until => Next::VisitAfter(user.unsettled_until - now),
             None => {
                 self.users.remove(key);
@@ -109,26 +162,41 @@ impl Calendars {
         *self = Calendars { reads: self.reads, ..Calendars::default() };
     }
 
-    /// Handles the meetings at a URL; `None` if it could not be read, so that the known meetings count.
-    pub fn handle_read(&mut self, key: &PresentityKey, url: &str, busy: Option<Vec<Meeting>>, now: Instant) {
+    pub fn handle_read(&mut self, order: &CalendarOrder, result: CalendarResult, cx: &Context<'_>) {
         self.reads = self.reads.saturating_sub(1);
-        let Some(user) = self.users.get_mut(key).filter(|user| user.calendar.url == url) else { return };
-        if let Some(busy) = busy {
-            (user.calendar.busy, user.was_read, user.is_inherited) = (busy, true, false);
-        }
+        // Other settings have ordered their own read.
+        let user = self.users.get_mut(&order.user).filter(|user| user.calendar.reads_like(&order.calendar));
+        let Some(user) = user else { return };
+        user.handle_result(result, host_time(cx));
         // A calendar that was stored again meanwhile is read at once.
-        user.read_at.get_or_insert(now + if user.was_read { READ_EVERY } else { READ_AGAIN });
+        let interval = if user.fetched.is_some() { READ_EVERY } else { READ_AGAIN };
+        user.read_at.get_or_insert(cx.now.monotonic + interval);
+    }
+
+    pub fn health(&self) -> CalendarsHealth {
+        let mut all = CalendarsHealth::default();
+        for user in self.users.values().filter(|user| !user.calendar.url.is_empty()) {
+            all.by_url += 1;
+            let Some(LastRead { last_success, last_failure, .. }) = user.last_read else { continue };
+            all.failing += u64::from(last_failure > last_success);
+            all.health.add(&v1::Health { last_success, last_failure, ..v1::Health::default() });
+        }
+        if all.health.last_failure > 0 {
+            all.health.last_error =
+                "a URL cannot be read; GET /v1/calendars/{uri} and the log have the reason".into();
+        }
+        all
     }
 
     fn begin_reads(&mut self, cx: &mut Context<'_>) {
         while self.reads < MAX_READS
             && let Some(user) = self.unread.pop_front()
         {
-            let Some(User { calendar, is_in_unread, .. }) = self.users.get_mut(&user) else { continue };
-            if std::mem::take(is_in_unread) && !calendar.url.is_empty() {
+            let Some(state) = self.users.get_mut(&user) else { continue };
+            if std::mem::take(&mut state.is_in_unread) && !state.calendar.url.is_empty() {
                 self.reads += 1;
-                let calendar = Box::new(calendar.clone());
-                cx.outbox.push(Output::Job(JobOutput::ReadCalendar { user, calendar }));
+                let order = Box::new(state.order(user, cx));
+                cx.outbox.push(Output::Job(JobOutput::ReadCalendar(order)));
             }
         }
     }
@@ -148,13 +216,84 @@ impl User {
             cx.outbox.push(Output::Unreadable(key.clone(), Fact::Calendar));
         }
         let before = std::mem::replace(&mut self.calendar, parsed.and_then(Result::ok).unwrap_or_default());
-        let has_url = !self.calendar.url.is_empty();
-        if has_url && before.url == self.calendar.url {
-            self.calendar.busy = before.busy;
-        } else {
-            (self.was_read, self.is_inherited) = (false, has_url && is_new);
+        // By gRPC a client can store any times.
+        self.calendar.last_read.take_if(|read| last_attempt(read) > (host_time(cx) + DAY).0);
+        let (has_url, stored) = (!self.calendar.url.is_empty(), &self.calendar.last_read);
+        // A client stores no `last_read` with a URL, or else the one that it has read.
+        if has_url && self.calendar.reads_like(&before) && stored.is_some() {
+            self.last_read = self.last_read.take().into_iter().chain(stored.clone()).max_by_key(last_attempt);
+            return;
         }
+        if !has_url || before.url != self.calendar.url {
+            (self.fetched, self.is_inherited) = (None, has_url && is_new);
+        }
+        (self.last_read, self.version_expires) = (stored.clone(), Timestamp(0));
         self.read_at = has_url.then_some(cx.now.monotonic);
+    }
+
+    fn order(&self, user: PresentityKey, cx: &Context<'_>) -> CalendarOrder {
+        let addresses = std::iter::once(&user).chain(cx.shard.further_addresses(user.as_str()));
+        let known = match host_time(cx) < self.version_expires {
+            true => self.version.clone(),
+            false => CalendarVersion { bytes: self.version.bytes, ..CalendarVersion::default() },
+        };
+        let account = addresses.map(PresentityKey::to_string).collect();
+        CalendarOrder {
+            user,
+            account,
+            calendar: self.calendar.clone(),
+            known,
+            max_bytes: cx.config.limits.calendar,
+        }
+    }
+
+    fn handle_result(&mut self, result: CalendarResult, now: Timestamp) {
+        let mut read = self.last_read.take().unwrap_or_default();
+        let LastRead { last_success, last_failure, .. } = read;
+        let last_error = std::mem::take(&mut read.last_error);
+        let mut health = v1::Health { last_success, last_failure, last_error, ..v1::Health::default() };
+        match result {
+            CalendarResult::Read(meetings, new, version) => {
+                let ends_soon = new.cut_at.is_some_and(|cut_at| cut_at < (now + DAY + DAY).date());
+                self.version_expires = if ends_soon { now } else { now + DAY };
+                (self.fetched, self.version, self.is_inherited, read) =
+                    (Some(meetings), version, false, *new);
+                health.succeeded(now.0, []);
+            }
+            CalendarResult::Unchanged => health.succeeded(now.0, []),
+            CalendarResult::Failed(reason) => health.failed(now.0, reason),
+        }
+        let v1::Health { last_success, last_failure, last_error, .. } = health;
+        self.last_read = Some(LastRead { last_success, last_failure, last_error, ..read });
+    }
+
+    fn meetings(&self) -> &[Meeting] {
+        self.fetched.as_ref().unwrap_or(&self.calendar.busy)
+    }
+
+    /// Returns the command that stores how the reading went, if the stored calendar shows something else.
+    fn unstored_health(&self, key: &PresentityKey, cx: &Context<'_>) -> Option<v1::SetDocument> {
+        let read = self.last_read.as_ref().filter(|_| cx.shard.level().has(Capability::CalendarHealth))?;
+        let is_stored = self.calendar.last_read.as_ref().is_some_and(|stored| {
+            let is_failing = |read: &LastRead| read.last_failure > read.last_success;
+            let age = Duration::from_millis(last_attempt(read).saturating_sub(last_attempt(stored)));
+            let LastRead { last_success, last_failure, .. } = *stored;
+            age < STORE_AGAIN
+                && is_failing(read) == is_failing(stored)
+                && *stored == LastRead { last_success, last_failure, ..read.clone() }
+        });
+        if is_stored {
+            return None;
+        }
+        let document = UserCalendar { last_read: Some(read.clone()), ..self.calendar.clone() }.document();
+        (document.len() <= MAX_PART).then(|| v1::SetDocument {
+            presentity: key.to_string(),
+            name: Fact::Calendar.name().to_owned(),
+            document: document.into(),
+            // The command is refused if a client has changed the calendar meanwhile.
+            replaces: self.stored_at.unwrap_or_default().0,
+            ..v1::SetDocument::default()
+        })
     }
 
     /// Returns the command that makes the source right, if it is wrong.
@@ -164,7 +303,7 @@ impl User {
         let is_overdue = source.is_some_and(|source| source.expires_at + OVERDUE < cx.now.log);
         let source = source.map(|source| (&source.document, source.expires_at.seconds_after(cx.now.log)));
         let is_now = |meeting: &&Meeting| meeting.span().contains(&now);
-        let (document, expires) = match self.calendar.busy.iter().find(is_now) {
+        let (document, expires) = match self.meetings().iter().find(is_now) {
             Some(meeting) => {
                 let ((status, note), until) = (self.calendar.status(meeting), meeting.span().end);
                 let document = Bytes::from(Status::document(Some(status), &key.uri(), Some(&note), &[]));
@@ -196,12 +335,15 @@ impl User {
     fn next_change(&self, cx: &Context<'_>) -> Duration {
         let now = host_time(cx);
         let borders = self
-            .calendar
-            .busy
+            .meetings()
             .iter()
             .map(Meeting::span)
             .flat_map(|span| [span.start, span.end, span.end + OVERDUE + OVERDUE]);
         let borders = borders.filter(|at| *at > now).map(|at| Duration::from_millis(at.0 - now.0));
         borders.chain(self.read_at.map(|at| at - cx.now.monotonic)).fold(MAX_WAIT, Duration::min)
     }
+}
+
+fn last_attempt(read: &LastRead) -> u64 {
+    read.last_success.max(read.last_failure)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use calendar::{Meeting, UserCalendar};
+use calendar::{LastRead, Meeting, UserCalendar};
 use facts::Fact;
 use placement::PresentityKey;
 use presence::status::Status;
@@ -13,7 +13,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use super::{JobInput, JobOutput, Report, Room};
+use super::{CalendarOrder, CalendarResult, CalendarVersion, JobInput, JobOutput, Report, Room};
 use crate::agent::testing::config;
 use crate::agent::{Agent, Leading, LogEntry, Now, Output, Ticket};
 use crate::config::Config;
@@ -127,6 +127,80 @@ fn a_url_is_read_again_and_its_known_meetings_count_after_a_failure_and_a_takeov
 }
 
 #[test]
+fn the_failure_of_a_url_is_stored_and_the_next_leader_shows_it_until_a_success() {
+    let mut leader = Leader::start();
+    leader.store(&UserCalendar { url: URL.into(), ..UserCalendar::default() });
+    leader.answer_read(None);
+    let failed = leader.last_read().unwrap();
+
+    let mut leader = leader.successor();
+    let all = leader.agent.calendars_health();
+    assert_eq!((all.by_url, all.failing, all.health.status()), (1, 1, "failing"));
+    leader.wait(HOUR / 60);
+    leader.answer_read(None);
+    assert_eq!(leader.last_read().unwrap(), failed, "the same failure is not stored every minute");
+    leader.wait(HOUR / 60);
+    leader.answer_read(Some(Vec::new()));
+
+    let read = leader.last_read().unwrap();
+    assert!(read.last_success > read.last_failure && read.last_error == "404", "{read:?}");
+    assert_eq!((leader.agent.calendars_health().failing, leader.reads.len()), (0, 0));
+}
+
+#[test]
+fn at_level_2_a_stored_calendar_stays_readable_for_that_release() {
+    let mut leader = Leader::after(None, Level::SECOND);
+    leader.store(&UserCalendar { url: URL.into(), ..UserCalendar::default() });
+
+    leader.answer_read(None);
+
+    assert_eq!((leader.last_read(), leader.agent.calendars_health().failing), (None, 1));
+}
+
+#[test]
+fn neither_a_late_result_nor_its_late_command_changes_a_newer_calendar() {
+    let (mut leader, first) = (Leader::start(), UserCalendar { url: URL.into(), ..UserCalendar::default() });
+    leader.store(&first);
+    leader.delayed = Some(Vec::new());
+    leader.answer_read(None);
+    leader.wait(HOUR / 60);
+
+    leader.store(&UserCalendar { time_zone: "Asia/Tokyo".into(), ..first });
+    leader
+        .delayed
+        .take()
+        .unwrap()
+        .into_iter()
+        .for_each(|(ticket, command)| leader.commit(Some(ticket), command));
+    leader.reads.truncate(1);
+    leader.answer_read(Some(calendar(0, 1).busy));
+
+    assert_eq!((leader.last_read(), leader.status()), (None, Status::Unreachable));
+}
+
+#[test]
+fn an_unchanged_file_keeps_its_meetings_and_is_read_again_after_a_day_or_with_other_settings() {
+    let (mut leader, first) = (Leader::start(), UserCalendar { url: URL.into(), ..UserCalendar::default() });
+    leader.store(&first);
+    leader.answer_read(Some(calendar(0, 48).busy));
+
+    let mut unchanged = 0;
+    while {
+        leader.wait(HOUR / 4);
+        leader.reads[0].known.etag.is_some()
+    } {
+        leader.answer(CalendarResult::Unchanged);
+        assert!(leader.last_read().unwrap().last_success + 2_000 > NINE + leader.time);
+        unchanged += 1;
+    }
+    assert_eq!((unchanged, leader.status()), (95, Status::InConference));
+    leader.answer_read(Some(Vec::new()));
+    leader.store(&UserCalendar { shows_titles: true, ..first });
+
+    assert_eq!(leader.reads[0].known.etag, None);
+}
+
+#[test]
 fn a_connector_gets_the_newest_states_of_its_domains_when_it_has_room() {
     let mut leader = Leader::start();
     leader.connect(Room::default());
@@ -237,31 +311,41 @@ struct Leader {
     /// If given, the commands of the agent wait here.
     delayed: Option<Vec<(Ticket, Bytes)>>,
     sources_set: usize,
-    reads: usize,
+    reads: Vec<CalendarOrder>,
     reports: Vec<Report>,
 }
 
 impl Leader {
     fn start() -> Leader {
-        Leader::after(None)
+        Leader::after(None, Level::HIGHEST)
     }
 
     /// Returns the leader of the next term, which has nothing but a snapshot.
     fn successor(&self) -> Leader {
-        Leader::after(Some(self))
+        Leader::after(Some(self), Level::HIGHEST)
     }
 
-    fn after(former: Option<&Leader>) -> Leader {
+    fn after(former: Option<&Leader>, level: Level) -> Leader {
         let (index, term, time) =
             former.map_or((0, 1, 0), |former| (former.index, former.term + 1, former.time));
-        let config = Config { level: Level::HIGHEST.number(), incarnation: term, ..config(true) };
+        let config = Config { level: level.number(), incarnation: term, ..config(true) };
         let mut agent = Agent::new(config, clocks(time, true));
         if let Some(former) = former {
             agent.restore(former.agent.snapshot().chunks().collect(), index, clocks(time, true));
         }
         let (leads, has_lease, delayed, reports) = (true, true, None, Vec::new());
-        let mut leader =
-            Leader { agent, index, term, time, leads, has_lease, delayed, sources_set: 0, reads: 0, reports };
+        let mut leader = Leader {
+            agent,
+            index,
+            term,
+            time,
+            leads,
+            has_lease,
+            delayed,
+            sources_set: 0,
+            reads: Vec::new(),
+            reports,
+        };
         leader.wait(MOMENT);
         leader
     }
@@ -293,7 +377,7 @@ impl Leader {
                         None => self.commit(Some(ticket), command),
                     }
                 }
-                Output::Job(JobOutput::ReadCalendar { .. }) => self.reads += 1,
+                Output::Job(JobOutput::ReadCalendar(order)) => self.reads.push(*order),
                 Output::Job(JobOutput::Report { report, .. }) => self.reports.push(report),
                 _ => {}
             }
@@ -322,7 +406,7 @@ impl Leader {
     }
 
     fn store(&mut self, calendar: &UserCalendar) {
-        self.set_calendar(calendar.clone().document().into());
+        self.set_calendar(calendar.document().into());
     }
 
     fn set_calendar(&mut self, document: Bytes) {
@@ -339,12 +423,20 @@ impl Leader {
     }
 
     fn answer_read(&mut self, meetings: Option<Vec<Meeting>>) {
-        assert_eq!(std::mem::take(&mut self.reads), 1);
-        self.input(JobInput::CalendarRead {
-            user: PresentityKey::restored(ALICE),
-            url: URL.into(),
-            meetings,
-        });
+        let version = CalendarVersion { etag: Some("1".into()), ..CalendarVersion::default() };
+        let read = |meetings| CalendarResult::Read(meetings, Box::default(), version);
+        self.answer(meetings.map_or(CalendarResult::Failed("404".into()), read));
+    }
+
+    fn answer(&mut self, result: CalendarResult) {
+        assert_eq!(self.reads.len(), 1);
+        let order = Box::new(self.reads.remove(0));
+        self.input(JobInput::CalendarRead(order, result));
+    }
+
+    fn last_read(&self) -> Option<LastRead> {
+        let (document, _) = self.agent.document(&PresentityKey::restored(ALICE), Fact::Calendar).unwrap();
+        serde_json::from_slice::<UserCalendar>(&document).unwrap().last_read
     }
 
     fn set_source(&mut self, user: &str, name: &str, status: Option<Status>) {

@@ -57,6 +57,8 @@ pub enum Capability {
     RemovablePublications,
     /// The event package `reg`, which has a position of its own.
     Registrations,
+    /// A stored calendar has `last_read`, which level 2 cannot parse.
+    CalendarHealth,
 }
 
 impl Level {
@@ -112,7 +114,8 @@ impl Capability {
             | CallerDomains
             | PublicationGrace
             | RemovablePublications
-            | Registrations => Level::THIRD,
+            | Registrations
+            | CalendarHealth => Level::THIRD,
         }
     }
 }

@@ -2,82 +2,102 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use axum::Json;
-use axum::body::Bytes;
-use axum::http::{StatusCode, Uri};
+use axum::body::{Body, Bytes};
+use axum::extract::Request;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::{Extension, Json};
 use calendar::UserCalendar;
 use facts::Fact;
 use presence::time::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer};
+use serde_json::{Map, Value};
 use utoipa::IntoParams;
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, body, flag, parameters};
+use super::calendar_uploads::CalendarUploads;
+use super::input::{Parameters, Presentity, Reply, Shared, body, flag, parameters};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::gate::Operation;
+use crate::json::ShownCalendar;
+use crate::throttle::RequestKind;
+use crate::writes::in_own_time;
 
-/// What a calendar file does not say.
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
+/// What a calendar file does not say. Beside a URL, the fields of the JSON outweigh these parameters.
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields, default)]
 pub struct Options {
-    /// For a file: the mail addresses of the owner, whose declined meetings do not count.
-    #[serde(default)]
-    owner: String,
-    /// For a file: the zone of whole days and of times without one, such as `Europe/Berlin`, if the file names none.
-    #[serde(default)]
-    #[param(default = "UTC")]
-    time_zone: String,
-    /// For a file: meetings mean "do not disturb".
-    #[serde(default, deserialize_with = "flag")]
+    /// The mail addresses of the owner, whose declined meetings do not count.
+    owner: Option<String>,
+    /// The zone of whole days and of times without one, such as `Europe/Berlin`, if the file declares none.
+    time_zone: Option<String>,
+    /// Meetings mean "do not disturb".
+    #[serde(deserialize_with = "given_flag")]
     #[param(default = false)]
-    do_not_disturb: bool,
-    /// For a file: watchers see the titles of meetings that are not private.
-    #[serde(default, deserialize_with = "flag")]
+    do_not_disturb: Option<bool>,
+    /// Watchers see the titles of meetings that are not private.
+    #[serde(deserialize_with = "given_flag")]
     #[param(default = false)]
-    shows_titles: bool,
+    shows_titles: Option<bool>,
 }
 
-/// A calendar as it was stored, and what of the file was passed over, with the reasons.
-#[derive(Serialize)]
-pub struct Stored {
-    #[serde(flatten)]
-    calendar: UserCalendar,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    passed_over: Vec<String>,
-}
+const HINT: &str = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
+/// The largest JSON, in bytes.
+const MAX_JSON: usize = 1 << 20;
 
-pub async fn calendar(service: Shared, caller: Caller, Presentity(owner): Presentity) -> Reply<UserCalendar> {
+pub async fn calendar(
+    service: Shared,
+    caller: Caller,
+    Presentity(owner): Presentity,
+) -> Reply<ShownCalendar> {
     let stored = service.document(&caller, &owner, Fact::Calendar).await?;
     if stored.document.is_empty() {
         let error = format!("{} has no calendar", owner.uri());
         return Err(ApiError::new(StatusCode::NOT_FOUND, error, "`PUT /v1/calendars/{uri}` sets one"));
     }
-    read(&stored.document).map(Json)
+    let calendar = serde_json::from_slice(&stored.document).map_err(|error| {
+        let error = format!("the stored calendar cannot be read: {error}");
+        ApiError::new(StatusCode::BAD_GATEWAY, error, "send it again")
+    })?;
+    Ok(Json(ShownCalendar::new(calendar, now())))
+}
+
+/// Returns whether the request is for [`set_calendar`], which limits the time of each of its steps.
+pub fn is_upload(request: &Request) -> bool {
+    request.method() == Method::PUT && request.uri().path().starts_with("/v1/calendars/")
 }
 
 /// Takes an iCalendar file, or JSON with a URL.
 pub async fn set_calendar(
     service: Shared,
+    Extension(uploads): Extension<CalendarUploads>,
     caller: Caller,
     Presentity(owner): Presentity,
     query: Parameters<Options>,
-    sent: Sent,
-) -> Reply<Stored> {
-    let hint = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
+    headers: HeaderMap,
+    sent: Body,
+) -> Reply<ShownCalendar> {
     let options = parameters(query, "the parameters are owner, time_zone, do_not_disturb and shows_titles")?;
-    let is_json = sent.as_ref().is_ok_and(|sent| sent.trim_ascii_start().starts_with(b"{"));
-    let (calendar, passed_over) = match is_json {
-        true => (with_url(body(sent, hint)?, hint)?, Vec::new()),
-        false => {
-            let sent = sent.map_err(|error| {
-                let hint = format!("a calendar has at most {} bytes", calendar::MAX_BYTES);
-                ApiError::new(error.status(), error.body_text(), hint)
-            })?;
-            with_meetings(&options, &sent, hint)?
-        }
+    // Before the body, so that only a client with the right to write makes this process hold one.
+    in_own_time(service.authorize(Operation::Write, &caller, &owner)).await?;
+    let upload = uploads.receive(&headers, sent).await?;
+    let (calendar, passed_over) = if is_json(&upload.bytes) {
+        with_url(&options, upload.bytes)?
+    } else {
+        let account = in_own_time(service.readers.resolve(RequestKind::Write, &owner)).await?;
+        let account = account.all_addresses().map(ToString::to_string).collect();
+        let parsed = uploads.parse(options.calendar(), upload, account, now()).await;
+        // A refused file counts as a write too.
+        let calendar =
+            parsed.or_else(|refusal| service.count(RequestKind::Write, &caller).and(Err(refusal)))?;
+        let passed_over = calendar.last_read.iter().flat_map(|read| read.passed_over.clone()).collect();
+        (calendar, passed_over)
     };
-    let document = calendar.document();
-    let stored = service.overwrite_document(&caller, &owner, Fact::Calendar, document.into()).await?;
-    Ok(Json(Stored { calendar: read(&stored.document)?, passed_over }))
+    let last_read = calendar.last_read.clone().filter(|_| service.managers.has_level_3());
+    let document = UserCalendar { last_read, ..calendar.clone() }.document();
+    in_own_time(service.overwrite_document(&caller, &owner, Fact::Calendar, document.into())).await?;
+    let mut shown = ShownCalendar::new(calendar, now());
+    shown.passed_over = passed_over;
+    Ok(Json(shown))
 }
 
 pub async fn remove_calendar(
@@ -89,52 +109,93 @@ pub async fn remove_calendar(
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn with_url(mut calendar: UserCalendar, hint: &str) -> Result<UserCalendar, ApiError> {
-    // As programs write links to calendars.
-    if let Some(rest) = calendar.url.strip_prefix("webcal://") {
-        calendar.url = format!("https://{rest}");
-    }
-    let is_http = calendar
-        .url
-        .parse::<Uri>()
-        .is_ok_and(|uri| uri.host().is_some() && matches!(uri.scheme_str(), Some("http" | "https")));
-    let has_password = calendar.url.split('/').nth(2).is_some_and(|authority| authority.contains('@'));
-    match is_http && calendar.busy.is_empty() {
-        true if has_password => {
-            let hint = "use the secret address that calendar programs offer for this, or send the file";
-            Err(ApiError::bad_request("a calendar with a user name and password cannot be read", hint))
+impl Options {
+    fn calendar(&self) -> UserCalendar {
+        UserCalendar {
+            owner: addresses(self.owner.as_deref().unwrap_or_default()),
+            time_zone: self.time_zone.clone().unwrap_or_default(),
+            do_not_disturb: self.do_not_disturb.unwrap_or_default(),
+            shows_titles: self.shows_titles.unwrap_or_default(),
+            ..UserCalendar::default()
         }
-        true => Ok(calendar),
-        false => Err(ApiError::bad_request("there is no URL like https://example.com/alice.ics", hint)),
     }
+
+    /// Returns the given parameters as fields of the JSON.
+    fn fields(&self) -> impl Iterator<Item = (&'static str, Value)> {
+        let fields = [
+            ("owner", self.owner.as_deref().map(addresses).map(Value::from)),
+            ("time_zone", self.time_zone.clone().map(Value::from)),
+            ("do_not_disturb", self.do_not_disturb.map(Value::from)),
+            ("shows_titles", self.shows_titles.map(Value::from)),
+        ];
+        fields.into_iter().filter_map(|(name, value)| Some((name, value?)))
+    }
+}
+
+fn is_json(sent: &[u8]) -> bool {
+    // White space, the byte-order marks, and the zeros of UTF-16.
+    sent.iter().find(|byte| !b" \t\r\n\xef\xbb\xbf\xfe\xff\0".contains(byte)) == Some(&b'{')
 }
 
 /// Also returns what was passed over.
-fn with_meetings(
-    options: &Options,
-    file: &[u8],
-    hint: &str,
-) -> Result<(UserCalendar, Vec<String>), ApiError> {
-    let owner = options.owner.split(',').map(str::trim).filter(|address| !address.is_empty());
-    let mut calendar = UserCalendar {
-        owner: owner.map(str::to_owned).collect(),
-        time_zone: options.time_zone.clone(),
-        do_not_disturb: options.do_not_disturb,
-        shows_titles: options.shows_titles,
-        ..UserCalendar::default()
-    };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-    let read = calendar.meetings(file, Timestamp(now));
-    let (busy, passed_over) = read.map_err(|bad| ApiError::bad_request(bad.to_string(), hint))?;
-    calendar.busy = busy;
+fn with_url(options: &Options, json: Vec<u8>) -> Result<(UserCalendar, Vec<String>), ApiError> {
+    if json.len() > MAX_JSON {
+        return Err(ApiError::too_large("the JSON", json.len(), MAX_JSON));
+    }
+    let mut fields: Map<String, Value> = body(Ok(json.into()), HINT)?;
+    fields.retain(|name, _| !ShownCalendar::READ_ONLY.contains(&name.as_str()));
+    if let Some(owner) = fields.get_mut("owner")
+        && let Some(text) = owner.as_str()
+    {
+        *owner = addresses(text).into();
+    }
+    let mut passed_over = Vec::new();
+    for (name, value) in options.fields() {
+        if *fields.entry(name).or_insert(value.clone()) != value {
+            passed_over
+                .push(format!("the parameter `{name}` is passed over, because the JSON has another value"));
+        }
+    }
+    let mut calendar: UserCalendar = serde_json::from_value(fields.into())
+        .map_err(|error| ApiError::bad_request(format!("the body is not understood: {error}"), HINT))?;
+    if !calendar.busy.is_empty() {
+        return Err(ApiError::bad_request("`busy` cannot be set: meetings come from a file or a URL", HINT));
+    }
+    calendar.url = web_url(&calendar.url)?;
+    passed_over.extend(calendar.check_time_zone().err());
     Ok((calendar, passed_over))
 }
 
-fn read(document: &[u8]) -> Result<UserCalendar, ApiError> {
-    serde_json::from_slice(document).map_err(|error| {
-        let error = format!("the stored calendar cannot be read: {error}");
-        ApiError::new(StatusCode::BAD_GATEWAY, error, "send it again")
-    })
+fn web_url(typed: &str) -> Result<String, ApiError> {
+    let (scheme, rest) = typed.trim().split_once("://").unwrap_or_default();
+    let url = match &*scheme.to_ascii_lowercase() {
+        // As programs write links to calendars.
+        "webcal" | "webcals" => format!("https://{rest}"),
+        scheme => format!("{scheme}://{rest}"),
+    };
+    let is_http = url
+        .parse::<Uri>()
+        .is_ok_and(|uri| uri.host().is_some() && matches!(uri.scheme_str(), Some("http" | "https")));
+    match is_http {
+        true if rest.split('/').next().is_some_and(|authority| authority.contains('@')) => {
+            let hint = "use the secret address that calendar programs offer for this, or send the file";
+            Err(ApiError::bad_request("a calendar with a user name and password cannot be read", hint))
+        }
+        true => Ok(url),
+        false => Err(ApiError::bad_request("there is no URL like https://example.com/alice.ics", HINT)),
+    }
+}
+
+fn addresses(list: &str) -> Vec<String> {
+    list.split([',', ';']).map(str::trim).filter(|address| !address.is_empty()).map(str::to_owned).collect()
+}
+
+fn given_flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<bool>, D::Error> {
+    flag(deserializer).map(Some)
+}
+
+fn now() -> Timestamp {
+    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
 }
 
 #[cfg(test)]
@@ -143,26 +204,27 @@ mod tests {
 
     #[test]
     fn a_url_is_one_of_a_web_server() {
-        let url = |url: &str| with_url(UserCalendar { url: url.into(), ..UserCalendar::default() }, "");
-
-        assert_eq!(url("webcal://a.test/b.ics").unwrap().url, "https://a.test/b.ics");
+        for typed in ["webcal://a.test/b.ics", "webcals://a.test/b.ics", " WEBCAL://a.test/b.ics\n"] {
+            assert_eq!(web_url(typed).unwrap(), "https://a.test/b.ics");
+        }
         for wrong in ["", "a.ics", "ftp://a.test/b.ics", "file:///etc/passwd", "https://me:pw@a.test/b.ics"] {
-            assert!(url(wrong).is_err(), "{wrong}");
+            assert!(web_url(wrong).is_err(), "{wrong}");
         }
     }
 
     #[test]
-    fn a_file_without_a_calendar_is_refused() {
-        let options = Options {
-            owner: "a@b.test, c@b.test".into(),
-            time_zone: String::new(),
-            do_not_disturb: true,
-            shows_titles: false,
-        };
-        let empty = b"BEGIN:VCALENDAR\r\nEND:VCALENDAR\r\n";
+    fn parameters_beside_a_url_count_and_what_has_no_effect_is_named() {
+        let options = Options { do_not_disturb: Some(true), shows_titles: Some(true), ..Options::default() };
+        let json = "\u{feff} {\"url\": \"https://a.test/\", \"shows_titles\": false, \"time_zone\": \"Berlin\", \
+                    \"owner\": \"a@b.test; c@b.test\", \"health\": {\"status\": \"ok\"}}";
 
-        assert!(with_meetings(&options, b"Subject,Start Date", "").is_err());
-        let (read, _) = with_meetings(&options, empty, "").unwrap();
-        assert_eq!((read.owner.len(), read.do_not_disturb, read.busy), (2, true, vec![]));
+        let (calendar, passed_over) = with_url(&options, json.into()).unwrap();
+
+        assert!(is_json(json.as_bytes()) && !is_json(b"\x1f\x8b\x08\0{"));
+        assert_eq!((calendar.do_not_disturb, calendar.shows_titles, calendar.owner.len()), (true, false, 2));
+        assert!(
+            passed_over[0].contains("shows_titles") && passed_over[1].contains("\"Berlin\""),
+            "{passed_over:?}"
+        );
     }
 }
