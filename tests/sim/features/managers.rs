@@ -6,7 +6,7 @@ use calendar::Meeting;
 use presence::time::Timestamp;
 use presence_agent::api::ApiRequest;
 use presence_agent::driver::Input;
-use presence_agent::jobs::{JobInput, JobOutput, Room};
+use presence_agent::jobs::{CalendarResult, JobInput, JobOutput, Room};
 use presence_agent::{LogEntry, Now, Output, Ticket};
 use sip::{Instant, Limits, Message};
 
@@ -295,19 +295,15 @@ impl World {
                 );
                 self.send(place, 1, Input::Job(JobInput::Room { connector: CONNECTOR.into(), room }));
             }
-            JobOutput::ReadCalendar { user, calendar } => {
+            JobOutput::ReadCalendar(order) => {
                 self.seen.count(Seen::CalendarRead);
                 let meeting = |marker| {
                     serde_json::from_str::<Meeting>(&users::meeting(marker)).expect("a valid meeting")
                 };
-                let meetings =
-                    Some(Marker::all_in(calendar.url.as_bytes()).into_iter().map(meeting).collect());
+                let meetings = Marker::all_in(order.calendar.url.as_bytes()).into_iter().map(meeting);
+                let read = CalendarResult::Read(meetings.collect(), Box::default(), Default::default());
                 let delay = self.rng.between(5, 800);
-                self.send(
-                    place,
-                    delay,
-                    Input::Job(JobInput::CalendarRead { user, url: calendar.url, meetings }),
-                );
+                self.send(place, delay, Input::Job(JobInput::CalendarRead(order, read)));
             }
             JobOutput::Report { report, .. } => self.check_report(place, report, has_lease),
             _ => {}

@@ -105,6 +105,8 @@ pub struct AgentLimits {
     pub document: usize,
     /// The most entries of a list in a SUBSCRIBE. Over it: 413.
     pub list_entries: usize,
+    /// The largest calendar file in bytes, also after decompression. A larger one is not read.
+    pub calendar: usize,
     /// Subscriptions of one account if billing sets no number; 0 is unlimited. Above: 480. Not counted in an open
     /// service, which has no accounts.
     pub subscriptions_per_account: u32,
@@ -138,6 +140,7 @@ impl Default for AgentLimits {
             documents: 50_000,
             document: 32_768,
             list_entries: 2_000,
+            calendar: calendar::DEFAULT_MAX_BYTES,
             subscriptions_per_account: 10_000,
             subscriptions_per_source: 100_000,
             requests_per_account: Rate { per_second: 100.0, burst: 10_000 },

@@ -73,7 +73,8 @@ impl Connectors {
         let operators = client(Guard::new(connector_networks));
         let made = settings.into_iter().map(|one| Ok((one.clone(), Connector::new(one, operators.clone())?)));
         let all = made.collect::<Result<_, BadSettings>>()?;
-        let (tenants, calendars) = (client(Guard::for_tenants()), client(Guard::new(calendar_networks)));
+        let tenants = client(Guard::for_tenants());
+        let calendars = client(Guard::for_tenants().permitting(calendar_networks));
         Ok(Connectors { all, clients: Some(Clients { operators, tenants, calendars, tls }) })
     }
 

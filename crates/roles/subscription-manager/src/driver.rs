@@ -60,6 +60,8 @@ pub enum Input {
     Followers(PresentityKey, oneshot::Sender<Vec<String>>),
     /// Asks for the deliveries of each connector.
     Deliveries(oneshot::Sender<BTreeMap<String, Delivered>>),
+    /// Asks how the calendars at URLs are doing.
+    CalendarsHealth(oneshot::Sender<presence_agent::jobs::CalendarsHealth>),
     Ami(FromAmi),
     /// Asks for the state of each PBX.
     PbxHealth(oneshot::Sender<PbxHealth>),
@@ -325,6 +327,7 @@ impl Driver {
                     self.agent.handle(driver::Input::Job(input), now);
                 }
             }
+            Input::CalendarsHealth(reply) => drop(reply.send(self.agent.calendars_health())),
             Input::PbxHealth(reply) => drop(reply.send(self.shell.pbxs.health())),
             Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
             Input::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),

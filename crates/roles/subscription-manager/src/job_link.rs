@@ -77,8 +77,8 @@ impl JobLink {
                 self.running.clear();
                 self.changes.mark_changed();
             }
-            JobOutput::ReadCalendar { user, calendar } => {
-                tokio::spawn(read_calendar(self.known.calendar_client(), user, calendar, driver.clone()));
+            JobOutput::ReadCalendar(order) => {
+                tokio::spawn(read_calendar(self.known.calendar_client(), order, driver.clone()));
             }
             JobOutput::ConnectorChanged(key) => {
                 let document = agent.document(&key, Fact::Connector).unwrap_or_default().0;

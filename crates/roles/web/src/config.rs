@@ -43,6 +43,9 @@ pub struct Config {
     pub call_state: CallState,
     /// The presentities that the event streams of one process follow. Beyond the limit the answer is 503.
     pub event_streams: usize,
+    /// The largest calendar file in bytes, also after decompression. Beyond the limit the answer is 413.
+    #[serde(skip)]
+    pub calendar_bytes: usize,
     /// The served domains. The first one is used in examples.
     #[serde(skip)]
     pub domains: Vec<String>,
@@ -82,6 +85,7 @@ impl Default for Config {
             cors_origins: Vec::new(),
             call_state: CallState::default(),
             event_streams: 1024,
+            calendar_bytes: calendar::DEFAULT_MAX_BYTES,
             domains: Vec::new(),
             ready: Arc::new(|| Ok(None)),
             needs_manager: true,

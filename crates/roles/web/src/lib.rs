@@ -157,15 +157,15 @@ impl Web {
             .layer(from_fn(api::in_time));
         let documents = xcap::router(service.clone()).layer(from_fn(api::in_time));
         let pages = pages::router(service.clone(), sessions);
-        let router =
-            cors::share(api::router(service, config.call_state).merge(documents), &config.cors_origins)
-                .merge(calls)
-                .merge(pages)
-                .layer(from_fn(writes::record_begin))
-                .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
-                .merge(reflection::router(shutdown.clone()))
-                .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
-                .layer(from_fn_with_state(config.draining, server::close_while_draining));
+        let routes = api::router(service, config.call_state, config.calendar_bytes);
+        let router = cors::share(routes.merge(documents), &config.cors_origins)
+            .merge(calls)
+            .merge(pages)
+            .layer(from_fn(writes::record_begin))
+            .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
+            .merge(reflection::router(shutdown.clone()))
+            .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
+            .layer(from_fn_with_state(config.draining, server::close_while_draining));
         tokio::select! {
             () = server.serve(config.base_path.serve(router), shutdown) => {}
             () = managers.probe() => {}

@@ -15,6 +15,7 @@ use tonic::service::Interceptor;
 use tonic::{GrpcMethod, Status};
 
 use crate::api::REQUEST_TIME;
+use crate::error::ApiError;
 
 /// The time until the deadline. A manager without a leader keeps a write for up to 3 s.
 const WRITE_TIME: Duration = Duration::from_millis(3500);
@@ -69,6 +70,12 @@ pub struct Stamping(pub Option<Stamp>);
 /// Records when a request began, so that the deadlines of its writes pass before the request times out.
 pub async fn record_begin(request: Request, next: Next) -> Response {
     REQUEST_BEGAN.scope(Instant::now(), next.run(request)).await
+}
+
+/// Gives a step the whole time of a request, in a request whose body may take longer than that.
+pub async fn in_own_time<T>(step: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+    let answer = REQUEST_BEGAN.scope(Instant::now(), tokio::time::timeout(REQUEST_TIME, step)).await;
+    answer.unwrap_or_else(|_| Err(ApiError::timed_out()))
 }
 
 /// Returns the last moment at which the present request can be answered before it times out.

@@ -367,6 +367,11 @@ impl Agent {
         self.notifier.peers_mut().set_remote(name, remote, now.monotonic);
     }
 
+    /// Returns how the calendars at URLs are doing. Only the leader has any.
+    pub fn calendars_health(&self) -> crate::jobs::CalendarsHealth {
+        self.jobs.calendars_health()
+    }
+
     /// Handles the result of an [`Output::Job`].
     pub(crate) fn handle_job(&mut self, input: JobInput, now: Now) {
         self.jobs.handle_input(&mut context!(self, now), input);

@@ -82,6 +82,7 @@ keys! {
     documents: usize => agent.documents;
     document: usize => agent.document, not_zero;
     list_entries: usize => agent.list_entries;
+    calendar: usize => agent.calendar, not_zero;
     subscriptions_per_account: u32 => agent.subscriptions_per_account;
     subscriptions_per_source: u32 => agent.subscriptions_per_source;
     account_requests_per_second: u32 => agent.requests_per_account.per_second;

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod asterisk;
+mod calendars;
 mod command_line;
 mod connectors;
 mod documents;

@@ -4,6 +4,7 @@
 //! within [`REQUEST_TIME`], for an event stream its begin; no body is longer than [`MAX_BODY`]. No response may be
 //! cached. URLs are not logged, because they contain names, and for `call_state` a password.
 
+mod calendar_uploads;
 mod calendars;
 mod call_state;
 pub(crate) mod calls;
@@ -42,7 +43,7 @@ pub const REQUEST_TIME: Duration = Duration::from_secs(5);
 pub const MAX_BODY: usize = 2 * DEFAULT_DOCUMENT_BYTES;
 
 /// Returns the API with its limits.
-pub fn router(service: Arc<Service>, call_state: CallState) -> Router {
+pub fn router(service: Arc<Service>, call_state: CallState, calendar_bytes: usize) -> Router {
     let handlers = routes(call_state).into_iter().filter_map(|route| Some((route.path, route.handler?)));
     let all = handlers.fold(Router::new(), |router, (path, methods)| {
         // For the log, which must not contain the requested path.
@@ -50,6 +51,7 @@ pub fn router(service: Arc<Service>, call_state: CallState) -> Router {
         router.route(path, methods.layer(named))
     });
     all.layer(from_fn(in_time))
+        .layer(Extension(calendar_uploads::CalendarUploads::new(calendar_bytes)))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .layer(DefaultBodyLimit::max(MAX_BODY))
@@ -72,6 +74,9 @@ async fn no_such_method() -> ApiError {
 }
 
 pub async fn in_time(request: Request, next: Next) -> Response {
+    if calendars::is_upload(&request) {
+        return next.run(request).await;
+    }
     let is_grpc = grpc::is_call(request.headers());
     match tokio::time::timeout(REQUEST_TIME, next.run(request)).await {
         Ok(response) => response,

@@ -111,12 +111,12 @@ fn of_documents() -> Vec<Route> {
             By the status and the call rules of the called user, for PBXs that ask before they let a phone ring.")
             .query::<calls::Call>().returns::<types::CallDecision>("The decision."),
         Route::new("GET /v1/calendars/{uri} calendar", calendars::calendar, "The calendar of a user")
-            .returns::<Object>("Its URL, or the meetings of the file that was sent."),
+            .returns::<Object>("Its URL, or the meetings of the file that was sent; `health`, what was `guessed`, and `cut_at`."),
         Route::new("PUT /v1/calendars/{uri} setCalendar", calendars::set_calendar, "Let meetings set the status of a user\n\
-            An iCalendar file of up to 1 MiB, of which the next 250 meetings within a year are kept; or JSON with a URL, which is \
+            An iCalendar file of up to 64 MiB, also as gzip or ZIP, of which the next 250 meetings within a year are kept; or JSON with a URL, which is \
             read every quarter of an hour.")
             .query::<calendars::Options>().takes::<Object>(json!({ "url": "https://example.com/alice.ics", "do_not_disturb": true }))
-            .or_takes("text/calendar").max_body(calendar::MAX_BYTES)
+            .or_takes("text/calendar")
             .returns::<Object>("The calendar as it is stored; `passed_over` has the lines of a file that were not understood."),
         Route::new("DELETE /v1/calendars/{uri} removeCalendar", calendars::remove_calendar, "Remove the calendar")
             .answers(204, &[], "There is no calendar."),

@@ -17,6 +17,7 @@ macro_rules! from_message {
     };
 }
 
+mod calendars;
 mod cluster;
 mod connectors;
 mod health;
@@ -25,6 +26,7 @@ mod policy;
 mod presence;
 mod typed;
 
+pub use calendars::*;
 pub use cluster::*;
 pub use connectors::*;
 pub use health::*;
