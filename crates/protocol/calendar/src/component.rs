@@ -24,7 +24,7 @@ pub struct Component {
     pub flaw: Option<Flaw>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub struct Property {
     pub name: &'static str,
     pub value: String,

@@ -1,6 +1,6 @@
 //! Time zones: by their IANA names, by the names of Windows, and as a file defines them (RFC 5545 section 3.6.5).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::civil::{DateTime, date};
@@ -42,6 +42,8 @@ struct Change {
 #[derive(Debug, Default)]
 pub struct Definitions {
     components: BTreeMap<String, Component>,
+    /// The names with several different definitions, of which the first is kept.
+    ambiguous: BTreeSet<String>,
     size: usize,
 }
 
@@ -69,11 +71,13 @@ impl Definitions {
     pub fn add(&mut self, component: Component) {
         let Some(name) = component.property("TZID").map(|name| name.value.clone()) else { return };
         let has_room = self.components.len() < MAX_DEFINITIONS && self.size < MAX_DEFINITION_BYTES;
-        if has_room
-            && component.flaw.is_none()
-            && !self.components.contains_key(&name)
-            && place(&name).is_none()
-        {
+        if let Some(first) = self.components.get(&name) {
+            let [first, other] =
+                [first, &component].map(|zone| zone.parts.iter().map(|part| &part.properties));
+            if first.ne(other) {
+                self.ambiguous.insert(name);
+            }
+        } else if has_room && component.flaw.is_none() && place(&name).is_none() {
             self.size += component.size;
             self.components.insert(name, component);
         }
@@ -103,6 +107,12 @@ impl Zones {
         let zone = self.find(name);
         if zone.is_none() {
             passed_over.add(line, format_args!("the time zone {} is unknown", quote(name)));
+        } else if self.definitions.ambiguous.contains(name) {
+            let name = quote(name);
+            passed_over.add(
+                line,
+                format_args!("the time zone {name} has different definitions; the first one applies"),
+            );
         }
         let has_room = self.found.len() < MAX_FOUND && name.len() <= MAX_NAME_BYTES;
         if has_room || self.definitions.components.contains_key(name) {

@@ -66,6 +66,18 @@ fn a_zone_is_read_from_its_definition() {
 }
 
 #[test]
+fn a_second_definition_is_reported_if_it_differs() {
+    for (second, reports) in [(OWN_ZONE.to_owned(), 0), (OWN_ZONE.replace("BYMONTH=4", "BYMONTH=5"), 1)] {
+        let file = event("DTSTART;TZID=Island:20260415T090000\nDURATION:PT1H");
+        let file = file.replacen("BEGIN:VEVENT", &format!("{OWN_ZONE}{second}BEGIN:VEVENT"), 1);
+
+        let (busy, passed_over) = answer(days("2026-04-15", "2026-04-15"), file);
+
+        assert_eq!((&*busy[0], passed_over.len()), ("2026-04-15T08:30/09:30", reports));
+    }
+}
+
+#[test]
 fn a_repeated_event_keeps_its_local_time_when_the_clocks_change() {
     for (start, expected) in [
         ("20260328T090000", "28T08:00 29T07:00 30T07:00"),
