@@ -70,8 +70,9 @@ fn without_zone(text: &str) -> Result<(&str, TimeZone), Flaw> {
         let offset = at.and_then(|at| Offset::from_seconds(i32::try_from(-at.as_second()).ok()?).ok());
         TimeZone::fixed(offset.ok_or("has an offset that is not written as +01:00")?)
     } else if last.starts_with(char::is_alphabetic) && last.contains('/') {
-        TimeZoneDatabase::bundled()
+        jiff::tz::db()
             .get(last)
+            .or_else(|_| TimeZoneDatabase::bundled().get(last))
             .map_err(|_| "has a time zone that is not in the IANA database")?
     } else {
         return Ok((text, TimeZone::UTC));
