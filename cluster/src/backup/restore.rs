@@ -185,9 +185,8 @@ fn replace_files(data: &Path, staging: &Path) -> io::Result<PathBuf> {
     let quarantine = data_folder::set_aside(data)?;
     // The earlier record stays if the backup has none.
     if staging.join(RECORD).exists() {
-        existing(fs::rename(data.join(RECORD), quarantine.join(RECORD)))?;
+        data_folder::set_record_aside(data, &quarantine)?;
     }
-    File::open(&quarantine)?.sync_all()?;
     for name in OURS {
         existing(fs::rename(staging.join(name), data.join(name)))?;
         File::open(data)?.sync_all()?;

@@ -140,6 +140,12 @@ pub fn set_aside(data: &Path) -> io::Result<PathBuf> {
     Ok(folder)
 }
 
+/// Moves the record, if there is one, to a quarantine folder.
+pub fn set_record_aside(data: &Path, quarantine: &Path) -> io::Result<()> {
+    atomic_file::existing(fs::rename(data.join(RECORD), quarantine.join(RECORD)))?;
+    File::open(quarantine)?.sync_all()
+}
+
 /// Removes everything that the node wrote, quarantine folders included. For a node that has left its cluster.
 pub fn empty_folder(data: &Path) -> io::Result<()> {
     let aside = numbers(data)?.into_iter().map(|number| format!("{PREFIX}{number}"));

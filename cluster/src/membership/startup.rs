@@ -143,7 +143,16 @@ impl Startup {
     }
 
     async fn use_new_id(&mut self, refusal: StartRefusal) -> Result<WaitReason, StartError> {
-        self.reset_data(&refusal.to_string()).await?;
+        let quarantine = self.reset_data(&refusal.to_string()).await?;
+        // The record of the lost cluster may have changes that the other managers of the restored one lack.
+        if matches!(refusal, StartRefusal::Replaced { .. }) {
+            let path = self.config.data.clone();
+            let move_record = move || {
+                data_folder::set_record_aside(&path, &quarantine)
+                    .map_err(|error| StartError::Storage { path, error })
+            };
+            blocking(move_record).await?;
+        }
         Ok(WaitReason::Admission("under a new id".to_owned()))
     }
 
@@ -210,17 +219,18 @@ impl Startup {
         Ok(())
     }
 
-    /// Sets the store aside and gives the node a new id. It joins again under its old name.
-    async fn reset_data(&mut self, reason: &str) -> Result<(), StartError> {
+    /// Sets the store aside and gives the node a new id. It joins again under its old name. Returns the quarantine folder.
+    async fn reset_data(&mut self, reason: &str) -> Result<PathBuf, StartError> {
         let config = self.config.clone();
         let reason = reason.to_owned();
-        let identity = blocking(move || {
-            set_aside(&config, &reason)?;
-            Ok(data_folder::open(&config.data, &config.name, fresh_id())?)
+        let reset = blocking(move || {
+            let quarantine = set_aside(&config, &reason)?;
+            Ok((quarantine, data_folder::open(&config.data, &config.name, fresh_id())?))
         });
-        self.local.set_identity(identity.await?, None);
+        let (quarantine, identity) = reset.await?;
+        self.local.set_identity(identity, None);
         self.was_reset = true;
-        Ok(())
+        Ok(quarantine)
     }
 
     /// Logs and publishes the reason for waiting, once per reason.

@@ -29,7 +29,7 @@ fn a_survivors_folder_becomes_a_new_cluster_which_the_old_majority_joins_when_it
     office.assert_whole(&cluster);
     (1..=2).for_each(|manager| cluster.start_manager(manager));
     cluster.until_all_vote();
-    assert!(cluster.data(1).join("quarantine-1/log").exists());
+    assert!(["log", "record"].iter().all(|name| cluster.data(1).join("quarantine-1").join(name).exists()));
     until("the others to have the record", || (1..=2).all(|manager| cluster.backs_up_record(manager)));
     cluster.kill(3);
     office.assert_continues(&cluster, "without the founder");
