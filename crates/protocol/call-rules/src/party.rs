@@ -55,6 +55,7 @@ impl Identity {
 impl Callers {
     /// Reads what a person wrote. A range becomes patterns.
     pub fn read(text: &str) -> Result<Vec<Callers>, BadInput> {
+        let has_digit = |number: &str| number.contains(|character: char| character.is_ascii_digit());
         let mut callers = Vec::new();
         for ListedParty { text, party, .. } in notation::parties(text)? {
             match party {
@@ -68,6 +69,17 @@ impl Callers {
                     ));
                 }
                 Party::Address(address) => callers.push(Callers::Address(address)),
+                // The stored form of `tel:12*` would be a prefix when it is written again.
+                Party::Number(number)
+                    if number.ends_with('*') && !number.starts_with(['*', '#']) || !has_digit(&number) =>
+                {
+                    let remedy = "write * for every caller, 12* for a prefix, or a number";
+                    return Err(BadInput::new(
+                        text,
+                        "is neither the number of a caller nor a prefix",
+                        remedy,
+                    ));
+                }
                 Party::Number(number) => callers.push(Callers::Number(number)),
                 Party::Range(range) => callers.extend(range.patterns().into_iter().map(Callers::Pattern)),
                 Party::Pattern(pattern) => callers.push(Callers::Pattern(pattern)),

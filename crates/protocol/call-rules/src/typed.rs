@@ -169,6 +169,8 @@ mod tests {
             (r#"{"forward": {"away": {"busy": "sip:*@lab.test"}}}"#, "stands for many"),
             (r#"{"do_not_disturb": {"hours": "9-5"}}"#, r#"do_not_disturb.hours: "9-5" is ambiguous"#),
             (r#"{"ring_through": "100, bob"}"#, r#""bob" is neither"#),
+            (r#"{"ring_through": "*.*"}"#, "nor a prefix"),
+            (r#"{"ring_through": "tel:12*"}"#, "nor a prefix"),
             (r#"{"ring_through": "anonymous@anonymous.invalid"}"#, "on no list"),
             (r#"{"ring_through": "100", "ring_through": "101"}"#, "there twice"),
         ] {
