@@ -18,16 +18,19 @@
 {{- if not (regexMatch (printf "^%s-[0-6]$" $set) $manager) }}
 {{- fail (printf "backup.survivor is %q, which is no manager of this release: write the name of its pod, such as %s-2" $manager $set) }}
 {{- end }}
-{{- if and $own.survivor (lookup "apps/v1" "StatefulSet" .Release.Namespace $set) (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim)) }}
+{{- $hasDisk := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim }}
+{{- if and $own.survivor (lookup "apps/v1" "StatefulSet" .Release.Namespace $set) (not $hasDisk) }}
 {{- fail (printf "backup.survivor is %s, but its disk %s does not exist: name a manager that has its disk" $manager $claim) }}
 {{- end }}
 {{- $args := list "restore" "/var/lib/vedette" "--data" "/var/lib/vedette" }}
 {{- $mounts := list (dict "name" "data" "mountPath" "/var/lib/vedette") }}
 {{- $volumes := list (dict "name" "data" "persistentVolumeClaim" (dict "claimName" $claim)) }}
 {{- if $own.restore }}
-{{- $args = list "restore" (printf "/backup/%s" $own.restore) "--data" "/var/lib/vedette" "--name" $manager }}
+{{- $args = list "restore" (printf "/backup/%s" $own.restore) "--data" "/var/lib/vedette" "--name" $manager "--replace" }}
 {{- $mounts = append $mounts (dict "name" "backup" "mountPath" "/backup") }}
 {{- $volumes = append $volumes (dict "name" "backup" "persistentVolumeClaim" (dict "claimName" ($own.existingClaim | default (include "vedette.name" (list . "backup"))))) }}
+{{- end }}
+{{- if and $own.restore (not $hasDisk) }}
 # The disk of the first manager, which creates the new cluster. The StatefulSet uses this claim because of its name.
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -49,6 +52,8 @@ spec:
 {{- fail (printf "the job %s has not succeeded, so the managers could start without the data: read its log; to start anyway, delete the job" $name) }}
 {{- else if ge (splitList "-" $manager | last | atoi) $managers }}
 {{- fail (printf "%s has the restored data, but is not among %d managers: start more of them, and scale down afterwards" $manager $managers) }}
+{{- else if and (has "--replace" (first .spec.template.spec.containers).args) (gt $managers 1) (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-1" $set)) }}
+{{- fail "the other managers have their old disks and could continue the old cluster: set managers.replicas=1 until that manager is ready" }}
 {{- end }}
 {{- end }}
 {{- end }}

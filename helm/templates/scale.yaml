@@ -13,10 +13,12 @@ a job scales the workload first, and Helm finds the number that it applies.
 {{- if and $live.isScaled (semverCompare ">=4.0.0-0" $.Capabilities.HelmVersion.Version) (ne (int $live.replicas) $wanted) }}
 {{- $workload := include "vedette.name" (list $ $role) }}
 {{- $workloads = append $workloads $workload }}
+{{- /* Pods are removed first, because new pods may take the room that the next job needs. */}}
+{{- $weight := ternary "2" "3" (lt $wanted (int $live.replicas)) }}
 ---
 apiVersion: batch/v1
 kind: Job
-metadata: {name: {{ $name }}-{{ $role }}, labels: {{ $labels }}, annotations: {{ merge (dict "helm.sh/hook-weight" "2") $hook | toJson }}}
+metadata: {name: {{ $name }}-{{ $role }}, labels: {{ $labels }}, annotations: {{ merge (dict "helm.sh/hook-weight" $weight) $hook | toJson }}}
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 120

@@ -103,6 +103,11 @@ class StoredData:
         if len(self.before["history"]) != 100:
             raise OSError(f"the history has {len(self.before['history'])} of 100 changes")
 
+    def remove_rule(self) -> None:
+        """Makes the mistake that a backup undoes."""
+        self.api.connection.close()
+        self.api.ask("DELETE", f"/v1/rules/{self.user}/mallory")
+
     def lost(self) -> list[str]:
         """Returns the names of the parts that have changed."""
         now = self.read()

@@ -195,6 +195,10 @@ def isolate(network: Network) -> None:
         for name in ["cpuset.cpus", "cpuset.mems"]:
             if (hierarchy / name).exists():
                 (hierarchy / CGROUP / name).write_text((hierarchy / name).read_text())
+        # By default all pods together have the weight of one thread, and on a busy machine the managers lose their leader.
+        for name, weight in {"cpu.shares": 10 * 1024, "cpu.weight": 10 * 100}.items():
+            if (hierarchy / CGROUP / name).exists():
+                (hierarchy / CGROUP / name).write_text(str(weight))
     for setting, value in {"ipv4/ip_forward": 1, "ipv6/conf/all/forwarding": 1, "ipv6/conf/default/accept_dad": 0}.items():
         if (file := Path("/proc/sys/net", setting)).exists():
             file.write_text(str(value))

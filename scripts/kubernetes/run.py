@@ -315,12 +315,12 @@ class Trial:
         self.recover("two disks deleted", stored, "backup__survivor", "vedette-manager-2")
 
     def restore(self) -> None:
-        """all disks are deleted, and a backup makes a new cluster, as in helm/README.md"""
+        """a backup makes a new cluster on the old disks, as in helm/README.md"""
         stored = self.begin_with_data(backup__enabled="true", backup__size="1Gi")
         file = backup()
+        stored.remove_rule()
         self.stop_managers()
-        kubectl("delete", "pvc", "-l", MANAGERS)
-        self.recover("backup restored", stored, "backup__restore", file)
+        self.recover("backup restored", stored, "backup__restore", file, first=1)
 
     def begin_with_data(self, chart: pathlib.Path | str = CHART, **values: object) -> StoredData:
         """Only users with accounts can leave messages."""
@@ -333,12 +333,16 @@ class Trial:
         helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=0)
         until(lambda: not pods(MANAGERS), "stopped managers")
 
-    def recover(self, row: str, stored: StoredData, key: str, origin: str) -> None:
+    def recover(self, row: str, stored: StoredData, key: str, origin: str, first: int = 3) -> None:
         helm("upgrade", RELEASE, CHART, "--reuse-values", **{key: origin})
         job_log("vedette-restore")
-        helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=3, **{key: ""})
+        helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=first, **{key: ""})
+        kubectl("rollout", "status", "statefulset/vedette-manager", f"--timeout={TIME_LIMIT}s")
+        if first < 3:
+            helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=3)
         kubectl("rollout", "restart", "deployment/vedette-dispatcher")
         rolled("statefulset/vedette-manager", "deployment/vedette-dispatcher")
+        until(lambda: len(self.directory()) == 3, "three members")
         self.check_kept(row, stored)
 
     def check_kept(self, row: str, stored: StoredData) -> None:
