@@ -130,7 +130,7 @@ impl AuthLink {
 
     /// Returns the health of billing as the adapters see it, or why none of them answers.
     pub async fn billing_health(&self) -> Result<Health, String> {
-        let ask = async |adapter: Arc<Adapter>| {
+        let ask = |adapter: Arc<Adapter>| async move {
             let mut client = BillingHealthClient::new(adapter.channel.channel());
             match tokio::time::timeout(HEALTH_TIMEOUT, client.get(BillingHealthRequest {})).await {
                 Ok(Ok(health)) => Some(health.into_inner()),

@@ -190,8 +190,9 @@ fn of_cluster() -> Vec<Route> {
             while a member runs an older release or does not answer. Repeating it is harmless. Needs the operator's token.")
             .returns::<types::UpgradeStatus>("The cluster's new level; the present one if no member supports more."),
         Route::new("GET /v1/backup backup", cluster::backup, "A backup of the cluster\n\
-            One file from which `vedette restore` founds a new cluster. It holds every change that was acknowledged before: no \
-            passwords of users, but the secrets of connectors and PBXs that came through the API. A manager takes one at a time. Needs the operator's token, also where reading is open.")
+            One file from which `vedette restore` founds a new cluster. It holds every change that was acknowledged before, and the \
+            record of changes: no passwords of users, but the secrets of connectors and PBXs that came through the API. Without a majority it \
+            has what one manager knows. A manager takes one at a time. Needs the operator's token, also where reading is open.")
             .answers(200, &["application/octet-stream"], "The file. `vedette restore` recognises a file that was cut off."),
     ]
 }
