@@ -193,6 +193,24 @@ fn a_registration_without_a_way_for_calls_is_reported() {
     assert_eq!(lab.sent.bypassing, 1);
 }
 
+#[test]
+fn an_upstream_that_refuses_connections_is_silent() {
+    let mut lab = Lab::with_upstream(1);
+    let target = Target { transport: Transport::Tcp, address: PBX.parse().unwrap() };
+    let servers = vec![Server::only(vec![target.address])];
+    lab.proxy.set_servers(ServerList::new(vec![Service { transport: target.transport, servers }]));
+
+    for now in (1..30).map(|second| Instant(second * 1_000)) {
+        lab.proxy.handle_timeout(now, &mut lab.sent);
+        while let Some((_, options)) = lab.sent.to_servers.pop() {
+            let unsent = vec![Bytes::copy_from_slice(options.bytes().as_ref())];
+            lab.proxy.handle_connection_ended(target, Some(unsent), now, &mut lab.sent);
+        }
+    }
+
+    assert!(lab.sent.is_upstream_silent);
+}
+
 struct Lab {
     proxy: Proxy,
     sent: Sent,
@@ -249,6 +267,7 @@ struct Sent {
     to_phones: Vec<(Flow, Message)>,
     responses: Vec<(Flow, Message)>,
     bypassing: u64,
+    is_upstream_silent: bool,
 }
 
 impl Network for Sent {
@@ -297,8 +316,11 @@ impl Network for Sent {
     fn keep_open(&mut self, _: &Flow) {}
 
     fn note(&mut self, note: Note<'_>) {
-        if let Note::CallsBypass { registrations, .. } = note {
-            self.bypassing += registrations;
+        match note {
+            Note::CallsBypass { registrations, .. } => self.bypassing += registrations,
+            Note::UpstreamSilent(_) => self.is_upstream_silent = true,
+            Note::UpstreamAnswers { .. } => self.is_upstream_silent = false,
+            _ => {}
         }
     }
 }

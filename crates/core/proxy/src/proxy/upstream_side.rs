@@ -75,8 +75,11 @@ impl Proxy {
         let parse = |bytes| self.parse(bytes);
         // A request that was too large for a datagram is repeated by its sender, and then sent as one.
         let requests = unsent.into_iter().filter(|request| !self.oversize.avoids_datagram(request.len()));
-        let is_for_phone =
-            |request: &Message| request.branch().and_then(RelayBranch::direction) != Some(Towards::Upstream);
+        // A response made here for the OPTIONS of this proxy would count as one of the upstream.
+        let is_for_upstream = |branch: &str| {
+            branch.starts_with(PROBE) || RelayBranch::direction(branch) == Some(Towards::Upstream)
+        };
+        let is_for_phone = |request: &Message| !request.branch().is_some_and(is_for_upstream);
         for request in requests.filter_map(parse).filter(is_for_phone).collect::<Vec<_>>() {
             self.fail_delivery(&request, &phone, now, network);
         }
