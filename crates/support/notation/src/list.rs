@@ -84,6 +84,9 @@ impl ListedParty<'_> {
                 refuse(&format!("has more than {MAX_RANGE} numbers"), "write a shorter range")
             }
             Party::Range(range) => range.numbers().map(|number| user_in(&number, domain)).collect(),
+            Party::Number(number) if number.starts_with('+') && number.len() <= "+999".len() => {
+                refuse("is a country code without a number", "write the number in quotes, or without spaces")
+            }
             Party::Number(number) if !self.is_numbered_name() => Ok(vec![user_in(number, domain)?]),
             Party::Pattern(pattern) if pattern.is_of_digits() => refuse(
                 "is a pattern, and only single users can be named here",
@@ -207,6 +210,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_range_is_never_read_as_one_number_or_one_user() {
+        for text in
+            ["+431234500..599", "+43 1 234 500-599", "+43 1 234-0..99", "101..105@x", "100-199@x", "1XX@x"]
+        {
+            assert!(parties(text).unwrap_err().reason.contains("range"), "{text}");
+        }
+        for (text, read) in
+            [("+43 1 500 .. +43 1 599", "+431500..+431599"), ("sip:100-199@x", "sip:100-199@x")]
+        {
+            assert_eq!(parties(text).unwrap()[0].party.to_string(), read);
+        }
+    }
+
+    #[test]
     fn a_list_is_split_at_every_separator_and_never_inside_a_party() {
         for (text, read) in [
             ("bob,carol; dave\terin\r\n\r\n", "bob|carol|dave|erin"),
@@ -260,7 +277,7 @@ mod tests {
             ["bob@x", "_svc@x", "101@x", "101-2@x", "+4312@x"]
         );
         assert_eq!(joined("098..100"), "098@x 099@x 100@x");
-        for text in ["_1XX", "1*", "*", "*@x", "10000..99999"] {
+        for text in ["_1XX", "1*", "*", "*@x", "10000..99999", "+43"] {
             assert!(users(text).is_err(), "{text}");
         }
     }

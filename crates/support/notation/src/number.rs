@@ -25,6 +25,11 @@ pub fn number(text: &str) -> Result<Option<String>, BadInput> {
     }
     let groups = cell.split(|character| character == '/' || is_blank(character));
     let groups: Vec<_> = groups.filter(|group| !group.is_empty()).collect();
+    if groups.last().is_some_and(|last| matches!(NumberRange::read(last), Ok(Some(_)))) {
+        let remedy =
+            format!("write {number} for one number, or both numbers of a range in full with .. between them");
+        return Err(BadInput::new(text, "is ambiguous: it may be one number or a range", remedy));
+    }
     if may_be_several(&groups) {
         let remedy =
             format!("write {number} for one number, or {} where a list is allowed", groups.join(", "));

@@ -89,8 +89,12 @@ fn with_domain(text: &str) -> Result<Party, BadInput> {
     let is_code = crate::normalise_number(&user).is_some() && prefix_of(&user).is_none();
     let is_pattern =
         user.contains(['X', '.', '!', '[']) && Pattern::parse(&user).is_ok_and(|one| one.is_of_digits());
+    let is_range = matches!(NumberRange::read(&user), Ok(Some(_)));
     if user.contains('*') && !is_code || is_pattern {
         Err(wildcard(text))
+    } else if (is_range || lacks_underscore(&user)) && without_scheme(text, SIP_SCHEMES).is_none() {
+        let remedy = format!("write a range without the domain, or {} for one user", address.uri());
+        Err(BadInput::new(text, "is ambiguous: it may be one user, or a range or pattern", remedy))
     } else {
         Ok(Party::Address(address))
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::number::{is_dash, is_digits};
+use crate::number::{is_dash, is_digits, normalise_number};
 use crate::{BadInput, Pattern};
 
 /// The digits of a bound; more may not fit into 64 bits.
@@ -24,18 +24,27 @@ impl NumberRange {
         let spelled = ["...", "..", "…", " to "].iter().find_map(|link| text.split_once(link));
         let Some((first, last)) = spelled.or_else(|| text.split_once(is_dash)) else { return Ok(None) };
         let (first, last) = (first.trim(), last.trim());
+        let numbers = spelled.and_then(|_| normalise_number(first).zip(normalise_number(last)));
+        let (first, last) = numbers.as_ref().map_or((first, last), |(first, last)| (first, last));
+        let bad = || {
+            let reason = "is a range whose last number is not the higher one, or has another length";
+            BadInput::new(
+                text,
+                reason,
+                "write both numbers in full, as in 101..110, and one range for each length",
+            )
+        };
         let (sign, first, last) = match (first.strip_prefix('+'), last.strip_prefix('+')) {
             (Some(first), Some(last)) => ("+", first, last),
             _ => ("", first, last),
         };
         let bound = |text: &str| text.parse().ok().filter(|_| is_digits(text) && text.len() <= MAX_DIGITS);
-        let (Some(low), Some(high)) = (bound(first), bound(last)) else { return Ok(None) };
+        let (Some(low), Some(high)) = (bound(first), bound(last)) else {
+            return if numbers.is_some() { Err(bad()) } else { Ok(None) };
+        };
         let range = NumberRange { sign, first: low, last: high, digits: first.len() };
         let is_ordered = first.len() == last.len() && low < high;
         if spelled.is_some() || !sign.is_empty() {
-            let reason = "is a range whose last number is not the higher one, or has another length";
-            let bad =
-                || BadInput::new(text, reason, "write for example 101..110, and one range for each length");
             return if is_ordered { Ok(Some(range)) } else { Err(bad()) };
         }
         // An area code begins with 0, and the halves of a long number have nothing in common.

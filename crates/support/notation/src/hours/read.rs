@@ -70,13 +70,25 @@ impl Reader<'_> {
         let mut groups = Vec::new();
         let mut has_times_first = None;
         while !self.rest.0.is_empty() {
+            let before = self.rest.0;
             let (mut dates, mut days) = self.dates_and_days()?;
+            // In "Sat-Sun, Mon-Fri 18-8" the times can hardly be meant for all days.
+            let is_listed_week = days == ALL_DAYS
+                && dates.is_empty()
+                && before[..before.len() - self.rest.0.len()]
+                    .iter()
+                    .rev()
+                    .skip(1)
+                    .any(|token| matches!(token, Token::Mark(',')));
             self.rest.take(':');
             if let Some(span) = self.span(&dates, days)? {
                 groups.extend(span);
                 continue;
             }
             let (times, ends_with_comma) = self.times()?;
+            if is_listed_week && !times.is_empty() && self.origin == Origin::Typed {
+                return Err(unclear_group());
+            }
             let is_times_first = dates.is_empty() && days == 0;
             if is_times_first {
                 if times.is_empty() {
@@ -346,6 +358,7 @@ mod tests {
             ("Fri 5 - Mon 9", "17:00", "05:00"),
             ("01/02/2027", "2027-02-01", "2027-01-02"),
             ("22-6, Sat, Sun", ";", "before"),
+            ("Sat-Sun, Mon-Fri 18:00-08:00", ";", "before"),
             ("Sat, 2026-12-24", ";", "before"),
             ("Mon-Fri 8-17, 2026-12-24", ";", "before"),
         ] {
