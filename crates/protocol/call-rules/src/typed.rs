@@ -20,7 +20,9 @@ struct UniqueNames;
 
 pub fn read(document: &[u8]) -> Result<Document, BadRules> {
     serde_json::from_slice::<UniqueNames>(document)?;
-    let mut value = serde_json::from_slice(document)?;
+    let mut value: Value = serde_json::from_slice(document)?;
+    // The answer to a write may have it, and may be sent back.
+    value.as_object_mut().map(|fields| fields.remove("warning"));
     normalise(&mut value, &mut Vec::new()).map_err(BadRules::Value)?;
     Ok(json::object(value)?)
 }

@@ -29,10 +29,13 @@ pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut impl Wri
     if remove {
         client.remove_call_rules(&uri).await?;
     }
-    let rules = match set {
+    let mut rules = match set {
         Some(file) => client.set_call_rules(&uri, text(&file)?).await?,
         None => client.call_rules(&uri).await?,
     };
+    if let Some(warning) = rules.as_object_mut().and_then(|fields| fields.remove("warning")) {
+        super::warn(warning.as_str().unwrap_or_default());
+    }
     let decision = client.decide_call(&uri, &from).await?;
     let all = serde_json::json!({ "rules": rules, "decision": decision });
     let from = if from.is_empty() { String::new() } else { format!(" from {}", printable(&from)) };

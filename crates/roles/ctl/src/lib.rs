@@ -330,9 +330,7 @@ async fn perform(
                 mailbox: None,
             };
             let done = client.publish(&publish.uri, &publish.source, &body).await?;
-            if !done.warning.is_empty() {
-                eprintln!("vedette ctl: warning: {}", table::printable(&done.warning));
-            }
+            warn(&done.warning);
             answer(out, as_json, &done, |done| view::published(done, &body))
         }
         Command::Policy(args) => policy::policy(client, args, as_json, out).await,
@@ -375,6 +373,12 @@ fn answer<T: Serialize>(
     let text = if as_json { serde_json::to_string_pretty(value)? } else { view(value) };
     writeln!(out, "{}", text.trim_end())?;
     Ok(())
+}
+
+fn warn(warning: &str) {
+    if !warning.is_empty() {
+        eprintln!("vedette ctl: warning: {}", table::printable(warning));
+    }
 }
 
 fn help() -> String {

@@ -127,11 +127,26 @@ pub async fn policy(
             let (watchers, except) = (sent(&watchers)?, sent(&except)?);
             let rule = Rule { watchers, except, shows, from, until, handling, ..Rule::default() };
             // The other rules stay as they are if this one is refused.
+            let is_exception = interrupts_refusal(client, &owner, &id, &rule).await?;
+            let id = if is_exception { format!("{id}_for_a_time") } else { id };
             let rules = client.set_rule(&owner, &id, &rule).await?;
-            leave_other_rules(client, &owner, &id, &names).await?.unwrap_or(rules)
+            super::warn(&rules.warning);
+            match is_exception {
+                true => rules,
+                false => leave_other_rules(client, &owner, &id, &names).await?.unwrap_or(rules),
+            }
         }
     };
     super::answer(out, as_json, &rules, view_rules)
+}
+
+/// Returns whether a rule allows for a time what the rule `id` refuses. That one then stays for the other times.
+async fn interrupts_refusal(client: &Client, owner: &str, id: &str, rule: &Rule) -> Result<bool, Failure> {
+    let allows = |rule: &Rule| rule.handling == Handling::Allow.name();
+    if !allows(rule) || rule.from.is_empty() && rule.until.is_empty() {
+        return Ok(false);
+    }
+    Ok(client.rules(owner).await?.rules.iter().any(|present| present.id == id && !allows(present)))
 }
 
 /// Returns the watchers of a text as the API lists them.
@@ -267,7 +282,7 @@ fn id(watchers: &[String]) -> String {
     }
 }
 
-fn view_rules(Rules { owner, rules, from_client }: &Rules) -> String {
+fn view_rules(Rules { owner, rules, from_client, .. }: &Rules) -> String {
     let origin = match from_client {
         true => {
             "\nAn XCAP client stored these rules: with `manager.confirm_unlisted_watchers`, watchers whom no rule matches wait.\n"

@@ -36,4 +36,31 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
     }
     assert_eq!(server.ctl(&["--json", "policy", ALICE]), rules, "a refused rule changes no other rule");
     assert_eq!(errors(&["publish", ALICE, "away", "--expires", "1h"]), (true, String::new()));
+
+    let calls = folder.path().join("calls.json");
+    std::fs::write(&calls, r#"{"ring_through": "Bob@vedette.test"}"#).unwrap();
+    for (args, warning) in [
+        (&["policy", ALICE, "block", "Bob"][..], "no account sip:Bob@vedette.test"),
+        (&["policy", "Alice@vedette.test", "block", "bob"], "no account sip:Alice@vedette.test"),
+        (&["policy", ALICE, "block", "*@other.test", "--until", "2020-01-01"], "ended already"),
+        (&["calls", ALICE, "--set", calls.to_str().unwrap()], "no account sip:Bob@vedette.test"),
+    ] {
+        let (is_success, errors) = errors(args);
+
+        assert!(is_success && errors.contains(warning), "{args:?}: {errors}");
+    }
+}
+
+#[test]
+fn a_block_holds_outside_the_time_for_which_the_watcher_is_allowed() {
+    let server = Server::up(&["--managers", "1"]);
+    let handling = || server.ctl(&["explain", "bob@vedette.test", ALICE]);
+    server.ctl(&["policy", ALICE, "block", "bob"]);
+
+    server.ctl(&["policy", ALICE, "allow", "bob", "--from", "2999-01-04", "--until", "2999-01-08"]);
+    assert!(handling().contains("block, because"), "{}", handling());
+
+    server.ctl(&["policy", ALICE, "allow", "bob", "--until", "2999-01-08"]);
+    assert!(handling().contains("allow, because"), "{}", handling());
+    assert!(server.ctl(&["policy", ALICE, "remove", "bob"]).contains("has no rules"));
 }

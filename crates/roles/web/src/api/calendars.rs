@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use utoipa::IntoParams;
 
 use super::calendar_uploads::CalendarUploads;
-use super::input::{Parameters, Presentity, Reply, Shared, body, flag, parameters};
+use super::input::{Parameters, Presentity, Reply, Shared, accounts, body, flag, parameters};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::Operation;
@@ -97,6 +97,7 @@ pub async fn set_calendar(
     in_own_time(service.overwrite_document(&caller, &owner, Fact::Calendar, document.into())).await?;
     let mut shown = ShownCalendar::new(calendar, now());
     shown.passed_over = passed_over;
+    shown.warning = accounts::warning(&service, owner.domain(), vec![owner.clone()]).await;
     Ok(Json(shown))
 }
 

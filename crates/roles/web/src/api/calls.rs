@@ -6,15 +6,17 @@ use axum::http::StatusCode;
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
+use presence::status::Status;
 use serde::Deserialize;
 use serde_json::Value;
 use utoipa::IntoParams;
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, parameters, utf_8};
+use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
 use crate::caller::Caller;
 use crate::checks::{needs_level_3, with_plus};
 use crate::error::ApiError;
 use crate::json;
+use crate::service::Service;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -50,7 +52,26 @@ pub async fn set_rules(
         true => needs_level_3("a domain in `ring_through` needs"),
         false => error,
     })?;
-    written(&stored.document)
+    let Json(mut shown) = written(&stored.document)?;
+    let warning = warning(&service, &owner, &shown).await;
+    if let Some(fields) = shown.as_object_mut().filter(|_| !warning.is_empty()) {
+        fields.insert("warning".to_owned(), warning.into());
+    }
+    Ok(Json(shown))
+}
+
+/// Returns why a part of the stored rules probably has no effect; empty if nothing speaks for that.
+async fn warning(service: &Service, owner: &PresentityKey, rules: &Value) -> String {
+    let has_hours = ["hours", "except"].iter().any(|field| !rules["do_not_disturb"][field].is_null());
+    if !has_hours && !rules["forward"][Status::DoNotDisturb.name()].is_null() {
+        return "do not disturb refuses calls, so its forwards apply only outside `do_not_disturb.hours`"
+            .into();
+    }
+    let lists = [&rules["ring_through"], &rules["do_not_disturb"]["ring_through"]];
+    let callers = lists.into_iter().filter_map(Value::as_array).flatten().filter_map(Value::as_str);
+    let callers = callers.filter(|caller| caller.starts_with("sip:"));
+    let users = [owner.clone()].into_iter().chain(callers.filter_map(|uri| PresentityKey::read(uri).ok()));
+    accounts::warning(service, owner.domain(), users.collect()).await
 }
 
 pub async fn remove_rules(

@@ -7,7 +7,7 @@ use proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::input::accounts::{self, Account};
+use super::input::accounts;
 use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, body, flag, parameters};
 use crate::caller::Caller;
 use crate::checks::lifetime;
@@ -85,15 +85,14 @@ pub async fn set_source(
     // A shared mailbox needs no account.
     let is_of_user = request.mailbox.is_none();
     let done = service.publish(&caller, &presentity, request).await?;
-    let is_unknown = is_of_user && accounts::lookup(&service, &presentity).await == Account::Unknown;
-    let warning =
-        is_unknown.then(|| format!("billing has no account {}; check the spelling", presentity.uri()));
+    let users = Vec::from_iter(is_of_user.then(|| presentity.clone()));
+    let warning = accounts::warning(&service, presentity.domain(), users).await;
     Ok(Json(json::SourceChanged {
         presentity: presentity.uri(),
         source,
         position: done.position,
         expires: Some(expires).filter(|expires| *expires > 0),
-        warning: warning.unwrap_or_default(),
+        warning,
     }))
 }
 

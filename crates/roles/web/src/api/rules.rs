@@ -59,7 +59,8 @@ pub async fn set_rule(
         }
         present.with_rules(rules).map_err(refused)
     };
-    Ok(Json(listed(&owner, &change(&service, &caller, &owner, set).await?)))
+    let rules = listed(&owner, &change(&service, &caller, &owner, set).await?);
+    Ok(Json(json::Rules { warning: warning(&service, &owner, &rule).await, ..rules }))
 }
 
 pub async fn remove_rule(
@@ -126,7 +127,20 @@ fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
         owner: service::address(owner),
         from_client: rules.is_from_client(),
         rules: rules.rules().iter().map(written).collect(),
+        warning: String::new(),
     }
+}
+
+/// Returns why a stored rule probably applies to nobody; empty if nothing speaks for that.
+async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule) -> String {
+    let json::Rule { watchers, except, until, .. } = written(rule);
+    if until.parse::<Moment>().is_ok_and(|until| until < Moment::now()) {
+        return format!("the rule has ended already, at {until}");
+    }
+    let named = watchers.iter().chain(&except).filter(|text| !text.starts_with('*'));
+    let named = named.filter_map(|uri| PresentityKey::read(uri).ok());
+    let users = Some(owner.clone()).filter(|owner| !owner.user().is_empty()).into_iter().chain(named);
+    accounts::warning(service, owner.domain(), users.collect()).await
 }
 
 /// Checks a rule. Addresses without a domain belong to `domain`. `doubts` gets the names that may be no users.

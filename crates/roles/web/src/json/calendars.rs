@@ -20,11 +20,14 @@ pub struct ShownCalendar {
     /// In the answer to a PUT: what of the request was passed over, with the reasons.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub passed_over: Vec<String>,
+    /// In the answer to a PUT: billing has no account with the address.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub warning: String,
 }
 
 impl ShownCalendar {
     /// The fields that only answers have. A client may send them back.
-    pub const READ_ONLY: [&str; 5] = ["health", "guessed", "cut_at", "passed_over", "last_read"];
+    pub const READ_ONLY: [&str; 6] = ["warning", "health", "guessed", "cut_at", "passed_over", "last_read"];
 
     pub fn new(mut calendar: UserCalendar, now: Timestamp) -> ShownCalendar {
         let LastRead { last_success, last_failure, last_error, mut passed_over, guessed, cut_at } =
@@ -47,7 +50,14 @@ impl ShownCalendar {
             (health.last_failure, health.last_error) = (end.max(last_success.saturating_add(1)), reason);
         }
         let guessed = Some(guessed).filter(|guessed| *guessed != Guessed::default());
-        ShownCalendar { calendar, health: health.into(), guessed, cut_at, passed_over: Vec::new() }
+        ShownCalendar {
+            calendar,
+            health: health.into(),
+            guessed,
+            cut_at,
+            passed_over: Vec::new(),
+            warning: String::new(),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Asks billing whether typed names are accounts: `john.doe` is a user, and `partner.test` is a domain that lacks its `*@`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -17,7 +18,7 @@ const MAX_LOOKUPS: usize = 32;
 const PATIENCE: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Account {
+enum Account {
     Exists,
     Unknown,
     /// The server has no accounts, does not serve the domain, or billing does not answer.
@@ -25,11 +26,26 @@ pub enum Account {
 }
 
 /// The rights of the caller must have been checked.
-pub async fn lookup(service: &Service, address: &PresentityKey) -> Account {
+async fn lookup(service: &Service, address: &PresentityKey) -> Account {
     match timeout(PATIENCE, service.readers.resolve(RequestKind::Read, address)).await {
         Ok(Ok(owner)) if owner.is_account => Account::Exists,
         Ok(Ok(owner)) if owner.is_denied => Account::Unknown,
         _ => Account::NoAnswer,
+    }
+}
+
+/// Returns a warning about those of the addresses in `domain` that billing does not know; empty if there are none. Documents may be
+/// stored before the accounts exist, so this is no refusal.
+pub async fn warning(service: &Service, domain: &str, addresses: Vec<PresentityKey>) -> String {
+    let mut seen = BTreeSet::new();
+    let own = addresses.iter().filter(|address| address.domain() == domain && seen.insert(*address));
+    let own: Vec<_> = own.take(MAX_LOOKUPS).collect();
+    let accounts = join_all(own.iter().map(|address| lookup(service, address)).collect::<Vec<_>>()).await;
+    let unknown = own.iter().zip(accounts).filter(|(_, account)| *account == Account::Unknown);
+    let unknown: Vec<_> = unknown.map(|(address, _)| address.uri()).collect();
+    match unknown.is_empty() {
+        true => String::new(),
+        false => format!("billing has no account {}; check the spelling, and capitals", unknown.join(", ")),
     }
 }
 
