@@ -136,7 +136,7 @@ pub async fn remove_list(
 }
 
 /// Returns the entries, and those of them that may be no users.
-fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<Entry>, Vec<Doubt>), ApiError> {
+pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<Entry>, Vec<Doubt>), ApiError> {
     let (mut entries, mut doubts) = (Vec::new(), Vec::new());
     for text in texts {
         for listed in notation::parties(text)? {

@@ -22,8 +22,11 @@ use super::view::{self, Subscription, label, span, status_label};
 use super::visitor::{Answer, Fields, Frame, Visitor, explained, rendered, see_other};
 use super::wall::{ShownGroup, addresses, events_path, found, groups};
 use super::{Pages, Shared};
+use crate::api::input::accounts;
+use crate::api::policy::read_entries;
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::gate::Operation;
 use crate::json::Work;
 use crate::throttle::RequestKind;
 
@@ -107,13 +110,11 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
 pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
-    let users = |names: Vec<&str>| {
-        names.into_iter().map(|name| pages.service.user_for(caller, name)).collect::<Result<Vec<_>, _>>()
-    };
-    let chosen = users(fields.all("who").collect())?;
+    let chosen = fields.all("who").map(|name| pages.service.user_for(caller, name));
+    let chosen = chosen.collect::<Result<Vec<_>, _>>()?;
     let done = match fields.get("do") {
         "add" => {
-            let new = users(named(fields.get("address"))?)?;
+            let new = typed_entries(&pages, caller, &fields).await?;
             change_list(&pages, caller, &fields, &new, &[]).await?;
             "list"
         }
@@ -140,21 +141,23 @@ pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> 
     Ok(see_other(&format!("/operator?{}", query.append_pair("done", done).finish())))
 }
 
-/// Splits the addresses that were typed.
-fn named(typed: &str) -> Result<Vec<&str>, ApiError> {
-    let is_number = |name: &str| name.bytes().all(|byte| byte.is_ascii_digit());
-    let parts = typed.split([',', ';']).map(|part| part.split_whitespace().collect::<Vec<_>>());
-    let parts: Vec<_> = parts.collect();
-    // `+43 1 234`, but `201 202` are two extensions.
-    let is_split =
-        |pair: &[&str]| pair[0].starts_with(['+', '0']) && is_number(&pair[0][1..]) && is_number(pair[1]);
-    match parts.iter().flat_map(|part| part.windows(2)).find(|pair| is_split(pair)) {
-        Some(pair) => Err(ApiError::bad_request(
-            format!("{:?} may be one number or several", pair.join(" ")),
-            "write a comma between two numbers, and no spaces within one",
-        )),
-        None => Ok(parts.concat()),
+/// Reads the people that were typed. The field also takes spaces between plain names.
+async fn typed_entries(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<Vec<Entry>, ApiError> {
+    let (typed, service) = (fields.get("address").trim(), &pages.service);
+    let has_inner_spaces =
+        typed.contains(['<', '+', '(', '"']) || typed.contains(" to ") || typed.starts_with('0');
+    let texts: Vec<_> = match has_inner_spaces {
+        true => vec![typed.to_owned()],
+        false => typed.split_whitespace().map(str::to_owned).collect(),
+    };
+    let (own, list) = (service.user_for(caller, EXTENSIONS)?, service.user_for(caller, fields.get("list"))?);
+    let (mut entries, doubts) = read_entries(&texts, own.domain())?;
+    service.authorize(Operation::Write, caller, &list).await?;
+    accounts::settle(service, list.domain(), doubts).await?;
+    if !service.managers.has_level_3() {
+        entries.iter_mut().for_each(|entry| entry.name.clear());
     }
+    Ok(entries)
 }
 
 async fn set_statuses(
@@ -180,7 +183,7 @@ async fn change_list(
     pages: &Pages,
     caller: &Caller,
     fields: &Fields,
-    added: &[PresentityKey],
+    added: &[Entry],
     removed: &[PresentityKey],
 ) -> Result<(), ApiError> {
     let list = pages.service.user_for(caller, fields.get("list"))?;
@@ -190,8 +193,8 @@ async fn change_list(
             before.into_iter().filter_map(|entry| Some((key_of(&entry, &list)?, entry))).collect();
         let count = entries.len();
         entries.retain(|key, _| !removed.contains(key));
-        for key in added {
-            entries.entry(key.clone()).or_insert_with(|| Entry { uri: key.uri(), name: String::new() });
+        for (key, entry) in added.iter().filter_map(|entry| Some((key_of(entry, &list)?, entry))) {
+            entries.entry(key).or_insert_with(|| entry.clone());
         }
         if entries.len() == count {
             let hint = "people of a list inside it are changed there: open that list";

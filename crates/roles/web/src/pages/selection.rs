@@ -10,6 +10,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use notation::{ListedParty, Party};
 use placement::PresentityKey;
 use presence::format::resource_lists::{Entry, parse_own, parse_stored};
 
@@ -57,10 +58,10 @@ impl Selection {
     pub async fn of(pages: &Pages, caller: &Caller, addresses: &[&str]) -> Result<Selection, ApiError> {
         pages.service.count(RequestKind::Read, caller)?;
         let mut named = Groups::default();
-        let mut others = addresses
-            .iter()
-            .map(|address| pages.service.user_for(caller, address))
-            .collect::<Result<Vec<_>, _>>()?;
+        let mut others = Vec::new();
+        for name in addresses.iter().flat_map(|address| numbers_of(address)).take(MAX_PEOPLE + 1) {
+            others.push(pages.service.user_for(caller, &name)?);
+        }
         if let Some(Rights::User(user)) = &caller.rights {
             let lists = pages.service.document(caller, user, Fact::OwnLists).await?.document;
             for list in parse_own(&lists).map_err(unreadable)? {
@@ -123,6 +124,16 @@ impl Selection {
         let Some(user) = self.watcher() else { return false };
         let views = pages.service.readers.views(user, self.hidden.clone()).await;
         views.is_ok_and(|views| views.iter().any(|view| !matches!(view, View::Rejected)))
+    }
+}
+
+/// Returns the numbers of a range, as far as a page may have them. Any other text is one name.
+fn numbers_of(text: &str) -> Vec<String> {
+    match notation::parties(text).as_deref() {
+        Ok([ListedParty { party: Party::Range(range), .. }]) => {
+            range.numbers().take(MAX_PEOPLE + 1).collect()
+        }
+        _ => vec![text.to_owned()],
     }
 }
 
