@@ -89,6 +89,9 @@ impl Edits {
             let (identities, version) = (uid.identities(&component, reader), version(&component));
             versions.extend(identities.iter().map(|identity| (*identity, Reverse(version))));
             let Some(original) = component.property("RECURRENCE-ID") else {
+                if event::is_private(&component) && component.property("RRULE").is_some() {
+                    reader.private.insert(uid);
+                }
                 for dates in component.all("EXDATE").filter(|_| version.0 > 0) {
                     let named =
                         uid.named_in(dates, component.line, reader).take(MAX_REMOVALS - removals.len());

@@ -6,7 +6,7 @@ use jiff::civil::{DateTime, Time};
 
 use crate::Kind;
 use crate::component::{Component, Property};
-use crate::edits::Occurrence;
+use crate::edits::{Occurrence, Uid};
 use crate::passed_over::{PassedOver, quote};
 use crate::rule::{Counting, Rule, Work};
 use crate::timeline::Appearance;
@@ -43,6 +43,8 @@ pub struct EventReader {
     pub passed_over: PassedOver,
     /// The addresses of the owner, in lower case.
     pub owner: Vec<String>,
+    /// The private series. A changed occurrence of one may lack CLASS.
+    pub private: BTreeSet<Uid>,
 }
 
 /// The properties of events that are read.
@@ -102,7 +104,7 @@ impl EventReader {
         });
         let kind = kind(component).filter(|_| !has_declined)?;
         let is_private =
-            component.property("CLASS").is_some_and(|class| !class.is("PUBLIC") && !class.is(""));
+            is_private(component) || Uid::of(component).is_some_and(|uid| self.private.contains(&uid));
         let summary =
             component.property("SUMMARY").filter(|summary| !is_private && !summary.value.is_empty());
         let summary = summary.map(|summary| summary.value.chars().take(MAX_SUMMARY).collect::<String>());
@@ -278,4 +280,8 @@ fn period(text: &str, zone: &Zone) -> Option<(Instant, Option<Instant>)> {
         None => instant(Moment::parse(end)?, zone),
     };
     (start <= end).then_some((start, Some(end)))
+}
+
+pub fn is_private(component: &Component) -> bool {
+    component.property("CLASS").is_some_and(|class| !class.is("PUBLIC") && !class.is(""))
 }

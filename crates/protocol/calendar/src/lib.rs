@@ -35,6 +35,8 @@ mod value;
 mod windows_zones;
 mod zone;
 
+use std::collections::BTreeSet;
+
 use edits::Edits;
 use event::EventReader;
 use file::Packed;
@@ -139,7 +141,7 @@ impl BusyQuery<'_> {
         let mut zones = Zones::new(std::mem::take(&mut survey.definitions));
         let guessed_zone = self.choose_zone(&survey, &mut zones, &mut passed_over);
 
-        let mut reader = EventReader { zones, passed_over, owner };
+        let mut reader = EventReader { zones, passed_over, owner, private: BTreeSet::new() };
         let edits = Edits::of(&mut file, survey.identities, &mut reader)?;
 
         let [from, until] = [self.from.0 / 1000, self.until.0.div_ceil(1000)].map(to_instant);

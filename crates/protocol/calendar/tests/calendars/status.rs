@@ -34,6 +34,15 @@ fn the_properties_of_an_event_decide_whether_its_owner_is_busy() {
 }
 
 #[test]
+fn a_moved_occurrence_of_a_private_series_has_no_title() {
+    let moved =
+        "UID:1\nRECURRENCE-ID:20260330T080000Z\nDTSTART:20260330T100000Z\nDURATION:PT1H\nSUMMARY:Doctor";
+    let file = event(&format!("{moved}\nEND:VEVENT\nBEGIN:VEVENT\n{TIME}RRULE:FREQ=WEEKLY\nCLASS:PRIVATE"));
+
+    assert_eq!(read(&file, "2026-03-30", "2026-03-31"), ["2026-03-30T10:00/11:00"]);
+}
+
+#[test]
 fn an_event_takes_the_time_until_its_end_or_for_its_duration() {
     for (properties, expected) in [
         ("DTSTART:20260330T080000Z\nDURATION:PT45M", "2026-03-30T08:00/08:45"),
