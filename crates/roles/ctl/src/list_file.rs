@@ -33,7 +33,7 @@ fn table(text: &str, delimiter: u8) -> Option<(usize, Result<List, String>)> {
     let mut rows = reader.into_records().map_while(Result::ok);
     let mut title = rows.by_ref().take_while(|row| !row.as_slice().contains('@'));
     let (address, head) = title.find_map(|row| Some((column(&row, &ADDRESS_HEADS)?, row)))?;
-    let name = column(&head, &NAME_HEADS);
+    let (name, domain) = (column(&head, &NAME_HEADS), column(&head, &["domain"]));
     let mut list = List::default();
     for row in rows.filter(|row| !row.as_slice().is_empty() && *row != head) {
         let line = row.position().map_or(0, csv::Position::line);
@@ -52,9 +52,13 @@ fn table(text: &str, delimiter: u8) -> Option<(usize, Result<List, String>)> {
                 "has several entries in one cell, or a number with a comma; write one entry in each line",
             );
         }
-        let name = name.and_then(|name| row.get(name)).filter(|name| !name.is_empty());
-        list.names.extend(name.map(|name| (entry.to_owned(), name.to_owned())));
-        list.entries.push(entry.to_owned());
+        let cell = |column: Option<usize>| row.get(column?).filter(|cell| !cell.is_empty());
+        let entry = match cell(domain).filter(|_| !entry.contains('@')) {
+            Some(domain) => format!("{}@{domain}", entry.strip_suffix(".0").unwrap_or(entry)),
+            None => entry.to_owned(),
+        };
+        list.names.extend(cell(name).map(|name| (entry.clone(), name.to_owned())));
+        list.entries.push(entry);
     }
     Some((head.len(), Ok(list)))
 }
@@ -75,6 +79,7 @@ mod tests {
         for text in [
             "address,name\n101,\"Miller, Bob\"\nann@x,\n",
             "Keys of the reception;;\r\n\r\nDisplay Name;Room;Extension\r\nMiller, Bob;7; 101 \r\n;;\r\n;8;ann@x",
+            "user,domain,name\n101,,\"Miller, Bob\"\nann,x,\n",
             "sep=\t\nName\tURI\nMiller, Bob\t101\n\tann@x",
             r#"{"entries": [101, "ann@x"], "names": {"101": "Miller, Bob"}}"#,
         ] {

@@ -6,7 +6,7 @@
 //! | PBX | user | password | others |
 //! |---|---|---|---|
 //! | FreePBX | `extension` | `secret` | its `user` and `password` are for logging in to a shared device |
-//! | Grandstream UCM | `Extension` | `SIP/IAX Password` | `AuthID` |
+//! | Grandstream UCM | `Extension` | `SIP/IAX Password` | `AuthID`, `Disable This Extension` |
 //! | 3CX | `Number` | `AuthPassword` | `AuthID`, `Disabled` |
 //! | FusionPBX | `extension` | `password` | `number_alias`, `user_context`, `enabled` |
 
@@ -38,7 +38,8 @@ pub const KEYS: [&str; 14] = [
 const USER: [&str; 4] = ["user", "username", "user_name", "uri"];
 /// The names of columns in exports, with letters and digits only. The first name that a sheet has counts.
 const EXPORTED_USER: [&str; 6] = ["extension", "extensionnumber", "number", "user", "username", "uri"];
-const EXPORTED_KEYS: [(&str, &[&str]); 3] = [
+const EXPORTED_KEYS: [(&str, &[&str]); 4] = [
+    ("disabled", &["disabled", "disablethisextension"]),
     ("password", &["secret", "sipiaxpassword", "sippassword", "authpassword", "password"]),
     ("login", &["login", "authid", "username"]),
     ("addresses", &["addresses", "numberalias"]),

@@ -107,6 +107,8 @@ fn warning((text, named): (&str, Vec<String>)) -> Option<String> {
 impl Row {
     fn account(&self, columns: &Columns, served: &[String]) -> Result<Value, String> {
         let user = number(self.text(columns.user, "user")?).map_err(|reason| format!("`user` {reason}"))?;
+        let joined = user.replace(' ', "");
+        let user = if joined.strip_prefix('+').is_some_and(is_digits) { &joined } else { user };
         let uri = address(user, self.domain(user, columns, served)?)?;
         let origin = Origin::Line(self.line);
         let value = |text: &str| Value::new(Kind::Text(text.to_owned()), &origin);

@@ -17,6 +17,8 @@ use super::sheet::{Row, SHORTENED, Sheet};
 const MAX_BYTES: u64 = 128 << 20;
 /// Spreadsheets keep 15 digits of a number, and replace further ones by zeros.
 const MAX_NUMBER: f64 = 1e15;
+/// The characters that a format may show before a number, such as `+43` or `0`.
+const MAX_PREFIX: usize = 16;
 const ZIP: &[u8] = b"PK\x03\x04";
 /// The container of xls files, and of xlsx files with a password.
 const COMPOUND_FILE: &[u8] = b"\xd0\xcf\x11\xe0";
@@ -121,11 +123,23 @@ fn digits(number: f64, format: &str) -> Result<String, &'static str> {
     if number.fract() != 0.0 || format.contains('%') {
         return Err("is a fraction for the spreadsheet: format the column as text and enter it again");
     }
-    let shown = format.split([';', '.']).next().unwrap_or_default().replace(['\\', '"'], "");
-    let (sign, zeros) = shown.strip_prefix('+').map_or(("", &*shown), |rest| ("+", rest));
-    let width =
-        if zeros.bytes().all(|byte| byte == b'0') { zeros.len().min(usize::from(u8::MAX)) } else { 0 };
-    Ok(format!("{sign}{number:0width$}"))
+    let (mut prefix, mut width, mut has_digits) = (String::new(), 0_u8, false);
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    for character in format.split([';', '.']).next().unwrap_or_default().chars() {
+        let is_literal = std::mem::take(&mut is_escaped) || is_quoted;
+        match character {
+            '"' => is_quoted = !is_quoted,
+            '\\' if !is_literal => is_escaped = true,
+            '0' | '#' if !is_literal => {
+                (width, has_digits) = (width.saturating_add((character == '0').into()), true);
+            }
+            '+' | '0'..='9' if !has_digits && prefix.len() < MAX_PREFIX => prefix.push(character),
+            ' ' | '-' | '/' | '(' | ')' => {}
+            // The format of an amount, or `General`.
+            _ => return Ok(number.to_string()),
+        }
+    }
+    Ok(format!("{prefix}{number:0width$}", width = width.into()))
 }
 
 fn unreadable(error: impl std::fmt::Display) -> Problem {
@@ -149,6 +163,20 @@ mod tests {
     use super::*;
 
     const NAMES: &str = "user|password";
+
+    #[test]
+    fn the_digits_that_a_format_adds_are_part_of_the_number() {
+        for (format, shown) in [
+            (r"00\ 00", "0123"),
+            (r##""0"#"##, "0123"),
+            (r"\00", "0123"),
+            (r#""+43 "0"#, "+43123"),
+            ("#,##0", "123"),
+            ("General", "123"),
+        ] {
+            assert_eq!(digits(123.0, format).as_deref(), Ok(shown), "{format}");
+        }
+    }
 
     #[test]
     fn numbers_are_read_as_their_cells_show_them() {
