@@ -256,7 +256,11 @@ impl Client {
     }
 
     async fn delete(&self, path: &[&str]) -> Result<(), Failure> {
-        self.write(Method::DELETE, path, String::new()).await.map(drop)
+        match self.write(Method::DELETE, path, String::new()).await?.status {
+            StatusCode::NO_CONTENT => Ok(()),
+            // Such as the log-in page of a proxy.
+            status => Err(Failure::NotVedette { api: self.api().into(), reason: answered(status) }),
+        }
     }
 
     async fn open(
@@ -302,6 +306,13 @@ impl Client {
                 None => break response,
             }
         };
+        let kind = response.headers.get(CONTENT_TYPE).map_or(&[][..], |kind| kind.as_bytes());
+        if response.status.is_success() && kind.starts_with(b"text/html") {
+            return Err(Failure::NotVedette {
+                api: self.api().into(),
+                reason: "it answered with a web page".into(),
+            });
+        }
         if response.status.is_success() {
             return Ok(response);
         }
