@@ -79,6 +79,12 @@ impl Reason {
                 "purpose",
                 "the certificate needs both purposes, serverAuth and clientAuth, or none at all",
             ),
+            Problem::Other(other) if other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) => {
+                Reason::new(
+                    "issuer",
+                    "the server shows the certificate of a CA: give it one that this CA has signed, or a self-signed one with CA:FALSE",
+                )
+            }
             Problem::UnsupportedSignatureAlgorithmContext { .. } => Reason::weak_signature(),
             other => Reason::new("certificate", format!("the certificate is invalid: {other}")),
         }
