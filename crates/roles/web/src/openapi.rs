@@ -14,6 +14,7 @@ use utoipa::openapi::path::ParameterIn;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::api::{self, CallState};
+use crate::base_path::BasePath;
 use crate::json::Refusal;
 use crate::service::Service;
 
@@ -180,7 +181,12 @@ impl Route {
 
 pub async fn document() -> impl IntoResponse {
     static DOCUMENT: LazyLock<String> = LazyLock::new(generate);
-    ([(header::CONTENT_TYPE, JSON)], DOCUMENT.as_str())
+    let base = BasePath::current();
+    let document = match base.is_root() {
+        true => DOCUMENT.clone(),
+        false => DOCUMENT.replacen('{', &format!(r#"{{"servers": [{{"url": "{base}"}}],"#), 1),
+    };
+    ([(header::CONTENT_TYPE, JSON)], document)
 }
 
 pub async fn index() -> &'static str {
