@@ -34,8 +34,8 @@ impl Health {
         }
     }
 
-    /// Adds the attempts of another manager at work that any one of them may do. The last attempt decides.
-    fn follow(&mut self, other: &Health) {
+    /// Adds the attempts of another manager or group at the same thing. The last attempt decides.
+    pub fn follow(&mut self, other: &Health) {
         if other.last_success > self.last_success {
             (self.last_success, self.passed_over) = (other.last_success, other.passed_over.clone());
         }
@@ -77,7 +77,7 @@ impl Work {
             (whole.count, whole.failing) = (whole.count + part.count, whole.failing + part.failing);
             let (health, other) = (whole.health.get_or_insert_default(), part.health.unwrap_or_default());
             match &*part.kind {
-                "backup" => health.follow(&other),
+                "backup" | "calendars" | "connector" => health.follow(&other),
                 _ => health.add(&other),
             }
         }
@@ -85,7 +85,7 @@ impl Work {
     }
 
     pub fn is_failing(&self) -> bool {
-        self.health.as_ref().is_some_and(Health::is_failing)
+        self.failing > 0 || self.health.as_ref().is_some_and(Health::is_failing)
     }
 }
 
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_from_any_manager_ends_the_failure_at_another_one() {
+    fn a_backup_or_a_delivery_from_any_manager_ends_the_failure_at_another_one() {
         let parts = |kind: &str| {
             [(0, 5), (9, 0)].map(|(last_success, last_failure)| Work {
                 kind: kind.into(),
@@ -124,10 +124,10 @@ mod tests {
             })
         };
 
-        let all = Work::merged([parts("connector"), parts("backup")].concat());
+        let all = Work::merged([parts("pbx"), parts("connector"), parts("backup")].concat());
 
         let failing: Vec<_> = all.iter().map(|work| (&*work.kind, work.is_failing())).collect();
-        assert_eq!(failing, [("backup", false), ("connector", true)]);
+        assert_eq!(failing, [("backup", false), ("connector", false), ("pbx", true)]);
     }
 
     #[test]

@@ -11,9 +11,9 @@ metric_list! {
     gauge PRESENTITIES = "vedette_connector_presentities"
         "Presentities that a connector remembers, by `connector` and `phase`: waiting (for a delivery), in_progress, renewed (delivered, and sent again from time to time).";
     gauge UNAVAILABLE = "vedette_connector_unavailable"
-        "1 for each running connector whose other system is unavailable, so that its deliveries pause, by `connector`.";
+        "The groups in which a connector's other system is unavailable, so that its deliveries pause, by `connector`.";
     gauge REFUSED = "vedette_connector_refused"
-        "1 for each running connector whose other system refuses the states of all users, so that it tries one at a time, by `connector`.";
+        "The groups in which a connector's other system refuses the states of all users, so that it tries one at a time, by `connector`.";
 }
 
 /// Publishes the numbers of one running connector. Several may have the same name, so only changes are added.

@@ -219,7 +219,7 @@ fn add(sum: &mut Delivered, other: Delivered) {
     sum.waiting += other.waiting;
     sum.last = sum.last.max(other.last);
     sum.failure = other.failure.or(sum.failure.take());
-    sum.health.add(&other.health);
+    sum.health.follow(&other.health);
 }
 
 fn bad_request(bad: BadRequest) -> Status {

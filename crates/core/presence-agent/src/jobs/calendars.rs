@@ -179,7 +179,7 @@ impl Calendars {
             all.by_url += 1;
             let Some(LastRead { last_success, last_failure, .. }) = user.last_read else { continue };
             all.failing += u64::from(last_failure > last_success);
-            all.health.add(&v1::Health { last_success, last_failure, ..v1::Health::default() });
+            all.health.follow(&v1::Health { last_success, last_failure, ..v1::Health::default() });
         }
         if all.health.last_failure > 0 {
             all.health.last_error =

@@ -32,6 +32,10 @@ impl Outcomes {
             DeliveryResult::Delivered { .. } => (self.has_delivered, self.is_failing) = (true, false),
             DeliveryResult::Rejected { reason } if self.has_delivered => self.pass_over(reason, now),
             DeliveryResult::Refused { reason, .. } if works && is_repeat => self.pass_over(reason, now),
+            // The time stays, so that a later delivery in another group ends the failure of the connector for good.
+            DeliveryResult::Refused { reason, .. } if is_repeat && self.is_failing => {
+                self.failure.iter_mut().for_each(|(_, last)| last.clone_from(reason));
+            }
             DeliveryResult::Rejected { reason }
             | DeliveryResult::Refused { reason, .. }
             | DeliveryResult::Unavailable { reason, .. } => {

@@ -67,7 +67,11 @@ impl Work {
             is_of_tenant,
             count: (count > 0).then_some(count),
             failing: (count > 0).then_some(failing),
-            health: health.unwrap_or_default().into(),
+            health: match Health::from(health.unwrap_or_default()) {
+                // The times are those of all calendars.
+                health if failing > 0 => Health { status: "failing".into(), ..health },
+                health => health,
+            },
         })
         .collect()
     }
