@@ -15,6 +15,31 @@ pub struct NodeId(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(pub u32);
 
+/// The id of a restored cluster has the first 28 bits of the lost cluster's id, then 8 bits that count the restores, then 28 random
+/// bits. So every node recognises a successor by its id alone, also after several restores. Two clusters that were restored from
+/// the same one do not succeed each other.
+impl ClusterId {
+    const RANDOM_BITS: u32 = 28;
+    const FAMILY_SHIFT: u32 = Self::RANDOM_BITS + u8::BITS;
+
+    /// Returns the id for a cluster that is restored from this one.
+    pub fn successor(self, random: u32) -> ClusterId {
+        let generation = u64::from(self.generation().wrapping_add(1)) << Self::RANDOM_BITS;
+        let random = (u64::from(random) % (1 << Self::RANDOM_BITS)).max(1);
+        ClusterId(self.0 >> Self::FAMILY_SHIFT << Self::FAMILY_SHIFT | generation | random)
+    }
+
+    /// Returns whether this cluster was restored from `lost`, in up to 127 steps.
+    pub fn succeeds(self, lost: ClusterId) -> bool {
+        let steps = self.generation().wrapping_sub(lost.generation());
+        self.0 >> Self::FAMILY_SHIFT == lost.0 >> Self::FAMILY_SHIFT && (1..128).contains(&steps)
+    }
+
+    fn generation(self) -> u8 {
+        (self.0 >> Self::RANDOM_BITS) as u8
+    }
+}
+
 impl GroupId {
     /// The group that replicates the directory to every member. It has no slots.
     pub const SYSTEM: GroupId = GroupId(0);

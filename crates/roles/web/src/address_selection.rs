@@ -1,6 +1,7 @@
-//! Selects one address of each manager, if several lead to it: for example the name of a Service and the manager's
-//! own address.
+//! Selects the managers that get requests: those of one cluster, and one address of each, if several lead to it: for example the name
+//! of a Service and the manager's own address.
 
+use placement::ClusterId;
 use proto::v1::Member;
 
 /// The result of probing an address.
@@ -24,4 +25,34 @@ pub fn select(seen: &[ObservedAddress<'_>], members: &[Member]) -> Vec<bool> {
         (0..seen.len()).filter(|other| leads_to(*other) == Some(node)).all(|other| rank(at) <= rank(other))
     };
     (0..seen.len()).map(is_used).collect()
+}
+
+/// Returns the cluster to use, of those whose managers answer. The `present` one stays while it answers, until it is restored. A cluster
+/// that was replaced by a restored one is never used again, because its writes would be lost.
+pub fn select_cluster(present: Option<ClusterId>, answering: &[ClusterId]) -> Option<ClusterId> {
+    let is_replaced =
+        |cluster: ClusterId| answering.iter().chain(&present).any(|other| other.succeeds(cluster));
+    let usable = answering.iter().copied().filter(|cluster| !is_replaced(*cluster));
+    usable.min_by_key(|cluster| Some(*cluster) != present).or(present)
+}
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_cluster_is_used_and_never_one_that_was_replaced() {
+        let (lost, other) = (ClusterId(7 << 40), ClusterId(9 << 40));
+        let (new, sibling) = (lost.successor(1), lost.successor(2));
+
+        for (present, answering, used) in [
+            (None, &[lost, new][..], new),
+            (Some(lost), &[lost, new], new),
+            (Some(new), &[lost, lost], new),
+            (Some(new), &[sibling, new], new),
+            (Some(new), &[], new),
+            (Some(new), &[other], other),
+        ] {
+            assert_eq!(select_cluster(present, answering), Some(used), "{present:?} {answering:?}");
+        }
+    }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
-use placement::host_port;
+use placement::{ClusterId, host_port};
 use presence::position::Position;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::call_policy_client::CallPolicyClient;
@@ -31,7 +31,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, ConnectError, Response, Status, Streaming};
 use tracing::{debug, info, warn};
 
-use crate::address_selection::{ObservedAddress, select};
+use crate::address_selection::{ObservedAddress, select, select_cluster};
 use crate::outages::{HealthChange, Outages, ProbeResult};
 use crate::writes::{LogClock, Stamp, Stamping};
 use crate::{BindError, metrics};
@@ -75,6 +75,8 @@ struct Manager {
     channel: Channel,
     /// Whether it served at the last probe and no call has failed since.
     serving: AtomicBool,
+    /// Whether it last answered as a member of another cluster than ours. It then gets no calls.
+    is_foreign: AtomicBool,
 }
 
 /// The gRPC clients for one manager, which share a connection.
@@ -260,8 +262,9 @@ impl Managers {
     /// Returns the status of every member, the configured managers first, in their order. While the members are
     /// unknown: the result of each address.
     pub async fn status(&self) -> Vec<(String, Result<NodeStatus, String>)> {
-        let mut answers = join_all(self.used().iter().map(async |manager| {
-            let answer = manager.status(READ_TIMEOUT).await;
+        let used = self.used();
+        let mut answers = join_all(used.iter().map(async |manager| {
+            let answer = manager.status(READ_TIMEOUT).await.and_then(|status| self.own(manager, status));
             (manager.address.clone(), answer.map_err(|status| proto::reason(&status)))
         }))
         .await;
@@ -270,7 +273,10 @@ impl Managers {
         if let Some(members) = members.filter(|members| !members.is_empty()) {
             answers.retain(|(address, answer)| match answer {
                 Ok(status) => members.iter().any(|member| member.node == status.node),
-                Err(_) => members.iter().any(|member| member.grpc == *address),
+                Err(_) => {
+                    members.iter().any(|member| member.grpc == *address)
+                        || used.iter().any(|manager| manager.address == *address && manager.is_foreign())
+                }
             });
         }
         answers
@@ -301,22 +307,44 @@ impl Managers {
     async fn probe_all(&self) {
         let known = self.known.lock().clone();
         let probes = known.iter().map(async |manager| {
-            let (answer, result) = manager.probe().await;
+            let status = manager.status(PROBE_TIMEOUT).await;
+            let clock = status.as_ref().ok().and_then(LogClock::of);
+            (status, clock)
+        });
+        let probes = join_all(probes).await;
+        let answering = probes.iter().filter_map(|(status, _)| cluster_of(status.as_ref().ok()?.cluster));
+        let present = cluster_of(self.cluster.load(Ordering::Relaxed));
+        let cluster = select_cluster(present, &answering.collect::<Vec<_>>());
+        self.cluster.store(cluster.unwrap_or_default().0, Ordering::Relaxed);
+        let probes = known.iter().zip(probes).map(|(manager, (status, clock))| {
+            let (answer, result) = manager.record(status.and_then(|status| self.own(manager, status)));
             if let Some(status) = answer.as_ref().filter(|status| has_leaders(status)) {
                 self.level.store(status.level, Ordering::Relaxed);
-                *self.clock.lock() = LogClock::of(status);
+                *self.clock.lock() = clock;
             }
             (answer, result)
         });
-        let (answers, results): (Vec<_>, Vec<_>) = join_all(probes).await.into_iter().unzip();
-        if let Some(status) = answers.iter().flatten().next() {
-            self.cluster.store(status.cluster, Ordering::Relaxed);
-        }
+        let (answers, results): (Vec<_>, Vec<_>) = probes.unzip();
         let used = self.update_members(&known, &answers);
         let results: Vec<_> =
             results.into_iter().zip(&used).filter(|(_, used)| **used).map(|(result, _)| result).collect();
         let changes = self.outages.lock().record(&results);
         changes.iter().for_each(|changes| log(changes, &results));
+    }
+
+    /// Refuses the status of a manager of another cluster, and notes whether the manager is one.
+    fn own(&self, manager: &Manager, status: NodeStatus) -> Result<NodeStatus, Status> {
+        let both = cluster_of(status.cluster).zip(cluster_of(self.cluster.load(Ordering::Relaxed)));
+        let differing = both.filter(|(theirs, ours)| theirs != ours);
+        let was_foreign = manager.is_foreign.swap(differing.is_some(), Ordering::Relaxed);
+        let Some((theirs, ours)) = differing else { return Ok(status) };
+        let reason = format!(
+            "it belongs to the cluster {theirs} and not to {ours}: start it with an empty data folder, so that it joins"
+        );
+        if !was_foreign {
+            warn!(manager = manager.address, reason, "A manager gets no requests");
+        }
+        Err(Status::failed_precondition(reason))
     }
 
     /// Updates the managers from the answer with the newest list of members. Returns which of the `known` addresses
@@ -396,7 +424,8 @@ impl Managers {
         let used = self.used();
         let first = self.turn.fetch_add(1, Ordering::Relaxed) % used.len().max(1);
         let (before, from) = used.split_at(first);
-        let mut order: Vec<_> = from.iter().chain(before).cloned().collect();
+        let mut order: Vec<_> =
+            from.iter().chain(before).filter(|manager| !manager.is_foreign()).cloned().collect();
         order.sort_by_key(|manager| !manager.is_serving());
         order
     }
@@ -428,6 +457,10 @@ impl Failures {
             (Some(status), _) if !status.message().is_empty() => status,
             (_, Some(status)) => status,
             (Some(_), None) => Status::unimplemented("every manager that answers runs an older release"),
+            (None, None) if managers.in_turn().is_empty() => Status::unavailable(format!(
+                "{NO_ANSWER} ({}): they belong to a replaced cluster",
+                managers.addresses()
+            )),
             (None, None) if self.silence.is_empty() => {
                 Status::unavailable("the request left no time for its write; nothing was changed")
             }
@@ -450,7 +483,12 @@ impl Manager {
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_INTERVAL)
             .connect_with_connector_lazy(internal_tls.connector());
-        Ok(Manager { address: address.to_owned(), channel, serving: AtomicBool::new(false) })
+        Ok(Manager {
+            address: address.to_owned(),
+            channel,
+            serving: AtomicBool::new(false),
+            is_foreign: AtomicBool::new(false),
+        })
     }
 
     fn clients(&self, stamp: Option<Stamp>) -> ManagerClients {
@@ -462,10 +500,9 @@ impl Manager {
         answer.unwrap_or_else(|_| Err(timed_out())).map(Response::into_inner)
     }
 
-    /// Requests the status, and returns it with the result. A manager that has leaders but failed a call counts as
+    /// Returns the answer to a probe with its result. A manager that has leaders but failed a call counts as
     /// not serving in this result, and gets calls again from now on.
-    async fn probe(&self) -> (Option<NodeStatus>, ProbeResult) {
-        let status = self.status(PROBE_TIMEOUT).await;
+    fn record(&self, status: Result<NodeStatus, Status>) -> (Option<NodeStatus>, ProbeResult) {
         let has_leaders = status.as_ref().is_ok_and(has_leaders);
         let failed = !self.set_serving(has_leaders);
         let problem = match &status {
@@ -477,6 +514,10 @@ impl Manager {
             Ok(_) => None,
         };
         (status.ok(), ProbeResult { manager: self.address.clone(), problem })
+    }
+
+    fn is_foreign(&self) -> bool {
+        self.is_foreign.load(Ordering::Relaxed)
     }
 
     fn is_serving(&self) -> bool {
@@ -534,6 +575,11 @@ fn log(changes: &HealthChange, results: &[ProbeResult]) {
             info!(manager, problem, "A manager does not serve: requests go to the others");
         }
     }
+}
+
+/// 0 stands for no cluster.
+fn cluster_of(id: u64) -> Option<ClusterId> {
+    (id != 0).then_some(ClusterId(id))
 }
 
 /// A manager serves if each of its groups has a leader.
