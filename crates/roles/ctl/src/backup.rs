@@ -111,7 +111,9 @@ async fn copy(client: &Client, out: &mut impl Write, file: &Path) -> Result<(u64
         (BackupDecoder::default(), Seen::default(), Progress::default());
     let mut bytes = 0;
     let bad = |bad: cluster::BadBackup| Failure::Incomplete(bad.to_string());
-    while let Some(piece) = response.chunk().await.map_err(|error| Failure::Incomplete(error.to_string()))? {
+    let broken =
+        |error| Failure::Incomplete(format!("the manager or the API stopped sending ({error}); try again"));
+    while let Some(piece) = response.chunk().await.map_err(broken)? {
         out.write_all(&piece).map_err(cannot_write(file))?;
         bytes += piece.len() as u64;
         decoder.push(&piece);

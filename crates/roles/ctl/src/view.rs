@@ -150,7 +150,7 @@ pub fn history(history: &History) -> String {
     }
     let head = [
         ("AT", Whole),
-        ("SOURCE", Left),
+        ("SOURCE", Whole),
         ("WHAT", Left),
         ("STATUS", Left),
         ("NOTE", Left),
@@ -319,9 +319,9 @@ fn absent(member: Option<&Member>, address: &str, state: &str) -> [String; 7] {
 fn groups(cluster: &ClusterStatus, names: &Names) -> String {
     let head = [
         ("GROUP", Left),
-        ("NODE", Left),
-        ("ROLE", Left),
-        ("LEADER", Left),
+        ("NODE", Whole),
+        ("ROLE", Whole),
+        ("LEADER", Whole),
         ("TERM", Right),
         ("LAST LOG", Right),
         ("COMMITTED", Right),

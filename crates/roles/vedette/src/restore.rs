@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use cluster::{BackupPart, Founded, Founder, GroupStart};
 use ctl::backup_progress::{Progress, Seen, size};
 use ctl::span;
@@ -41,6 +41,10 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> anyhow::Result<()> {
+    if args.data.join("up.toml").exists() {
+        let own = args.data.join(args.name.as_deref().unwrap_or("manager-1"));
+        bail!("{} is the folder of `vedette up`: write --data {}", args.data.display(), own.display());
+    }
     let source = args.file.display().to_string();
     let (mut seen, mut progress) = (Seen::default(), Progress::default());
     let founder = Founder { data: &args.data, replace: args.replace, name: args.name.as_deref(), now: now() };
