@@ -271,7 +271,8 @@ fn of_server() -> Vec<Door> {
         get("/readyz", &[]),
         get("/metrics", &[]),
         standard_grpc("grpc.health.v1.Health/Check", ""),
-        door("gRPC Watch of the health", "grpc.health.v1.Health/Watch", Way::Elsewhere, &[]),
+        // A stream of what `Check` answers.
+        Door { access: Access::MayRefuse, ..door("gRPC Watch of the health", "grpc.health.v1.Health/Watch", Way::Elsewhere, &[]) },
         standard_grpc("grpc.reflection.v1.ServerReflection/ServerReflectionInfo", LIST_SERVICES),
         standard_grpc("grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", LIST_SERVICES),
         get("/v1/status", &[]),

@@ -49,8 +49,14 @@ fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
         serde_json::from_str::<Value>(&send(&server, OPERATOR, "GET", "/v1/status", "").1).unwrap()["work"]
             .take()
     };
-    let of_pbx =
-        || work().as_array().unwrap().iter().find(|work| work["kind"] == "pbx").unwrap()["health"].clone();
+    let of_pbx = || {
+        work()
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|work| work["kind"] == "pbx")
+            .map_or(Value::Null, |work| work["health"].clone())
+    };
     until("the status shows the loss", || of_pbx()["status"] == "failing");
     assert!(of_pbx()["last_success"].is_string() && of_pbx()["last_error"].is_string(), "{}", of_pbx());
     let for_guest = send(&server, "", "GET", "/v1/status", "").1;
