@@ -15,8 +15,10 @@ pub struct Packed<'f> {
     bytes: &'f [u8],
     max_bytes: usize,
     /// With the indexes of the files that are read.
-    archive: Option<(ZipArchive<Cursor<&'f [u8]>>, Vec<usize>)>,
+    archive: Option<(Archive<'f>, Vec<usize>)>,
 }
+
+type Archive<'f> = ZipArchive<Cursor<&'f [u8]>>;
 
 /// A part of the unpacked text.
 pub enum Part<'p> {

@@ -373,6 +373,12 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
     let list = ("list", "extensions@vedette.test");
     browser.send("/operator", "/operator/extensions", &[("do", "add"), list, ("address", "alice bob")]).await;
     assert!(browser.text("/operator").await.contains("data-who=\"bob@vedette.test\""));
+    for typed in ["101..103", "Carol Li <carol@vedette.test>", "partner.test"] {
+        browser.send("/operator", "/operator/extensions", &[("do", "add"), list, ("address", typed)]).await;
+    }
+    let (table, wall) = (browser.text("/operator").await, browser.text("/wall?of=201..203").await);
+    assert!(table.contains("\"102@vedette.test\"") && table.contains("\"carol@vedette.test\""), "{table}");
+    assert!(!table.contains("partner.test") && wall.contains("\"202@vedette.test\""), "{table}{wall}");
     let form = [("do", "set"), ("who", "alice@vedette.test"), ("who", "bob@vedette.test"), ("status", "dnd")];
     browser.send("/operator", "/operator/extensions", &form).await;
 
