@@ -167,7 +167,7 @@ impl Forwards {
         self.by_status.get(&status).unwrap_or(&self.default)
     }
 
-    fn all(&self) -> impl Iterator<Item = &Forwarding> {
+    pub fn all(&self) -> impl Iterator<Item = &Forwarding> {
         self.by_status.values().chain([&self.default])
     }
 }

@@ -8,6 +8,7 @@ mod document;
 mod json;
 mod keys;
 mod party;
+mod review;
 mod rules;
 mod target;
 mod typed;

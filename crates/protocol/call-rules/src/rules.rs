@@ -197,7 +197,7 @@ impl CallRules {
         }
     }
 
-    fn local(&self, now: Timestamp) -> DateTime {
+    pub(crate) fn local(&self, now: Timestamp) -> DateTime {
         // Without a time zone there are no hours.
         self.document.time_zone.as_ref().map_or(DateTime::ZERO, |zone| zone.local(now.date()))
     }

@@ -145,7 +145,10 @@ impl Client {
     }
 
     pub async fn set_list(&self, uri: &str, list: &json::List) -> Result<json::List, Failure> {
-        self.put(&["v1", "lists", uri], serde_json::to_string(list)?).await
+        self.require_token()?;
+        let mut url = self.url(&["v1", "lists", uri])?;
+        url.set_query(Some("warning=true"));
+        self.decoded(self.send(Method::PUT, url, serde_json::to_string(list)?, ANSWER).await?).await
     }
 
     pub async fn remove_list(&self, uri: &str) -> Result<(), Failure> {

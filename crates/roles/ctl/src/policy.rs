@@ -15,6 +15,8 @@ use super::view::span;
 
 /// A longer id of a rule is abbreviated.
 const MAX_ID: usize = 1_000;
+/// The watchers of a new rule for whom its effect is checked.
+const MAX_CHECKED: usize = 8;
 
 #[derive(Debug, clap::Args)]
 pub struct Policy {
@@ -26,7 +28,7 @@ pub struct Policy {
     /// Addresses, names, ranges such as 101..110, '*@vedette.test' for a domain, or '*' for everybody
     #[arg(value_name = "WATCHER")]
     watchers: Vec<String>,
-    /// Exceptions from the watchers
+    /// Exceptions from the watchers, with commas between them
     #[arg(long, value_name = "WATCHER")]
     except: Vec<String>,
     /// What they see: everything, or some of availability, activities, note, ..., location
@@ -83,6 +85,20 @@ pub struct Explain {
 }
 
 impl Handling {
+    fn of(rule: &Rule) -> Handling {
+        clap::ValueEnum::from_str(&rule.handling, false).unwrap_or(Handling::Block)
+    }
+
+    /// Of several rules that match, the one with the highest rank counts (RFC 5025 section 3.2.1).
+    fn rank(self) -> u8 {
+        match self {
+            Handling::Block | Handling::Remove => 0,
+            Handling::Confirm => 1,
+            Handling::PoliteBlock => 2,
+            Handling::Allow => 3,
+        }
+    }
+
     fn name(self) -> &'static str {
         match self {
             Handling::Allow => "allow",
@@ -124,29 +140,88 @@ pub async fn policy(
                 let sent = texts.iter().map(|text| for_server(text, domain)).collect::<Result<Vec<_>, _>>();
                 sent.map(|sent| sent.concat()).map_err(|bad| Failure::Usage(bad.to_string()))
             };
+            check_exceptions(&watchers, &except, domain)?;
             let (watchers, except) = (sent(&watchers)?, sent(&except)?);
             let rule = Rule { watchers, except, shows, from, until, handling, ..Rule::default() };
-            // The other rules stay as they are if this one is refused.
-            let is_exception = interrupts_refusal(client, &owner, &id, &rule).await?;
-            let id = if is_exception { format!("{id}_for_a_time") } else { id };
-            let rules = client.set_rule(&owner, &id, &rule).await?;
-            super::warn(&rules.warning);
-            match is_exception {
-                true => rules,
-                false => leave_other_rules(client, &owner, &id, &names).await?.unwrap_or(rules),
-            }
+            set(client, &owner, id, &rule, &names).await?
         }
     };
     super::answer(out, as_json, &rules, view_rules)
 }
 
-/// Returns whether a rule allows for a time what the rule `id` refuses. That one then stays for the other times.
-async fn interrupts_refusal(client: &Client, owner: &str, id: &str, rule: &Rule) -> Result<bool, Failure> {
-    let allows = |rule: &Rule| rule.handling == Handling::Allow.name();
-    if !allows(rule) || rule.from.is_empty() && rule.until.is_empty() {
-        return Ok(false);
+/// Stores a rule instead of those about the same watchers, and warns if the result is not what it says.
+async fn set(
+    client: &Client,
+    owner: &str,
+    id: String,
+    rule: &Rule,
+    names: &[String],
+) -> Result<Rules, Failure> {
+    let is_timed = !rule.from.is_empty() || !rule.until.is_empty();
+    let present = if is_timed { client.rules(owner).await?.rules } else { Vec::new() };
+    let present = present.into_iter().find(|present| present.id == id);
+    if present.as_ref().is_some_and(|present| stays_beside(present, rule)) {
+        let id = format!(
+            "{id}_at_{:x}",
+            placement::hash(format!("{} {}", rule.from, rule.until).as_bytes()) as u32
+        );
+        return client.set_rule(owner, &id, rule).await.inspect(|rules| super::warn(&rules.warning));
     }
-    Ok(client.rules(owner).await?.rules.iter().any(|present| present.id == id && !allows(present)))
+    // The other rules stay as they are if this one is refused.
+    let rules = client.set_rule(owner, &id, rule).await?;
+    super::warn(&rules.warning);
+    let rules = leave_other_rules(client, owner, &id, names).await?.unwrap_or(rules);
+    if let Some(Rule { handling, .. }) = present {
+        super::warn(&format!("the rule replaces the earlier `{handling}`, also outside its time"));
+    }
+    if let Some(stored) = rules.rules.iter().find(|stored| stored.id == id) {
+        super::warn(&outweighed(client, owner, stored, &rules.rules).await.unwrap_or_default());
+    }
+    Ok(rules)
+}
+
+/// Returns whether a rule can stay for the other times, because it grants nothing that the timed one is to take away.
+fn stays_beside(present: &Rule, timed: &Rule) -> bool {
+    let shows_all = present.shows.iter().flatten().any(|part| part == "everything");
+    match [present, timed].map(Handling::of) {
+        [Handling::Allow, Handling::Allow] => !shows_all && timed.shows.is_none(),
+        [present, timed] => present.rank() <= timed.rank(),
+    }
+}
+
+/// Returns a warning if another rule gives one of the first watchers more: one about everybody, or about a further address.
+async fn outweighed(client: &Client, owner: &str, rule: &Rule, all: &[Rule]) -> Option<String> {
+    let outweighs = |other: &&Rule| Handling::of(other).rank() > Handling::of(rule).rank();
+    let stronger: Vec<_> = all.iter().filter(outweighs).collect();
+    for watcher in rule.watchers.iter().take(if stronger.is_empty() { 0 } else { MAX_CHECKED }) {
+        let deciding = match watcher.starts_with('*') {
+            true => stronger.iter().find(|other| other.watchers == ["*"] && !other.except.contains(watcher)),
+            false => {
+                let found = client.explain(watcher, owner, "presence").await.ok()?;
+                let is_named = |other: &&&Rule| other.watchers.iter().any(|one| !one.starts_with('*'));
+                stronger.iter().filter(is_named).find(|other| found.rules.contains(&other.id))
+            }
+        };
+        if let Some(Rule { id, handling, .. }) = deciding {
+            return Some(format!(
+                "{watcher} still gets `{handling}` by the rule {id}: remove it, or give it an --except"
+            ));
+        }
+    }
+    None
+}
+
+/// Refuses `'*' --except bob carol`, where the option has one value and carol would be a watcher.
+fn check_exceptions(watchers: &[String], except: &[String], domain: &str) -> Result<(), Failure> {
+    let [earlier @ .., last] = watchers else { return Ok(()) };
+    let covers_domain = |text: &String| text == "*" || *text == format!("*@{domain}");
+    let is_user =
+        |text: &String| !text.contains('*') && text.rsplit_once('@').is_none_or(|(_, own)| own == domain);
+    if earlier.iter().any(covers_domain) && is_user(last) && except.last().is_some_and(is_user) {
+        let remedy = format!("write --except {},{last} if it is an exception", except.join(","));
+        return Err(Failure::Usage(format!("{last} would be a watcher of this rule: {remedy}")));
+    }
+    Ok(())
 }
 
 /// Returns the watchers of a text as the API lists them.
@@ -241,6 +316,7 @@ pub async fn list(
         None if entries.is_empty() => client.list(&uri).await?,
         None => client.set_list(&uri, &List { entries, ..List::default() }).await?,
     };
+    super::warn(&list.warning);
     super::answer(out, as_json, &list, |list| {
         let line = |entry: &String| match list.names.get(entry) {
             Some(name) => format!("  {} <{}>\n", printable(name), printable(entry)),

@@ -27,6 +27,8 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
         (&["policy", ALICE, "block", "partner.solutions"][..], false, "*@partner.solutions"),
         (&["policy", ALICE, "allow", "bob", "--until", "03/01/2027"], false, "2027-03-01"),
         (&["list", "team@vedette.test", "Name,bob"], false, "\"Name\" is not the name of an account"),
+        (&["policy", ALICE, "allow", "*", "--except", "bob", "anna.li"], false, "--except bob,anna.li"),
+        (&["list", "team@vedette.test", "bbo@vedette.test"], true, "no account sip:bbo@vedette.test"),
         (&["history", "vedete.test"], false, "\"vedete.test\" is not served"),
         (&["publish", "alcie@vedette.test", "away"], true, "no account sip:alcie@vedette.test"),
     ] {
@@ -43,6 +45,9 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
         (&["policy", ALICE, "block", "Bob"][..], "no account sip:Bob@vedette.test"),
         (&["policy", "Alice@vedette.test", "block", "bob"], "no account sip:Alice@vedette.test"),
         (&["policy", ALICE, "block", "*@other.test", "--until", "2020-01-01"], "ended already"),
+        (&["policy", ALICE, "allow", "*"], ""),
+        (&["policy", ALICE, "block", "*@third.test"], "still gets `allow` by the rule for_all"),
+        (&["policy", ALICE, "block", "*", "--from", "2999-01-01"], "replaces the earlier `allow`"),
         (&["calls", ALICE, "--set", calls.to_str().unwrap()], "no account sip:Bob@vedette.test"),
     ] {
         let (is_success, errors) = errors(args);
@@ -57,8 +62,10 @@ fn a_block_holds_outside_the_time_for_which_the_watcher_is_allowed() {
     let handling = || server.ctl(&["explain", "bob@vedette.test", ALICE]);
     server.ctl(&["policy", ALICE, "block", "bob"]);
 
-    server.ctl(&["policy", ALICE, "allow", "bob", "--from", "2999-01-04", "--until", "2999-01-08"]);
-    assert!(handling().contains("block, because"), "{}", handling());
+    for later in ["allow", "block"] {
+        server.ctl(&["policy", ALICE, later, "bob", "--from", "2999-01-04", "--until", "2999-01-08"]);
+        assert!(handling().contains("block, because"), "{}", handling());
+    }
 
     server.ctl(&["policy", ALICE, "allow", "bob", "--until", "2999-01-08"]);
     assert!(handling().contains("allow, because"), "{}", handling());

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
-use presence::status::Status;
+use presence::time::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use utoipa::IntoParams;
@@ -53,25 +53,21 @@ pub async fn set_rules(
         false => error,
     })?;
     let Json(mut shown) = written(&stored.document)?;
-    let warning = warning(&service, &owner, &shown).await;
+    let warning = warning(&service, &owner, &rules).await;
     if let Some(fields) = shown.as_object_mut().filter(|_| !warning.is_empty()) {
         fields.insert("warning".to_owned(), warning.into());
     }
     Ok(Json(shown))
 }
 
-/// Returns why a part of the stored rules probably has no effect; empty if nothing speaks for that.
-async fn warning(service: &Service, owner: &PresentityKey, rules: &Value) -> String {
-    let has_hours = ["hours", "except"].iter().any(|field| !rules["do_not_disturb"][field].is_null());
-    if !has_hours && !rules["forward"][Status::DoNotDisturb.name()].is_null() {
-        return "do not disturb refuses calls, so its forwards apply only outside `do_not_disturb.hours`"
-            .into();
+/// Returns why a part of the rules probably has no effect; empty if nothing speaks for that.
+async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules) -> String {
+    let now = Timestamp(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    if let Some(reason) = rules.idle_part(now) {
+        return reason;
     }
-    let lists = [&rules["ring_through"], &rules["do_not_disturb"]["ring_through"]];
-    let callers = lists.into_iter().filter_map(Value::as_array).flatten().filter_map(Value::as_str);
-    let callers = callers.filter(|caller| caller.starts_with("sip:"));
-    let users = [owner.clone()].into_iter().chain(callers.filter_map(|uri| PresentityKey::read(uri).ok()));
-    accounts::warning(service, owner.domain(), users.collect()).await
+    let named = rules.addresses().filter_map(|uri| PresentityKey::read(&uri).ok());
+    accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect()).await
 }
 
 pub async fn remove_rules(

@@ -28,6 +28,13 @@ pub struct ListQuery {
 }
 
 #[derive(Deserialize, IntoParams)]
+pub struct SetListQuery {
+    /// Check the first entries with billing, and return `warning`.
+    #[serde(default, deserialize_with = "flag")]
+    warning: bool,
+}
+
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct Watching {
     watcher: String,
@@ -83,8 +90,10 @@ pub async fn set_list(
     service: Shared,
     caller: Caller,
     Presentity(address): Presentity,
+    query: Parameters<SetListQuery>,
     sent: Sent,
 ) -> Reply<json::List> {
+    let SetListQuery { warning } = parameters(query, "there is `warning=true`")?;
     let hint = r#"send {"entries": ["alice@vedette.test", "bob@vedette.test"], "names": {"bob@vedette.test": "Bob"}}"#;
     let json::List { entries, names, .. } = body(sent, hint)?;
     let (mut entries, doubts) = read_entries(&entries, address.domain())?;
@@ -123,7 +132,11 @@ pub async fn set_list(
         }
         stored => stored?,
     };
-    written(&address, &stored.document).map(Json)
+    let list = written(&address, &stored.document)?;
+    // Older clients refuse a field that they do not know.
+    let checked = list.entries.iter().filter(|_| warning).filter_map(|uri| PresentityKey::read(uri).ok());
+    let warning = accounts::warning(&service, address.domain(), checked.collect()).await;
+    Ok(Json(json::List { warning, ..list }))
 }
 
 pub async fn remove_list(

@@ -22,6 +22,9 @@ pub struct List {
     /// The names that phones show, by the address of the entry. A response has them if the request has, or `?names=true`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<String, String>,
+    /// In the answer to a PUT with `?warning=true`: entries that billing does not know.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub warning: String,
 }
 
 /// `GET /v1/rules/{uri}`: who may see what of a presentity, or of the users of a domain whose own rules do not match.

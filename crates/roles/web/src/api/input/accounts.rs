@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use facts::Fact;
 use futures_util::future::join_all;
 use notation::Doubt;
 use placement::PresentityKey;
@@ -40,13 +41,21 @@ pub async fn warning(service: &Service, domain: &str, addresses: Vec<PresentityK
     let mut seen = BTreeSet::new();
     let own = addresses.iter().filter(|address| address.domain() == domain && seen.insert(*address));
     let own: Vec<_> = own.take(MAX_LOOKUPS).collect();
-    let accounts = join_all(own.iter().map(|address| lookup(service, address)).collect::<Vec<_>>()).await;
-    let unknown = own.iter().zip(accounts).filter(|(_, account)| *account == Account::Unknown);
-    let unknown: Vec<_> = unknown.map(|(address, _)| address.uri()).collect();
+    let unknown = join_all(own.iter().map(|address| unknown(service, address)).collect::<Vec<_>>()).await;
+    let unknown: Vec<_> = unknown.into_iter().flatten().collect();
     match unknown.is_empty() {
         true => String::new(),
         false => format!("billing has no account {}; check the spelling, and capitals", unknown.join(", ")),
     }
+}
+
+/// Returns the URI of an address that is neither an account nor a list.
+async fn unknown(service: &Service, address: &PresentityKey) -> Option<String> {
+    if lookup(service, address).await != Account::Unknown {
+        return None;
+    }
+    let list = timeout(PATIENCE, service.stored_document(address, Fact::List)).await;
+    (!matches!(list, Ok(Ok(list)) if !list.document.is_empty())).then(|| address.uri())
 }
 
 /// Refuses the first name that is probably not meant as a user. `domain` is that of the document's owner, whose rights were

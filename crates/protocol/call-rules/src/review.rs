@@ -1,0 +1,78 @@
+//! Finds what valid rules have that their author probably does not mean.
+
+use presence::status::Status;
+use presence::time::Timestamp;
+
+use crate::CallRules;
+use crate::document::{Condition, Forward};
+
+impl CallRules {
+    /// Returns the SIP URIs among the callers and the targets.
+    pub fn addresses(&self) -> impl Iterator<Item = String> {
+        let callers = self.document.callers().map(ToString::to_string);
+        let targets = self.document.forwards().map(|forward| forward.to.to_string());
+        callers.chain(targets).filter(|text| text.starts_with("sip:"))
+    }
+
+    /// Describes the first part that never applies from now on.
+    pub fn idle_part(&self, now: Timestamp) -> Option<String> {
+        let (document, at) = (&self.document, self.local(now));
+        let is_always = |condition: Condition<'_>| condition.hours.is_empty() && condition.except.is_empty();
+        if is_always(document.do_not_disturb.condition())
+            && document.forward.by_status.contains_key(&Status::DoNotDisturb)
+        {
+            return Some(
+                "do not disturb refuses calls, so its forwards apply only outside `do_not_disturb.hours`"
+                    .into(),
+            );
+        }
+        let mut lists = document.forward.all().flat_map(|one| [&one.always, &one.busy, &one.no_answer]);
+        let shadowed = |list: &Vec<Forward>| {
+            let mut later = list.iter().skip_while(|forward| !is_always(forward.condition()));
+            later.find(|forward| !is_always(forward.condition())).map(|forward| forward.to.to_string())
+        };
+        if let Some(target) = lists.find_map(shadowed) {
+            return Some(format!(
+                "the forward to {target} follows one without hours, which applies first; swap them"
+            ));
+        }
+        let is_over = |condition: &Condition<'_>| {
+            let is_excepted = !condition.hours.is_empty()
+                && condition.hours.iter().all(|hours| condition.except.contains(hours));
+            is_excepted || !condition.holds(at) && condition.next_boundary(at).is_none()
+        };
+        let over = document.conditions().find(is_over)?;
+        let hours: Vec<_> = over.hours.iter().map(ToString::to_string).collect();
+        Some(format!("the hours \"{}\" are over, or are all in `except`", hours.join("; ")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forward_that_never_applies_is_named() {
+        let idle = |forward: &str| {
+            let document = format!(r#"{{"time_zone": "UTC", "forward": {forward}}}"#);
+            CallRules::parse_for(document.as_bytes(), &["a@x"])
+                .unwrap()
+                .idle_part(Timestamp(1_800_000_000_000))
+        };
+
+        for (forward, reason) in [
+            (r#"{"dnd": {"always": "300"}}"#, "refuses calls"),
+            (r#"{"default": {"busy": ["1", {"to": "2", "hours": "Mon"}]}}"#, "to 2 follows"),
+            (r#"{"default": {"busy": {"to": "2", "hours": "2020-12-24"}}}"#, "are over"),
+            (r#"{"default": {"busy": {"to": "2", "hours": "Mon", "except": "Mon"}}}"#, "`except`"),
+        ] {
+            assert!(idle(forward).unwrap().contains(reason), "{forward}");
+        }
+        for hours in ["Mon", "Sat 9-17", "2030-12-24"] {
+            assert_eq!(
+                idle(&format!(r#"{{"default": {{"busy": [{{"to": "2", "hours": "{hours}"}}, "1", "3"]}}}}"#)),
+                None
+            );
+        }
+    }
+}
