@@ -45,7 +45,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "traces",
         ],
     ),
-    ("crates/roles/auth-adapter", &["http-client", "limits", "sip", "placement", "proto", "settings", "tls"]),
+    (
+        "crates/roles/auth-adapter",
+        &["http-client", "limits", "notation", "sip", "placement", "proto", "settings", "tls"],
+    ),
     (
         "crates/roles/web",
         &[

@@ -97,7 +97,7 @@ fn of_documents() -> Vec<Route> {
             .query::<policy::ListQuery>().returns::<types::List>("The list."),
         Route::new("PUT /v1/lists/{uri} setList", policy::set_list, "Set a list")
             .takes::<types::List>(json!({ "entries": ["bob@vedette.test"], "names": { "bob@vedette.test": "Bob" } }))
-            .max_body(Fact::List.max_bytes()).returns::<types::List>("The list."),
+            .query::<policy::SetListQuery>().max_body(Fact::List.max_bytes()).returns::<types::List>("The list."),
         Route::new("DELETE /v1/lists/{uri} removeList", policy::remove_list, "Remove a list").answers(204, &[], "There is no list."),
         Route::new("GET /v1/call-rules/{uri} callRules", calls::rules, "What happens to a user's calls")
             .returns::<Object>("The rules; `{}` if there are none."),

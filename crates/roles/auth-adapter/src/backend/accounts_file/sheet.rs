@@ -59,7 +59,7 @@ impl Sheet {
         served: &[String],
     ) -> Result<Sheet, Problem> {
         let (mut accounts, mut without_password, mut with_decimals) = (Vec::new(), Vec::new(), Vec::new());
-        let mut with_invisible = Vec::new();
+        let (mut with_invisible, mut heads) = (Vec::new(), Vec::new());
         for row in rows {
             let row = row?;
             let secrets = columns.others.iter().filter(|(_, key)| matches!(*key, "password" | "ha1"));
@@ -69,6 +69,10 @@ impl Sheet {
                 continue;
             }
             let secrets = secrets.into_iter().flatten().map(|secret| plain(secret));
+            if secrets.clone().any(may_be_head) && Columns::of(&row).is_ok_and(|head| head.is_some()) {
+                heads.push(row.line.to_string());
+                continue;
+            }
             if secrets.clone().any(|secret| secret.contains(INVISIBLE)) {
                 with_invisible.push(row.line.to_string());
             }
@@ -84,6 +88,7 @@ impl Sheet {
         };
         let warnings = [
             ("no account has these columns", columns.unused.iter().map(with_hint).collect()),
+            ("these lines repeat the header row, and get no account", heads),
             ("the extensions on these lines have no SIP password, and get no account", without_password),
             (
                 "the passwords on these lines end with .0, which a program may have added to a number",
@@ -107,8 +112,12 @@ fn warning((text, named): (&str, Vec<String>)) -> Option<String> {
 impl Row {
     fn account(&self, columns: &Columns, served: &[String]) -> Result<Value, String> {
         let user = number(self.text(columns.user, "user")?).map_err(|reason| format!("`user` {reason}"))?;
-        let joined = user.replace(' ', "");
-        let user = if joined.strip_prefix('+').is_some_and(is_digits) { &joined } else { user };
+        if user.split_once("..").is_some_and(|(first, last)| is_digits(first) && is_digits(last)) {
+            return Err(format!("`user` holds the range {user}: write a row for each number"));
+        }
+        // `101-2` is a name at some PBXs.
+        let joined = notation::normalise_number(user).filter(|_| user.contains([' ', '(']));
+        let user = joined.as_deref().unwrap_or(user);
         let uri = address(user, self.domain(user, columns, served)?)?;
         let origin = Origin::Line(self.line);
         let value = |text: &str| Value::new(Kind::Text(text.to_owned()), &origin);
@@ -166,6 +175,10 @@ impl Row {
             None => Ok(text),
         }
     }
+}
+
+fn may_be_head(secret: &str) -> bool {
+    ["password", "secret", "ha1"].iter().any(|name| secret.to_ascii_lowercase().ends_with(name))
 }
 
 fn flag(text: &str) -> Result<bool, String> {

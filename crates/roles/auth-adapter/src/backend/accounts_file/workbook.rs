@@ -165,6 +165,16 @@ mod tests {
     const NAMES: &str = "user|password";
 
     #[test]
+    fn a_number_with_spaces_is_one_user_and_a_repeated_head_is_none() {
+        let rows = [NAMES, "0664 123|a", NAMES, "(555) 123-4|b"];
+
+        let sheet = read(&workbook(&[("visible", &rows)]), &["lab.test".into()]).unwrap();
+
+        assert_eq!(accounts(&sheet), ["0664123 a", "5551234 b"]);
+        assert!(sheet.warnings[0].contains("repeat the header row"), "{:?}", sheet.warnings);
+    }
+
+    #[test]
     fn the_digits_that_a_format_adds_are_part_of_the_number() {
         for (format, shown) in [
             (r"00\ 00", "0123"),
