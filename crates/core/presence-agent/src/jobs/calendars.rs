@@ -92,6 +92,8 @@ struct User {
     is_inherited: bool,
     /// The document and the end of the meeting that was last seen in the source. If the user removes the source, it stays removed.
     shown: Option<(Bytes, Timestamp)>,
+    /// This job's command that removes the source may still be on its way.
+    is_removing: bool,
     /// Until when the last command may be committed.
     unsettled_until: Instant,
 }
@@ -183,7 +185,7 @@ impl Calendars {
         }
         if all.health.last_failure > 0 {
             all.health.last_error =
-                "a URL cannot be read; GET /v1/calendars/{uri} and the log have the reason".into();
+                "a URL cannot be read; the leader's log names the user and the reason".into();
         }
         all
     }
@@ -300,6 +302,7 @@ impl User {
     fn correction(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Option<v1::SetSource> {
         let now = host_time(cx);
         let source = cx.shard.presentity(key).and_then(|state| state.sources.get(SOURCE));
+        self.is_removing &= source.is_some();
         let is_overdue = source.is_some_and(|source| source.expires_at + OVERDUE < cx.now.log);
         let source = source.map(|source| (&source.document, source.expires_at.seconds_after(cx.now.log)));
         let is_now = |meeting: &&Meeting| meeting.span().contains(&now);
@@ -310,7 +313,7 @@ impl User {
                 let expires = until.seconds_after(now).max(1);
                 let wanted = Some((document.clone(), until));
                 if source.is_some_and(|(set, left)| *set == document && left.abs_diff(expires) <= TOLERANCE) {
-                    self.shown = wanted;
+                    self.shown = wanted.filter(|_| !self.is_removing);
                     return None;
                 }
                 if source.is_none() && self.shown == wanted {
@@ -323,6 +326,7 @@ impl User {
                 self.shown = None;
                 // The source of a meeting that has ended expires by itself, except in the grace after an outage.
                 source.filter(|(_, left)| *left > TOLERANCE || is_overdue)?;
+                self.is_removing = true;
                 (Bytes::new(), 0)
             }
         };

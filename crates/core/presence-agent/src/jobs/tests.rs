@@ -127,6 +127,23 @@ fn a_url_is_read_again_and_its_known_meetings_count_after_a_failure_and_a_takeov
 }
 
 #[test]
+fn a_meeting_at_a_new_url_counts_although_it_is_read_before_the_old_one_is_removed() {
+    let mut leader = Leader::start();
+    leader.store(&calendar(0, 1));
+    leader.delayed = Some(Vec::new());
+    leader.store(&UserCalendar { url: URL.into(), ..UserCalendar::default() });
+    leader.answer_read(Some(calendar(0, 1).busy));
+    leader.wait(Duration::from_secs(10));
+
+    for (ticket, command) in leader.delayed.take().unwrap() {
+        leader.commit(Some(ticket), command);
+    }
+    leader.wait(HOUR / 60);
+
+    assert_eq!(leader.status(), Status::InConference);
+}
+
+#[test]
 fn the_failure_of_a_url_is_stored_and_the_next_leader_shows_it_until_a_success() {
     let mut leader = Leader::start();
     leader.store(&UserCalendar { url: URL.into(), ..UserCalendar::default() });

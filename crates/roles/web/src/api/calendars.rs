@@ -80,7 +80,7 @@ pub async fn set_calendar(
     // Before the body, so that only a client with the right to write makes this process hold one.
     in_own_time(service.authorize(Operation::Write, &caller, &owner)).await?;
     let upload = uploads.receive(&headers, sent).await?;
-    let (calendar, passed_over) = if is_json(&upload.bytes) {
+    let (calendar, mut passed_over) = if is_json(&upload.bytes) {
         with_url(&options, upload.bytes)?
     } else {
         let account = in_own_time(service.readers.resolve(RequestKind::Write, &owner)).await?;
@@ -93,6 +93,9 @@ pub async fn set_calendar(
         (calendar, passed_over)
     };
     let last_read = calendar.last_read.clone().filter(|_| service.managers.has_level_3());
+    if last_read.is_none() && calendar.last_read.is_some() {
+        passed_over.push("the health is not kept; send the file again when the upgrade is finished".into());
+    }
     let document = UserCalendar { last_read, ..calendar.clone() }.document();
     in_own_time(service.overwrite_document(&caller, &owner, Fact::Calendar, document.into())).await?;
     let mut shown = ShownCalendar::new(calendar, now());
