@@ -337,6 +337,8 @@ impl Extensions {
             Some(phone) => phone,
             // The list has no state of a device that Asterisk does not cache.
             None if greatest(&masked) > Some(Phone::Idle) => Phone::Unregistered,
+            // A call would have given a SIP phone a state. While Asterisk starts, the hint has a lit lamp before the list has it.
+            None if others.iter().all(|device| device.starts_with("pjsip/")) => hint.phone.min(Phone::Idle),
             None => hint.phone,
         }
     }

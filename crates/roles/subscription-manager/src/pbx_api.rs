@@ -254,5 +254,9 @@ fn call_refused(refusal: CallRefusal) -> Status {
             (Code::FailedPrecondition, "check `ami.calls`, and that the AMI user has `write = originate`")
         }
     };
-    refused(code, refusal.to_string(), hint)
+    let mut status = refused(code, refusal.to_string(), hint);
+    if let CallRefusal::TooOften(seconds) = refusal {
+        status.metadata_mut().insert("vedette-retry-after", seconds.into());
+    }
+    status
 }

@@ -149,8 +149,12 @@ impl From<Status> for ApiError {
             }
             Code::ResourceExhausted => {
                 let hint = "slow down, or close what is no longer needed";
+                let seconds = status
+                    .metadata()
+                    .get("vedette-retry-after")
+                    .and_then(|text| text.to_str().ok()?.parse().ok());
                 ApiError::new(StatusCode::TOO_MANY_REQUESTS, error, hint)
-                    .inviting(Invitation::ComeBack(ELECTION))
+                    .inviting(Invitation::ComeBack(seconds.unwrap_or(ELECTION)))
             }
             Code::DeadlineExceeded => ApiError::timed_out(),
             Code::Unimplemented => {
@@ -218,5 +222,8 @@ mod tests {
         assert_eq!(after(Status::new(Code::Unavailable, "").into()), "2");
         assert_eq!(after(Status::new(Code::ResourceExhausted, "").into()), "2");
         assert_eq!(after(TooOften { retry_after: 3 }.into()), "3");
+        let mut of_manager = Status::resource_exhausted("too many calls");
+        of_manager.metadata_mut().insert("vedette-retry-after", 10.into());
+        assert_eq!(after(of_manager.into()), "10");
     }
 }

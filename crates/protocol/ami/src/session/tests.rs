@@ -176,6 +176,17 @@ fn a_phone_that_is_off_has_a_state_while_its_lamp_is_lit() {
 }
 
 #[test]
+fn a_hint_in_use_is_no_call_while_a_starting_pbx_has_no_state_of_the_phone() {
+    let mut pbx = Pbx::new(with_lamps());
+    pbx.devices.clear();
+    pbx.connect();
+
+    pbx.event(&hint("101", 1));
+
+    assert_eq!(pbx.statuses("101").last(), Some(&Some(Status::Available)));
+}
+
+#[test]
 fn hints_that_come_and_go_without_an_event_are_found_by_the_next_list() {
     let mut pbx = Pbx::connected(settings());
 
