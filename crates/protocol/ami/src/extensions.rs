@@ -201,6 +201,10 @@ impl Extensions {
         if !is_name(name) || name.starts_with('_') || !is_name(context) || !is_read || is_outranked {
             return Ok(());
         }
+        // While Asterisk starts, it reports states without their devices. A lit lamp would count as a call.
+        if event.get("Hint").is_empty() && !event.get("Status").starts_with('-') {
+            return Ok(());
+        }
         if !self.has(name) && self.hints.len() >= settings.max_names {
             return Err(Full);
         }
@@ -337,8 +341,7 @@ impl Extensions {
             Some(phone) => phone,
             // The list has no state of a device that Asterisk does not cache.
             None if greatest(&masked) > Some(Phone::Idle) => Phone::Unregistered,
-            // A call would have given a SIP phone a state. While Asterisk starts, the hint has a lit lamp before the list has it.
-            None if others.iter().all(|device| device.starts_with("pjsip/")) => hint.phone.min(Phone::Idle),
+
             None => hint.phone,
         }
     }

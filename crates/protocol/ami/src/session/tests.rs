@@ -176,14 +176,12 @@ fn a_phone_that_is_off_has_a_state_while_its_lamp_is_lit() {
 }
 
 #[test]
-fn a_hint_in_use_is_no_call_while_a_starting_pbx_has_no_state_of_the_phone() {
-    let mut pbx = Pbx::new(with_lamps());
-    pbx.devices.clear();
-    pbx.connect();
+fn a_state_that_a_starting_pbx_reports_without_its_devices_is_no_call() {
+    let mut pbx = Pbx::connected(with_lamps());
 
-    pbx.event(&hint("101", 1));
+    pbx.event("Event: ExtensionStatus\nExten: 101\nContext: phones\nHint: \nStatus: 1");
 
-    assert_eq!(pbx.statuses("101").last(), Some(&Some(Status::Available)));
+    assert_eq!(pbx.statuses("101"), [Some(Status::Available)]);
 }
 
 #[test]
