@@ -26,6 +26,9 @@ impl CallRules {
                     .into(),
             );
         }
+        if document.forward.by_status.contains_key(&Status::OnThePhone) {
+            return Some(r#"the status "busy" counts only if the user chooses it; for a busy phone write "default": {"busy": ...}"#.into());
+        }
         let mut lists = document.forward.all().flat_map(|one| [&one.always, &one.busy, &one.no_answer]);
         let shadowed = |list: &Vec<Forward>| {
             let mut later = list.iter().skip_while(|forward| !is_always(forward.condition()));
@@ -62,6 +65,7 @@ mod tests {
 
         for (forward, reason) in [
             (r#"{"dnd": {"always": "300"}}"#, "refuses calls"),
+            (r#"{"busy": {"always": "300"}}"#, "a busy phone"),
             (r#"{"default": {"busy": ["1", {"to": "2", "hours": "Mon"}]}}"#, "to 2 follows"),
             (r#"{"default": {"busy": {"to": "2", "hours": "2020-12-24"}}}"#, "are over"),
             (r#"{"default": {"busy": {"to": "2", "hours": "Mon", "except": "Mon"}}}"#, "`except`"),

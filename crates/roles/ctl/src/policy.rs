@@ -129,7 +129,7 @@ pub async fn policy(
     names.extend(watchers.iter().map(whole));
     let rules = match args.handling {
         None => client.rules(&owner).await?,
-        Some(Handling::Remove) => match leave_other_rules(client, &owner, &id, &names).await? {
+        Some(Handling::Remove) => match leave_other_rules(client, &owner, &id, &names, |_| false).await? {
             Some(rules) if rules.rules.iter().all(|rule| rule.id != id) => rules,
             _ => client.remove_rule(&owner, &id).await?,
         },
@@ -157,27 +157,32 @@ async fn set(
     rule: &Rule,
     names: &[String],
 ) -> Result<Rules, Failure> {
-    let is_timed = !rule.from.is_empty() || !rule.until.is_empty();
-    let present = if is_timed { client.rules(owner).await?.rules } else { Vec::new() };
-    let present = present.into_iter().find(|present| present.id == id);
-    if present.as_ref().is_some_and(|present| stays_beside(present, rule)) {
-        let id = format!(
+    let stays = |present: &Rule| is_timed(rule) && stays_beside(present, rule);
+    let present = if is_timed(rule) { client.rules(owner).await?.rules } else { Vec::new() };
+    let id = match present.iter().any(|present| present.id == id && stays(present)) {
+        true => format!(
             "{id}_at_{:x}",
             placement::hash(format!("{} {}", rule.from, rule.until).as_bytes()) as u32
-        );
-        return client.set_rule(owner, &id, rule).await.inspect(|rules| super::warn(&rules.warning));
-    }
+        ),
+        false => id,
+    };
     // The other rules stay as they are if this one is refused.
     let rules = client.set_rule(owner, &id, rule).await?;
     super::warn(&rules.warning);
-    let rules = leave_other_rules(client, owner, &id, names).await?.unwrap_or(rules);
-    if let Some(Rule { handling, .. }) = present {
+    let rules = leave_other_rules(client, owner, &id, names, stays).await?.unwrap_or(rules);
+    if let Some(Rule { handling, .. }) =
+        present.iter().find(|present| !stays(present) && (present.id == id || !rules.rules.contains(present)))
+    {
         super::warn(&format!("the rule replaces the earlier `{handling}`, also outside its time"));
     }
     if let Some(stored) = rules.rules.iter().find(|stored| stored.id == id) {
         super::warn(&outweighed(client, owner, stored, &rules.rules).await.unwrap_or_default());
     }
     Ok(rules)
+}
+
+fn is_timed(rule: &Rule) -> bool {
+    !rule.from.is_empty() || !rule.until.is_empty()
 }
 
 /// Returns whether a rule can stay for the other times, because it grants nothing that the timed one is to take away.
@@ -195,7 +200,9 @@ async fn outweighed(client: &Client, owner: &str, rule: &Rule, all: &[Rule]) -> 
     let stronger: Vec<_> = all.iter().filter(outweighs).collect();
     for watcher in rule.watchers.iter().take(if stronger.is_empty() { 0 } else { MAX_CHECKED }) {
         let deciding = match watcher.starts_with('*') {
-            true => stronger.iter().find(|other| other.watchers == ["*"] && !other.except.contains(watcher)),
+            true => stronger
+                .iter()
+                .find(|other| other.watchers == ["*"] && !is_timed(other) && !other.except.contains(watcher)),
             false => {
                 let found = client.explain(watcher, owner, "presence").await.ok()?;
                 let is_named = |other: &&&Rule| other.watchers.iter().any(|one| !one.starts_with('*'));
@@ -254,11 +261,12 @@ async fn leave_other_rules(
     owner: &str,
     id: &str,
     watchers: &[String],
+    stays: impl Fn(&Rule) -> bool,
 ) -> Result<Option<Rules>, Failure> {
     let names: BTreeSet<_> = watchers.iter().map(|name| plain(name)).collect();
     let is_named = |watcher: &String| names.contains(plain(watcher));
     let mut changed = None;
-    for mut rule in client.rules(owner).await?.rules {
+    for mut rule in client.rules(owner).await?.rules.into_iter().filter(|rule| !stays(rule)) {
         let before = rule.watchers.len();
         rule.watchers.retain(|one| !is_named(one));
         if rule.id == id || rule.watchers.len() == before {

@@ -45,6 +45,7 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
         (&["policy", ALICE, "block", "Bob"][..], "no account sip:Bob@vedette.test"),
         (&["policy", "Alice@vedette.test", "block", "bob"], "no account sip:Alice@vedette.test"),
         (&["policy", ALICE, "block", "*@other.test", "--until", "2020-01-01"], "ended already"),
+        (&["policy", ALICE, "block", "team"], "no account sip:team@vedette.test"),
         (&["policy", ALICE, "allow", "*"], ""),
         (&["policy", ALICE, "block", "*@third.test"], "still gets `allow` by the rule for_all"),
         (&["policy", ALICE, "block", "*", "--from", "2999-01-01"], "replaces the earlier `allow`"),
@@ -60,7 +61,7 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
 fn a_block_holds_outside_the_time_for_which_the_watcher_is_allowed() {
     let server = Server::up(&["--managers", "1"]);
     let handling = || server.ctl(&["explain", "bob@vedette.test", ALICE]);
-    server.ctl(&["policy", ALICE, "block", "bob"]);
+    server.ctl(&["policy", ALICE, "block", "bob", "carol"]);
 
     for later in ["allow", "block"] {
         server.ctl(&["policy", ALICE, later, "bob", "--from", "2999-01-04", "--until", "2999-01-08"]);
@@ -69,5 +70,7 @@ fn a_block_holds_outside_the_time_for_which_the_watcher_is_allowed() {
 
     server.ctl(&["policy", ALICE, "allow", "bob", "--until", "2999-01-08"]);
     assert!(handling().contains("allow, because"), "{}", handling());
-    assert!(server.ctl(&["policy", ALICE, "remove", "bob"]).contains("has no rules"));
+    server.ctl(&["policy", ALICE, "block", "bob", "--until", "2998-01-01"]);
+    assert!(handling().contains("block, because"), "{}", handling());
+    assert!(server.ctl(&["policy", ALICE, "remove", "bob", "carol"]).contains("has no rules"));
 }

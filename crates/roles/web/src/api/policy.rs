@@ -135,7 +135,7 @@ pub async fn set_list(
     let list = written(&address, &stored.document)?;
     // Older clients refuse a field that they do not know.
     let checked = list.entries.iter().filter(|_| warning).filter_map(|uri| PresentityKey::read(uri).ok());
-    let warning = accounts::warning(&service, address.domain(), checked.collect()).await;
+    let warning = accounts::entries_warning(&service, address.domain(), checked.collect()).await;
     Ok(Json(json::List { warning, ..list }))
 }
 

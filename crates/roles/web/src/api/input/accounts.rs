@@ -38,10 +38,25 @@ async fn lookup(service: &Service, address: &PresentityKey) -> Account {
 /// Returns a warning about those of the addresses in `domain` that billing does not know; empty if there are none. Documents may be
 /// stored before the accounts exist, so this is no refusal.
 pub async fn warning(service: &Service, domain: &str, addresses: Vec<PresentityKey>) -> String {
+    warning_about(service, domain, addresses, false).await
+}
+
+/// The same for the entries of a list, which may be lists.
+pub async fn entries_warning(service: &Service, domain: &str, entries: Vec<PresentityKey>) -> String {
+    warning_about(service, domain, entries, true).await
+}
+
+async fn warning_about(
+    service: &Service,
+    domain: &str,
+    addresses: Vec<PresentityKey>,
+    takes_lists: bool,
+) -> String {
     let mut seen = BTreeSet::new();
     let own = addresses.iter().filter(|address| address.domain() == domain && seen.insert(*address));
     let own: Vec<_> = own.take(MAX_LOOKUPS).collect();
-    let unknown = join_all(own.iter().map(|address| unknown(service, address)).collect::<Vec<_>>()).await;
+    let unknown =
+        join_all(own.iter().map(|address| unknown(service, address, takes_lists)).collect::<Vec<_>>()).await;
     let unknown: Vec<_> = unknown.into_iter().flatten().collect();
     match unknown.is_empty() {
         true => String::new(),
@@ -49,13 +64,14 @@ pub async fn warning(service: &Service, domain: &str, addresses: Vec<PresentityK
     }
 }
 
-/// Returns the URI of an address that is neither an account nor a list.
-async fn unknown(service: &Service, address: &PresentityKey) -> Option<String> {
+/// Returns the URI of an address that is no account, nor a list if that is allowed.
+async fn unknown(service: &Service, address: &PresentityKey, takes_lists: bool) -> Option<String> {
     if lookup(service, address).await != Account::Unknown {
         return None;
     }
-    let list = timeout(PATIENCE, service.stored_document(address, Fact::List)).await;
-    (!matches!(list, Ok(Ok(list)) if !list.document.is_empty())).then(|| address.uri())
+    let stored = timeout(PATIENCE, service.stored_document(address, Fact::List));
+    let is_list = takes_lists && matches!(stored.await, Ok(Ok(list)) if !list.document.is_empty());
+    (!is_list).then(|| address.uri())
 }
 
 /// Refuses the first name that is probably not meant as a user. `domain` is that of the document's owner, whose rights were
