@@ -317,11 +317,13 @@ fn absent(member: Option<&Member>, address: &str, state: &str) -> [String; 7] {
 }
 
 fn groups(cluster: &ClusterStatus, names: &Names) -> String {
+    // After a restore the positions are so long that they would break even short names.
+    let name = if nodes(cluster).all(|node| node.name.len() <= "manager-10".len()) { Whole } else { Left };
     let head = [
         ("GROUP", Left),
-        ("NODE", Whole),
-        ("ROLE", Whole),
-        ("LEADER", Whole),
+        ("NODE", name),
+        ("ROLE", name),
+        ("LEADER", name),
         ("TERM", Right),
         ("LAST LOG", Right),
         ("COMMITTED", Right),

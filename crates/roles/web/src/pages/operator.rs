@@ -3,7 +3,7 @@
 //! The managers have no list of all people. The table shows a stored list, which operators maintain here; a wallboard or
 //! a phone can use the same list.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use axum::body::Bytes;
@@ -151,7 +151,9 @@ async fn typed_entries(pages: &Pages, caller: &Caller, fields: &Fields) -> Resul
         false => typed.split_whitespace().map(str::to_owned).collect(),
     };
     let (own, list) = (service.user_for(caller, EXTENSIONS)?, service.user_for(caller, fields.get("list"))?);
-    let (mut entries, doubts) = read_entries(&texts, own.domain())?;
+    let (mut entries, mut doubts) = read_entries(&texts, own.domain())?;
+    // A user may get an account later. `Bob Miller` is the name of a person.
+    doubts.retain(|doubt| doubt.is_likely || doubt.user.user().starts_with(char::is_uppercase));
     service.authorize(Operation::Write, caller, &list).await?;
     accounts::settle(service, list.domain(), doubts).await?;
     if !service.managers.has_level_3() {
@@ -189,15 +191,18 @@ async fn change_list(
     let list = pages.service.user_for(caller, fields.get("list"))?;
     let changed = |stored: &v1::Document| {
         let before = resource_lists::parse_stored(&stored.document).map_err(unreadable)?;
-        let mut entries: BTreeMap<_, _> =
-            before.into_iter().filter_map(|entry| Some((key_of(&entry, &list)?, entry))).collect();
-        let count = entries.len();
-        entries.retain(|key, _| !removed.contains(key));
-        for (key, entry) in added.iter().filter_map(|entry| Some((key_of(entry, &list)?, entry))) {
-            entries.entry(key).or_insert_with(|| entry.clone());
-        }
+        // The order stays, because phones fill their keys in it.
+        let keyed = |entry: &Entry| Some((key_of(entry, &list)?, entry.clone()));
+        let mut entries: Vec<_> = before.iter().filter_map(keyed).collect();
+        let (count, mut keys) =
+            (entries.len(), BTreeSet::from_iter(entries.iter().map(|(key, _)| key.clone())));
+        entries.retain(|(key, _)| !removed.contains(key));
+        entries.extend(added.iter().filter_map(keyed).filter(|(key, _)| keys.insert(key.clone())));
         if entries.len() == count {
-            let hint = "people of a list inside it are changed there: open that list";
+            let hint = match added {
+                [] => "people of a list inside it are changed there: open that list",
+                _ => "it has these people already",
+            };
             return Err(ApiError::bad_request("the list would stay the same", hint));
         }
         if entries.len() > MAX_PEOPLE {
@@ -208,9 +213,10 @@ async fn change_list(
             ));
         }
         // Only level 3 stores display names, and only as XML.
-        let document = match entries.values().any(|entry| !entry.name.is_empty()) {
-            true => resource_lists::write(&entries.into_values().collect::<Vec<_>>()),
-            false => entries.keys().map(PresentityKey::as_str).collect::<Vec<_>>().join(" "),
+        let (keys, entries): (Vec<_>, Vec<_>) = entries.into_iter().unzip();
+        let document = match entries.iter().any(|entry| !entry.name.is_empty()) {
+            true => resource_lists::write(&entries),
+            false => keys.iter().map(PresentityKey::as_str).collect::<Vec<_>>().join(" "),
         };
         Ok(Bytes::from(document))
     };

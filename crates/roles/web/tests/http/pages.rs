@@ -378,6 +378,7 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
     }
     let (table, wall) = (browser.text("/operator").await, browser.text("/wall?of=201..203").await);
     assert!(table.contains("\"102@vedette.test\"") && table.contains("\"carol@vedette.test\""), "{table}");
+    assert!(table.find("\"bob@") < table.find("\"101@"), "new people follow the present ones: {table}");
     assert!(!table.contains("partner.test") && wall.contains("\"202@vedette.test\""), "{table}{wall}");
     let form = [("do", "set"), ("who", "alice@vedette.test"), ("who", "bob@vedette.test"), ("status", "dnd")];
     browser.send("/operator", "/operator/extensions", &form).await;
