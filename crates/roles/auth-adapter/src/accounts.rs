@@ -86,6 +86,12 @@ pub enum BadAccount {
     Ha1(String),
     #[error("account {0} has `allowed` without `approve = \"ask\"`: add that")]
     AllowedUnasked(String),
+    #[error(
+        "account {0} has a wildcard in `allowed`: write the addresses, or allow a domain by `vedette ctl policy`"
+    )]
+    AllowedDomain(String),
+    #[error("{0}")]
+    Range(String),
     #[error("the `tenant` of account {0} is longer than 64 bytes or contains control characters")]
     Tenant(String),
     #[error(

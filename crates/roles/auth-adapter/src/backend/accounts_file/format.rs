@@ -32,6 +32,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use icu_normalizer::ComposingNormalizerBorrowed;
+use notation::ListedParty;
 use placement::PresentityKey;
 use serde::Deserialize;
 use serde::de::Error;
@@ -212,7 +213,14 @@ impl Entry {
             let read = |uri: &String| {
                 PresentityKey::read(&whole(uri)).map_err(|bad| bad.in_domain(address.domain()))
             };
-            uris.iter().map(read).collect::<Result<BTreeSet<_>, _>>()
+            let mut all = BTreeSet::new();
+            for uri in uris {
+                match range(uri, address.domain())? {
+                    Some(users) => all.extend(users),
+                    None => all.extend([read(uri)?]),
+                }
+            }
+            Ok::<_, BadAccount>(all)
         };
         let addresses = read(&self.addresses)?;
         let login = self.login.unwrap_or_else(|| address.to_string());
@@ -225,6 +233,9 @@ impl Entry {
             return Err(BadAccount::WholeDomain { account: uri.to_owned(), address: all.to_string() });
         }
         let watchers = match self.approve {
+            Approve::Ask if self.allowed.iter().any(|one| one == "*" || one.contains("*@")) => {
+                return Err(BadAccount::AllowedDomain(uri.to_owned()));
+            }
             Approve::Ask => Watchers::Only(read(&self.allowed)?),
             Approve::Everybody if self.allowed.is_empty() => Watchers::All,
             Approve::Everybody => return Err(BadAccount::AllowedUnasked(uri.to_owned())),
@@ -244,6 +255,18 @@ impl Entry {
             publishes_for,
         })
     }
+}
+
+/// Returns the users of `101..104`; `None` for another text. `100-199` is a name, as at some PBXs.
+fn range(text: &str, domain: &str) -> Result<Option<Vec<PresentityKey>>, BadAccount> {
+    if text.split_once("..").and_then(|(first, _)| notation::normalise_number(first)).is_none() {
+        return Ok(None);
+    }
+    let users = |listed: Vec<ListedParty<'_>>| {
+        listed.iter().map(|one| one.users(domain)).collect::<Result<Vec<_>, _>>()
+    };
+    let users = notation::parties(text).and_then(users).map_err(|bad| BadAccount::Range(bad.to_string()))?;
+    Ok(Some(users.concat()))
 }
 
 #[cfg(test)]

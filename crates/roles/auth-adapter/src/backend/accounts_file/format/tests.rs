@@ -97,6 +97,14 @@ fn errors_are_one_line_with_the_place() {
             format!("{alice}password = \"a\"\nlogin = \"\""),
             "2: the `login` \"\" of account sip:alice@lab.test cannot be a username",
         ),
+        (
+            format!("{alice}password = \"a\"\napprove = \"ask\"\nallowed = [\"*@lab.test\"]"),
+            "2: account sip:alice@lab.test has a wildcard in `allowed`",
+        ),
+        (
+            format!("{alice}password = \"a\"\npublishes_for = [\"104..101\"]"),
+            "2: \"104..101\" is a range whose last",
+        ),
         ("[[account]]\npassword = \"a\"".into(), "1: missing field `uri`"),
         (format!("\n[[acount]]\n{alice}"), "2: unknown field `acount`"),
         ("[[account]]\nuri = sip:alice".into(), "2: "),
@@ -108,6 +116,14 @@ fn errors_are_one_line_with_the_place() {
         assert!(!refusal.contains('\n'), "{refusal:?}");
     }
     assert_eq!(refusal(""), "accounts.toml: it contains no [[account]]");
+}
+
+#[test]
+fn a_range_in_a_list_stands_for_its_users() {
+    let users = super::range("101..103", "x").unwrap().unwrap();
+
+    assert_eq!(users.iter().map(ToString::to_string).collect::<Vec<_>>(), ["101@x", "102@x", "103@x"]);
+    assert_eq!(super::range("100-199", "x"), Ok(None));
 }
 
 #[test]
