@@ -195,6 +195,14 @@ impl Cluster {
             let counted: Vec<_> = groups(status).map(votes).collect();
             (counted == [MANAGERS; MANAGERS]).then_some(())
         });
+        // Until a change of the voters is complete in every group, its leader cannot be lost.
+        until("the change of the voters to end", || {
+            let members = self.ctl(&["member"]);
+            members["members"]
+                .as_array()
+                .is_some_and(|all| all.iter().all(|member| member["state"] == "voter"))
+        });
+        self.until_all_have_the_log();
     }
 
     /// Waits until all managers have the same entries in each group.
