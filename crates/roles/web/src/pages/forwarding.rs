@@ -1,7 +1,7 @@
 //! The forwards of a person's calls, as a form with one target for each status and cause.
 //!
-//! The stored rules may have more: hours, several targets, callers that ring through. The form changes only the targets that were
-//! edited, and the rest stays.
+//! A field stands for the forward without hours, as the key of a phone does. The stored rules may have more: forwards with hours,
+//! which the form lists, and callers that ring through. The form changes only the targets that were edited, and the rest stays.
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
@@ -41,8 +41,8 @@ pub struct Target {
     pub target: String,
     /// The stored target.
     pub stored: String,
-    /// There are hours or further targets, which only the API shows.
-    pub has_more: bool,
+    /// The forwards with hours, in words; empty if there are none.
+    pub timed: String,
 }
 
 /// Returns the forwards of a person, the default first.
@@ -70,21 +70,31 @@ pub fn restore(forwards: &mut [Forwards], typed: &Fields) {
 fn listed(rules: &Value) -> Vec<Forwards> {
     let forwards = |(name, label): (&'static str, &'static str)| {
         let target = |(cause, label)| {
-            let first = &rules["forward"][name][cause];
-            let (first, others) = match first {
-                Value::Array(list) => (list.first().unwrap_or(&Value::Null), list.len() > 1),
-                first => (first, false),
-            };
-            let to = first["to"].as_str().or(first.as_str()).unwrap_or_default().to_owned();
-            let has_hours = !first["hours"].is_null() || !first["except"].is_null();
-            let has_more = others || has_hours;
-            Target { field: format!("{name}-{cause}"), label, target: to.clone(), stored: to, has_more }
+            let all = rules["forward"][name][cause].as_array().into_iter().flatten();
+            let (timed, plain): (Vec<_>, Vec<_>) = all.partition(|forward| has_hours(forward));
+            let to = plain.first().and_then(|forward| forward["to"].as_str()).unwrap_or_default().to_owned();
+            let timed = timed.into_iter().map(in_words).collect::<Vec<_>>().join("; ");
+            Target { field: format!("{name}-{cause}"), label, target: to.clone(), stored: to, timed }
         };
         let targets: Vec<_> = CAUSES.map(target).into();
-        let is_open = name == DEFAULT || targets.iter().any(|target| !target.target.is_empty());
+        let is_open = name == DEFAULT
+            || targets.iter().any(|target| !target.target.is_empty() || !target.timed.is_empty());
         Forwards { label, is_open, targets }
     };
     statuses().map(forwards).collect()
+}
+
+fn has_hours(forward: &Value) -> bool {
+    !forward["hours"].is_null() || !forward["except"].is_null()
+}
+
+fn in_words(forward: &Value) -> String {
+    let part = |field: &str, word: &str| {
+        let hours: Vec<_> = forward[field].as_array()?.iter().filter_map(Value::as_str).collect();
+        Some(format!(" {word} {}", hours.join(" and ")))
+    };
+    let parts: String = [part("hours", "during"), part("except", "except")].into_iter().flatten().collect();
+    format!("to {}{parts}", forward["to"].as_str().unwrap_or_default())
 }
 
 /// Do not disturb refuses calls before any forward.
@@ -137,13 +147,18 @@ fn changed(rules: Value, fields: &Fields) -> Value {
         let (wanted, shown) = (fields.get(&field), fields.get(&format!("was-{field}")));
         let Some((status, cause)) = field.split_once('-').filter(|_| wanted != shown) else { continue };
         let forwards = object(object(&mut rules, "forward"), status);
-        match &mut forwards[cause] {
-            // The form shows the first forward only, which a key may have put before forwards with hours.
-            Value::Array(list) if wanted.is_empty() && list.len() > 1 => drop(list.remove(0)),
-            _ if wanted.is_empty() => drop(forwards.as_object_mut().map(|forwards| forwards.remove(cause))),
-            // Its hours and delay stay.
-            Value::Array(list) if list.first().is_some_and(Value::is_object) => list[0]["to"] = json!(wanted),
-            forward => *forward = json!([{ "to": wanted }]),
+        let mut list = forwards[cause].as_array().cloned().unwrap_or_default();
+        // Its delay stays.
+        let mut plain = list.iter().find(|forward| !has_hours(forward)).cloned().unwrap_or_default();
+        list.retain(has_hours);
+        if !wanted.is_empty() {
+            plain["to"] = json!(wanted);
+            // The first forward applies, so the next call goes to the new target.
+            list.insert(0, plain);
+        }
+        match list.is_empty() {
+            true => drop(forwards.as_object_mut().map(|forwards| forwards.remove(cause))),
+            false => forwards[cause] = list.into(),
         }
     }
     // A status without forwards would not use the default ones.
@@ -190,12 +205,14 @@ mod tests {
         assert_eq!(changed["forward"]["away"], rules["forward"]["away"]);
         assert_eq!(changed["forward"]["default"], json!({ "no_answer": [{ "to": "sip:alice@lab.test" }] }));
         assert_eq!(changed["ring_through"], rules["ring_through"]);
-        let other = Fields::parse(b"away-always=250&was-away-always=200");
+        let timed = &rules["forward"]["away"]["always"][0];
+        let other = Fields::parse(b"away-always=250&was-away-always=300");
         let away = &super::changed(rules.clone(), &other)["forward"]["away"]["always"];
-        assert_eq!((&away[0]["to"], away[0]["hours"].is_null()), (&json!("250"), false));
-        let cleared = super::changed(rules.clone(), &Fields::parse(b"away-always=&was-away-always=200"));
-        assert_eq!(cleared["forward"]["away"]["always"], json!([{ "to": "300" }]));
+        assert_eq!(*away, json!([{ "to": "250" }, timed]));
+        let cleared = super::changed(rules.clone(), &Fields::parse(b"away-always=&was-away-always=300"));
+        assert_eq!(cleared["forward"]["away"]["always"], json!([timed]));
         let away = listed(&rules).into_iter().find(|forwards| forwards.label == "Away").unwrap();
-        assert!(away.is_open && away.targets[0].has_more && !away.targets[1].has_more);
+        let Target { target, timed, .. } = &away.targets[0];
+        assert_eq!((away.is_open, &**target, &**timed), (true, "300", "to 200 during Mon-Fri 8:00-18:00"));
     }
 }

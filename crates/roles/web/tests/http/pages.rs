@@ -409,7 +409,7 @@ async fn a_change_of_a_list_keeps_the_names_of_its_entries() {
         .await;
 
     let stored = resource_lists::parse(manager.document("sip:team@vedette.test", "list").as_bytes()).unwrap();
-    assert_eq!(stored, [Entry { uri: "sip:alice@vedette.test".into(), name: String::new() }, named]);
+    assert_eq!(stored, [named, Entry { uri: "sip:alice@vedette.test".into(), name: String::new() }]);
     assert!(browser.text("/wall?of=team").await.contains("data-who=\"bob@vedette.test\""));
 }
 
