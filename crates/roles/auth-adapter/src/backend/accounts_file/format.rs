@@ -32,7 +32,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use icu_normalizer::ComposingNormalizerBorrowed;
-use notation::ListedParty;
+use notation::{BadInput, ListedParty, Party};
 use placement::PresentityKey;
 use serde::Deserialize;
 use serde::de::Error;
@@ -257,16 +257,20 @@ impl Entry {
     }
 }
 
-/// Returns the users of `101..104`; `None` for another text. `100-199` is a name, as at some PBXs.
+/// Returns the users of a range, and refuses a pattern; `None` for another text. `101-2` is a name, as at some PBXs.
 fn range(text: &str, domain: &str) -> Result<Option<Vec<PresentityKey>>, BadAccount> {
-    if text.split_once("..").and_then(|(first, _)| notation::normalise_number(first)).is_none() {
+    let bounds = text.split_once("..").or_else(|| text.split_once(notation::is_dash));
+    let may_be_range = bounds.and_then(|(first, _)| notation::normalise_number(first)).is_some();
+    if text.contains('@') || !may_be_range && !text.starts_with('_') {
         return Ok(None);
     }
-    let users = |listed: Vec<ListedParty<'_>>| {
-        listed.iter().map(|one| one.users(domain)).collect::<Result<Vec<_>, _>>()
-    };
-    let users = notation::parties(text).and_then(users).map_err(|bad| BadAccount::Range(bad.to_string()))?;
-    Ok(Some(users.concat()))
+    let bad = |bad: BadInput| BadAccount::Range(bad.to_string());
+    match &notation::parties(text).map_err(bad)?[..] {
+        [listed @ ListedParty { party: Party::Range(_) | Party::Pattern(_), .. }] => {
+            listed.users(domain).map(Some).map_err(bad)
+        }
+        _ => Ok(None),
+    }
 }
 
 #[cfg(test)]
