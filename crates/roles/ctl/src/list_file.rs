@@ -5,7 +5,7 @@ use web::json::List;
 
 /// The heads of columns, in lower case and without spaces. If a table has several of a kind, the first here counts.
 const ADDRESS_HEADS: [&str; 9] =
-    ["address", "sipaddress", "uri", "sipuri", "entry", "extension", "ext", "number", "user"];
+    ["sipaddress", "uri", "sipuri", "entry", "extension", "ext", "address", "number", "user"];
 const NAME_HEADS: [&str; 4] = ["name", "displayname", "fullname", "label"];
 
 /// The error is the reason and the remedy.

@@ -197,6 +197,13 @@ fn stays_beside(present: &Rule, timed: &Rule) -> bool {
 /// Returns a warning if another rule gives one of the first watchers more: one about everybody, or about a further address.
 async fn outweighed(client: &Client, owner: &str, rule: &Rule, all: &[Rule]) -> Option<String> {
     let outweighs = |other: &&Rule| Handling::of(other).rank() > Handling::of(rule).rank();
+    let is_hidden = |other: &&Rule| {
+        Handling::of(other).rank() < Handling::of(rule).rank()
+            && other.watchers.iter().any(|one| one.starts_with("*@") && !rule.except.contains(one))
+    };
+    if let Some(Rule { id, .. }) = all.iter().find(is_hidden).filter(|_| rule.watchers == ["*"]) {
+        return Some(format!("the rule outweighs {id}: name that domain with --except if it is to apply"));
+    }
     let stronger: Vec<_> = all.iter().filter(outweighs).collect();
     for watcher in rule.watchers.iter().take(if stronger.is_empty() { 0 } else { MAX_CHECKED }) {
         let deciding = match watcher.starts_with('*') {

@@ -46,7 +46,7 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
         (&["policy", "Alice@vedette.test", "block", "bob"], "no account sip:Alice@vedette.test"),
         (&["policy", ALICE, "block", "*@other.test", "--until", "2020-01-01"], "ended already"),
         (&["policy", ALICE, "block", "team"], "no account sip:team@vedette.test"),
-        (&["policy", ALICE, "allow", "*"], ""),
+        (&["policy", ALICE, "allow", "*"], "outweighs for_all_at_other.test"),
         (&["policy", ALICE, "block", "*@third.test"], "still gets `allow` by the rule for_all"),
         (&["policy", ALICE, "block", "*", "--from", "2999-01-01"], "replaces the earlier `allow`"),
         (&["calls", ALICE, "--set", calls.to_str().unwrap()], "no account sip:Bob@vedette.test"),
