@@ -122,6 +122,7 @@ const EARLY_LISTS: u32 = 3;
 /// Among so many first lists, one without hints or devices counts as a sign that the PBX is still loading its modules.
 const BOOT_LISTS: u32 = 40;
 const LIST_SOON: Duration = Duration::from_secs(3);
+const LIST_AT_BOOT: Duration = Duration::from_millis(100);
 const LIST_EVERY: Duration = Duration::from_secs(60);
 /// Open actions. Their bytes fit into the buffers of a socket, so the two sides never both wait for room.
 const MAX_OPEN: usize = 32;
@@ -289,6 +290,13 @@ impl Session {
         let (is_event, list) = (!message.get("Event").is_empty(), message.get("EventList"));
         if is_event && let Some(warning) = connection.inspect_event(message, now) {
             self.outputs.extend(connection.warn(warning));
+        }
+        // A PBX that starts reports states without their hints, which only a list has.
+        if message.get("Event") == "ExtensionStatus"
+            && message.get("Hint").is_empty()
+            && connection.lists < BOOT_LISTS
+        {
+            connection.list_at = connection.list_at.map(|at| at.min(now + LIST_AT_BOOT));
         }
         if is_event && connection.extensions.handle_event(message, &self.settings).is_err() {
             self.outputs.push_back(SessionOutput::TooManyNames);

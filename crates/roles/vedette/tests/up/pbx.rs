@@ -37,14 +37,6 @@ fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
 
     asterisk.state().set_device("Custom:DND201", "BUSY");
     until_status(&server, "donotdisturb");
-    asterisk.set_down();
-    until_status(&server, "unreachable");
-    until("the API shows the loss", || {
-        send(&server, TENANT, "GET", PBX, "").1.contains(r#""status":"down""#)
-    });
-    let metric = r#"vedette_pbx_down{pbx="(tenants)",link="ami"} 3"#;
-    until("a metric shows the loss", || send(&server, OPERATOR, "GET", "/metrics", "").1.contains(metric));
-    assert!(server.ctl_as_operator(&["status"]).contains("vedette.test, AMI: "));
     let work = || {
         serde_json::from_str::<Value>(&send(&server, OPERATOR, "GET", "/v1/status", "").1).unwrap()["work"]
             .take()
@@ -57,8 +49,19 @@ fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
             .find(|work| work["kind"] == "pbx")
             .map_or(Value::Null, |work| work["health"].clone())
     };
-    until("the status shows the loss", || of_pbx()["status"] == "failing");
-    assert!(of_pbx()["last_success"].is_string() && of_pbx()["last_error"].is_string(), "{}", of_pbx());
+    until("the status shows the link", || of_pbx()["status"] == "ok");
+    asterisk.set_down();
+    until_status(&server, "unreachable");
+    until("the API shows the loss", || {
+        send(&server, TENANT, "GET", PBX, "").1.contains(r#""status":"down""#)
+    });
+    let metric = r#"vedette_pbx_down{pbx="(tenants)",link="ami"} 3"#;
+    until("a metric shows the loss", || send(&server, OPERATOR, "GET", "/metrics", "").1.contains(metric));
+    assert!(server.ctl_as_operator(&["status"]).contains("vedette.test, AMI: "));
+    until("the status shows the loss", || {
+        of_pbx()["status"] == "failing" && of_pbx()["last_success"].is_string()
+    });
+    assert!(of_pbx()["last_error"].is_string(), "{}", of_pbx());
     let for_guest = send(&server, "", "GET", "/v1/status", "").1;
     assert!(for_guest.contains("billing") && !for_guest.contains("pbx"), "{for_guest}");
     let metrics = send(&server, OPERATOR, "GET", "/metrics", "").1;
