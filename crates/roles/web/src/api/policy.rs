@@ -14,7 +14,7 @@ use utoipa::IntoParams;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, flag, parameters};
 use crate::caller::Caller;
-use crate::checks::needs_level_3;
+use crate::checks::{needs_level_3, with_plus};
 use crate::error::ApiError;
 use crate::gate::Operation;
 use crate::json;
@@ -52,7 +52,8 @@ pub async fn explain(
 ) -> Reply<json::Explanation> {
     let hint = "ask for /v1/explain?watcher=bob@vedette.test&presentity=alice@vedette.test";
     let Watching { watcher, presentity, event } = parameters(query, hint)?;
-    let (watcher, presentity) = (service.presentity(&watcher)?, service.presentity(&presentity)?);
+    let (watcher, presentity) =
+        (service.presentity(&with_plus(&watcher))?, service.presentity(&with_plus(&presentity))?);
     let found = service.explain(&caller, &watcher, &presentity, &event).await?;
     let sources = service.sources(&caller, &presentity).await?.sources;
     Ok(Json(json::Explanation {

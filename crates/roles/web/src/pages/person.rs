@@ -188,7 +188,7 @@ async fn page(
         done: match done {
             "available" => "Saved. While a phone is connected, watchers see: available.",
             "status" => "Saved. Watchers see the new status at once.",
-            "forwards" => "Saved. The next call goes by it.",
+            "forwards" => "Saved. A status with forwards of its own uses only those.",
             "watchers" => "Saved. The change applies to present watchers too.",
             _ => "",
         },

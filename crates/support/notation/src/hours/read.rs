@@ -52,7 +52,14 @@ fn read(text: &str, origin: Origin) -> Result<Vec<Hours>, Flaw> {
     let mut all = Vec::new();
     for part in text.split([';', '\n']) {
         let part = if part.trim() == "24/7" { "daily" } else { part };
-        all.extend(Reader { rest: Tokens(&tokens::split(part)?), origin }.groups()?);
+        let tokens = tokens::split(part)?;
+        if origin == Origin::Typed && is_open_ended(part, &tokens) {
+            return Err(Flaw::new(
+                "has a begin without an end",
+                "write the last day too, as in 2027-01-04 - 2099-12-31",
+            ));
+        }
+        all.extend(Reader { rest: Tokens(&tokens), origin }.groups()?);
     }
     if all.is_empty() {
         return Err("is empty".into());
@@ -62,6 +69,19 @@ fn read(text: &str, origin: Origin) -> Result<Vec<Hours>, Flaw> {
         return Err(Flaw::new(reason, "write ; between dates and days that each apply"));
     }
     Ok(all)
+}
+
+/// Recognises `from 2027-01-04` and `from Friday 8-17`, which would otherwise mean that one day.
+fn is_open_ended(text: &str, tokens: &[Token]) -> bool {
+    let mut rest = Tokens(tokens);
+    let has_from = text.split_whitespace().next().is_some_and(|word| word.eq_ignore_ascii_case("from"));
+    let has_day = matches!(rest.date(), Ok(Some(_))) || rest.day().is_some();
+    if !has_from || !has_day || rest.take('-') {
+        return false;
+    }
+    // A span: from Fri 18:00 to Mon 08:00.
+    let has_time = matches!(rest.clock(), Ok(Some(_))) && rest.take('-');
+    !(has_time && (matches!(rest.date(), Ok(Some(_))) || rest.day().is_some()))
 }
 
 impl Reader<'_> {
@@ -309,6 +329,7 @@ mod tests {
             ("8h30-12h, 14h-18h", "08:30-12:00, 14:00-18:00"),
             ("08:00:00-23:59:59", "08:00-24:00"),
             ("22-6", "22:00-06:00"),
+            ("from Mon to Fri from 8 to 17", "Mon-Fri 08:00-17:00"),
             ("09:00-05:00", "09:00-05:00"),
             (
                 "12/24/2026, 25/12/2026, 2026/12/26, 20261227",
@@ -393,6 +414,9 @@ mod tests {
             ("13 pm - 14 pm", "1 to 12"),
             ("1-5 pm", "only one of two"),
             ("Mon-", "without an end"),
+            ("from 2027-01-04", "without an end"),
+            ("From 2027-01-04 Mon-Fri 8-17", "without an end"),
+            ("from Friday 8-17", "without an end"),
             ("Lundi 8-18", "English day"),
             ("M-F 8-18", "English day"),
             ("2026-12-24 Mon", "never holds"),
