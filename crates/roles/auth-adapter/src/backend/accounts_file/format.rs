@@ -257,9 +257,10 @@ impl Entry {
     }
 }
 
-/// Returns the users of a range, and refuses a pattern; `None` for another text. `101-2` is a name, as at some PBXs.
+/// Returns the users of a range or of `+43-1-234`, and refuses a pattern; `None` for another text. `101-2` is a name, as at some PBXs.
 fn range(text: &str, domain: &str) -> Result<Option<Vec<PresentityKey>>, BadAccount> {
-    let bounds = text.split_once("..").or_else(|| text.split_once(notation::is_dash));
+    let bounds =
+        text.split_once("..").or_else(|| text.split_once('…')).or_else(|| text.split_once(notation::is_dash));
     let may_be_range = bounds.and_then(|(first, _)| notation::normalise_number(first)).is_some();
     if text.contains('@') || !may_be_range && !text.starts_with('_') {
         return Ok(None);
@@ -267,6 +268,9 @@ fn range(text: &str, domain: &str) -> Result<Option<Vec<PresentityKey>>, BadAcco
     let bad = |bad: BadInput| BadAccount::Range(bad.to_string());
     match &notation::parties(text).map_err(bad)?[..] {
         [listed @ ListedParty { party: Party::Range(_) | Party::Pattern(_), .. }] => {
+            listed.users(domain).map(Some).map_err(bad)
+        }
+        [listed @ ListedParty { party: Party::Number(_), .. }] if text.starts_with('+') => {
             listed.users(domain).map(Some).map_err(bad)
         }
         _ => Ok(None),

@@ -125,6 +125,7 @@ fn a_range_in_a_list_stands_for_its_users() {
     assert_eq!(users.iter().map(ToString::to_string).collect::<Vec<_>>(), ["101@x", "102@x", "103@x"]);
     assert_eq!(super::range("201-205", "x").unwrap().unwrap().len(), 5);
     assert_eq!(super::range("101-2", "x"), Ok(None));
+    assert_eq!(super::range("+43-1-234", "x").unwrap().unwrap()[0].to_string(), "+431234@x");
     assert!(["_1XX", "101-110"].iter().all(|text| super::range(text, "x").is_err()));
 }
 
