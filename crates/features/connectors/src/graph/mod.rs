@@ -42,6 +42,9 @@ pub struct Graph {
     application: String,
     user: Template,
     shown: BTreeSet<Status>,
+    /// Otherwise `Available` has one shortest session: a registered phone is available all night, and its session would outweigh the
+    /// "away" of an idle Teams client.
+    renews_available: bool,
     expiration: Duration,
     users: Mutex<BTreeMap<String, User>>,
 }
@@ -78,6 +81,7 @@ impl Graph {
             application: settings.client_id.clone(),
             user: Template::parse(&settings.user)?,
             shown,
+            renews_available: !settings.statuses.is_empty(),
             expiration: Duration::from_secs(60 * minutes),
             users: Mutex::default(),
         })
@@ -102,9 +106,11 @@ impl Graph {
         let user = self.user.plain(&Values::new(state, &key, state.status.name()));
         let id = self.object_id(&user, client).await?.ok_or_else(unknown)?;
 
+        let is_brief = state.status == Status::Available && !self.renews_available;
         let (action, body) = match session {
             Session::Set { availability, activity } => {
-                let minutes = self.expiration.as_secs() / 60;
+                let minutes =
+                    if is_brief { *session::EXPIRATIONS.start() } else { self.expiration.as_secs() / 60 };
                 let body = json!({
                     "sessionId": self.application,
                     "availability": availability,
@@ -129,7 +135,7 @@ impl Graph {
         }
         Ok(match result(&reply) {
             DeliveryResult::Delivered { .. } => {
-                DeliveryResult::Delivered { renew: session.renewal(self.expiration) }
+                DeliveryResult::Delivered { renew: session.renewal(self.expiration).filter(|_| !is_brief) }
             }
             failure => failure,
         })

@@ -11,10 +11,16 @@ pub const EXPIRATIONS: RangeInclusive<u64> = 5..=240;
 /// An available session becomes inactive 5 minutes after the last request, whatever its lifetime.
 const AVAILABLE: Duration = Duration::from_secs(4 * 60);
 
-/// The statuses that Teams shows unless `statuses` names others. A registered phone is `Available` all night, and an available session
-/// outweighs the "away" of an idle Teams client. A session cannot be busy without a call, so `Occupied` and `Chat` have no true pair.
-pub const SHOWN: [Status; 5] =
-    [Status::DoNotDisturb, Status::Ringing, Status::OnThePhone, Status::InConference, Status::Away];
+/// The statuses that Teams shows unless `statuses` names others. A session cannot be busy without a call, so `Occupied` and `Chat` have
+/// no true pair.
+pub const SHOWN: [Status; 6] = [
+    Status::Available,
+    Status::DoNotDisturb,
+    Status::Ringing,
+    Status::OnThePhone,
+    Status::InConference,
+    Status::Away,
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Session {

@@ -176,9 +176,11 @@ async fn a_state_from_graph_ends_the_session_and_hidden_statuses_have_none() {
 }
 
 #[tokio::test]
-async fn a_status_that_teams_would_show_falsely_has_no_session() {
+async fn a_status_that_teams_would_show_falsely_has_a_brief_session_or_none() {
     let (mut server, connector) = begun(Status::Available, "").await;
-    action(&mut server, "t1", ALICE, "clearPresence").await.answer(200);
+    let request = action(&mut server, "t1", ALICE, "setPresence").await;
+    assert_eq!(request.json()["expirationDuration"], "PT5M");
+    request.answer(200);
 
     for (offset, status) in (2..).zip([Status::Chat, Status::Occupied, Status::Custom]) {
         connector.send(state("alice", status, offset)).await;
