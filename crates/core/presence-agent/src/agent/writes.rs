@@ -106,8 +106,9 @@ impl Agent {
         let actor =
             change.write.actor.as_ref().filter(|_| Origin::of_source(&change.source) == Origin::Person);
         let status = change.state.as_ref().map(|state| state.status.map_or("", Status::name));
-        let audit =
-            actor.map(|actor| audit::of_status(&context!(self, now), actor, &change.presentity, status));
+        let audit = actor.map(|actor| {
+            audit::of_status(&context!(self, now), actor, &change.presentity, &change.source, status)
+        });
         let event = if mailbox.is_some() { package::MAILBOX } else { "" };
         let (document, expires) = match change.state {
             Some(state) if mailbox.is_some() => {

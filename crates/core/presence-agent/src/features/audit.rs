@@ -5,6 +5,7 @@ use bytes::Bytes;
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
+use presence::compositor::Origin;
 use prost::Message as _;
 use proto::v1::{AuditEntries, AuditEntry};
 
@@ -45,21 +46,35 @@ pub(crate) fn of_document(
     )
 }
 
-/// Returns the `audit` of a command that sets or removes the chosen status of a user. The history has the changes that users make
-/// themselves.
+/// Returns the `audit` of a command that sets or removes the chosen status of a user in a source. The history has the changes that
+/// users make themselves.
 pub(crate) fn of_status(
     cx: &Context<'_>,
     actor: &AuditEntry,
     user: &PresentityKey,
+    source: &str,
     status: Option<&str>,
 ) -> Bytes {
     if actor.who == user.as_str() {
         return Bytes::new();
     }
-    let what = if status.is_some() { "status set" } else { "status removed" }.to_owned();
+    let what = match status {
+        Some(_) => "status set",
+        None if has_later_choice(cx, user, source) => "replaced status removed",
+        None => "status removed",
+    };
+    let what = what.to_owned();
     let (whom, domain, detail) =
         (user.to_string(), user.domain().to_owned(), status.unwrap_or_default().to_owned());
     encoded(cx, AuditEntry { what, whom, domain, detail, ..actor.clone() })
+}
+
+/// Returns whether the user's status was chosen again in another source, so that the removal of `source` leaves it as it is.
+fn has_later_choice(cx: &Context<'_>, user: &PresentityKey, source: &str) -> bool {
+    let Some(sources) = cx.shard.presentity(user).map(|state| &state.sources) else { return false };
+    let choices = sources.iter().filter(|(name, _)| Origin::of_source(name) == Origin::Person);
+    let latest = choices.max_by_key(|(_, choice)| choice.documented_at);
+    sources.contains_key(source) && latest.is_some_and(|(name, _)| name != source)
 }
 
 fn encoded(cx: &Context<'_>, mut entry: AuditEntry) -> Bytes {

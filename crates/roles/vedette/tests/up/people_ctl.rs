@@ -148,6 +148,20 @@ fn a_token_works_until_it_is_revoked_and_the_audit_log_names_it() {
 }
 
 #[test]
+fn the_audit_log_tells_the_removal_of_a_replaced_status_from_that_of_the_present_one() {
+    let server = Server::up(&["--managers", "1"]);
+    server.ctl(&["publish", "alice", "away", "--source", "portal"]);
+    server.ctl(&["publish", "alice", "busy"]);
+
+    server.ctl(&["publish", "alice", "--remove", "--source", "portal"]);
+    server.ctl(&["publish", "alice", "--remove"]);
+
+    let audit = json(&server.ctl(&["audit", "alice@vedette.test", "--json"]));
+    let whats = [0, 1, 2].map(|place| &audit["entries"][place]["what"]);
+    assert_eq!(whats, ["status removed", "replaced status removed", "status set"]);
+}
+
+#[test]
 fn a_reception_and_a_screen_see_the_statuses_of_their_tenant_only() {
     let server = Server::up(&["--managers", "1"]);
     server.ctl(&["tenant", "add", "acme", "--domains", "acme.test"]);
