@@ -48,6 +48,10 @@ impl TargetLimits {
         // A gateway ignores what follows the number, such as `;phone-context=`.
         target.number =
             target.number.split(';').next().and_then(notation::normalise_number).unwrap_or(target.number);
+        // A phone sends `112#` as 112: the key ends the dialling.
+        if target.number.starts_with(|first: char| first == '+' || first.is_ascii_digit()) {
+            target.number.truncate(target.number.trim_end_matches('#').len());
+        }
         let is_local = target.address.as_ref().is_none_or(|address| address.domain() == self.domain);
         let matches = |entry: &&Callers| entry.include(&target);
         let holds =
@@ -145,6 +149,7 @@ mod tests {
         for (forbidden, allowed, refused, accepted) in [
             ("+*, +49900*", "+49*", "+49900123", "+4930123"),
             ("*, 112", "100..199", "112", "sip:113@lab.test"),
+            ("112", "113", "112#", "1120"),
             ("*", "100..199", "sip:150@other.test", "150"),
             ("*", "*@gateway.test", "sip:150@other.test", "sip:150@gateway.test"),
             ("*@other.test", "101, bob@other.test", "sip:101@other.test", "sip:bob@other.test"),
