@@ -38,6 +38,9 @@ const REACH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
 /// Without a call in this time, the question about the health of billing opens a connection as a test.
 const TEST_INTERVAL: std::time::Duration = std::time::Duration::from_secs(15);
 
+/// The health of billing fails when so many accounts have had bad answers since the last valid one.
+const BADLY_ANSWERED: usize = 5;
+
 /// Authorises requests by one back end.
 ///
 /// Call [`Self::authorise`] for each request. Meanwhile run [`Self::follow`], which applies changes of accounts to the cache,
@@ -63,8 +66,8 @@ struct State {
     tried_at: Option<sip::Instant>,
     /// Whether the last test could not connect.
     is_unreached: bool,
-    /// Whether any call has had a valid answer.
-    has_answered: bool,
+    /// The accounts with a bad answer since the last valid one; `None` before the first valid answer.
+    badly_answered: Option<BTreeSet<PresentityKey>>,
 }
 
 /// A call in progress.
@@ -106,7 +109,7 @@ impl Authoriser {
             health: Health::default(),
             tried_at: None,
             is_unreached: false,
-            has_answered: false,
+            badly_answered: None,
         };
         let (invalidations, _) = broadcast::channel(INVALIDATION_QUEUE);
         Authoriser { backend, rules, state: Mutex::new(state), invalidations, started: Instant::now() }
@@ -418,15 +421,7 @@ impl State {
             warn!(reason, "Billing gives bad answers");
         }
         let is_down = self.breaker.is_down(now);
-        self.has_answered |= matches!(called, Ok(_) | Err(Failure::Unclear(_)));
-        match called {
-            Ok(_) => self.health.succeeded(unix_millis(), []),
-            // A bad answer about one account is no failure of a billing server that answers about others.
-            Err(Failure::Bad(reason) | Failure::Unclear(reason)) if self.has_answered && !is_down => {
-                self.health.succeeded(unix_millis(), [reason.clone()])
-            }
-            Err(failure) => self.health.failed(unix_millis(), failure.to_string()),
-        }
+        self.report_health(account, called, is_down);
         if !matches!(called, Err(Failure::Unanswered(_))) {
             (self.tried_at, self.is_unreached) = (Some(now), false);
         }
@@ -439,6 +434,33 @@ impl State {
                 warn!(reason, "Billing is down: cached answers are used, and else `auth.when_down`");
             }
             _ => info!("Billing answers again"),
+        }
+    }
+
+    fn report_health(
+        &mut self,
+        account: &PresentityKey,
+        called: &Result<CheckedResponse, Failure>,
+        is_down: bool,
+    ) {
+        match (called, &mut self.badly_answered) {
+            (Ok(_) | Err(Failure::Unclear(_)), accounts) => *accounts = Some(BTreeSet::new()),
+            (Err(Failure::Bad(_)), Some(accounts)) if accounts.len() < BADLY_ANSWERED => {
+                accounts.insert(account.clone());
+            }
+            _ => {}
+        }
+        let are_few = self.badly_answered.as_ref().is_some_and(|accounts| accounts.len() < BADLY_ANSWERED);
+        match called {
+            Ok(_) => self.health.succeeded(unix_millis(), []),
+            Err(Failure::Unclear(reason)) if !is_down => {
+                self.health.succeeded(unix_millis(), [reason.clone()])
+            }
+            // A bad answer about a few accounts is no failure of billing, and no new success.
+            Err(Failure::Bad(reason)) if are_few && !is_down && !self.health.is_failing() => {
+                self.health.succeeded(self.health.last_success, [reason.clone()])
+            }
+            Err(failure) => self.health.failed(unix_millis(), failure.to_string()),
         }
     }
 

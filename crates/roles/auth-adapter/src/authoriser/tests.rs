@@ -260,6 +260,23 @@ async fn billing_fails_from_an_unanswered_call_to_the_next_answer_although_it_ca
 }
 
 #[tokio::test(start_paused = true)]
+async fn bad_answers_are_no_success_and_fail_the_health_from_the_fifth_account_on() {
+    let bad = || Step::Fail(Failure::Bad("HTTP 500".into()));
+    let tested = Tested::new([Step::CheckedResponse(0, verify(1)), bad(), bad(), bad(), bad(), bad()]);
+    tested.ask("alice").await.unwrap();
+    let last_success = tested.authoriser.health().await.last_success;
+    // The health has the time of the system.
+    std::thread::sleep(std::time::Duration::from_millis(2));
+
+    for (account, status) in [("a", "ok"), ("b", "ok"), ("c", "ok"), ("d", "ok"), ("e", "failing")] {
+        tested.ask(account).await.unwrap_err();
+
+        let health = tested.authoriser.health().await;
+        assert_eq!((health.status(), health.last_success), (status, last_success), "{account}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn bad_answers_do_not_affect_other_accounts() {
     let bad = Step::Fail(Failure::Bad("a broken account".into()));
     let tested =
