@@ -87,6 +87,10 @@ pub struct LinkLimits {
     pub tokens: usize,
     /// Boards that are open at one manager. Above: the API answers RESOURCE_EXHAUSTED.
     pub boards: usize,
+    /// The questions of one import to billing at a time. Phones need billing too.
+    pub import_questions: usize,
+    /// The time for all these questions. After it the import has a warning.
+    pub import_asking: Duration,
 }
 
 impl Default for RoomLimits {
@@ -112,6 +116,8 @@ impl Default for LinkLimits {
             tenants: 10_000,
             tokens: 1_000,
             boards: 10_000,
+            import_questions: 16,
+            import_asking: Duration::from_secs(10),
         }
     }
 }

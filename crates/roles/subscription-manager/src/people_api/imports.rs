@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use people::{BadChangeKind, ImportPlan, Served};
@@ -15,11 +14,8 @@ use tonic::{Code, Status};
 
 use super::Pieces;
 use crate::api_link::{Api, ApiLink};
+use crate::config::LinkLimits;
 use crate::roster_link::{new_id, refusal, refuse_lists};
-
-/// The limits of an import's questions to billing, which phones need too.
-const ASKED_AT_ONCE: usize = 16;
-const ASKING_TIME: Duration = Duration::from_secs(10);
 
 pub async fn import(
     link: &ApiLink,
@@ -58,7 +54,7 @@ pub async fn import(
     let mut plan =
         tokio::task::spawn_blocking(plan).await.map_err(|error| Status::internal(error.to_string()))?;
     if api.auth.is_some() && source != ImportSource::Accounts {
-        skip_further_addresses(link, &mut plan).await;
+        skip_further_addresses(link, &api.limits, &mut plan).await;
     }
     for (person, _) in
         plan.changes.iter_mut().filter(|(person, _)| !has_accounts && person.role() != v1::Role::User)
@@ -124,13 +120,13 @@ pub async fn import(
 }
 
 /// Asks billing about the address of each new person, until billing fails or the time is over.
-async fn skip_further_addresses(link: &ApiLink, plan: &mut ImportPlan) {
+async fn skip_further_addresses(link: &ApiLink, limits: &LinkLimits, plan: &mut ImportPlan) {
     let added = plan.changes.iter().filter(|(person, _)| person.revision == 0);
     let added: Vec<_> = added.map(|(person, _)| PresentityKey::restored(&person.address)).collect();
     let (mut unasked, mut owners) = (added.len(), BTreeMap::new());
     let ask = |address: PresentityKey| async move { (link.resolve(address.clone()).await, address) };
-    let mut answers =
-        pin!(stream::iter(added).map(ask).buffer_unordered(ASKED_AT_ONCE).take_until(sleep(ASKING_TIME)));
+    let answers = stream::iter(added).map(ask).buffer_unordered(limits.import_questions);
+    let mut answers = pin!(answers.take_until(sleep(limits.import_asking)));
     while let Some((Ok(owner), address)) = answers.next().await {
         unasked -= 1;
         if owner.main != address {
@@ -139,6 +135,7 @@ async fn skip_further_addresses(link: &ApiLink, plan: &mut ImportPlan) {
     }
     plan.skip_further(&owners);
     if unasked > 0 {
+        metrics::counter!(crate::metrics::FULL, "bound" => "import_asking").increment(1);
         plan.warnings.push(format!(
             "billing did not answer in time about {unasked} new addresses, so some may be further addresses of other accounts"
         ));

@@ -100,6 +100,8 @@ keys! {
     tenants: usize => links.tenants;
     tokens: usize => links.tokens;
     boards: usize => links.boards;
+    import_questions: usize => links.import_questions, not_zero;
+    import_asking_ms: Milliseconds => links.import_asking, not_zero;
     pbxs: usize => pbx.stored;
     pbx_subscriptions: usize => pbx.subscriptions, not_zero;
     pbx_requests_per_second: u32 => pbx.requests_per_second, not_zero;
