@@ -134,7 +134,7 @@ impl From<Status> for ApiError {
             Code::InvalidArgument => ApiError::bad_request(error, "correct the request and send it again"),
             Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, error, "check the URI and its domain"),
             Code::PermissionDenied | Code::Unauthenticated => {
-                ApiError::forbidden(&error, "the managers do not allow this")
+                ApiError::forbidden(&error, "ask an administrator of the tenant, or an operator")
             }
             Code::FailedPrecondition if cause(&status) == LEVEL => {
                 let hint = "finish the upgrade with `vedette ctl upgrade finish`";

@@ -20,7 +20,7 @@ use crate::people::MAX_PAGE;
 
 const DEFAULT_PAGE: u32 = 100;
 /// An import reads these columns.
-const COLUMNS: [&str; 6] = ["address", "name", "department", "email", "role", "addresses"];
+const COLUMNS: [&str; 7] = ["address", "name", "department", "email", "role", "addresses", "blocked"];
 const PERSON_HINT: &str = r#"send {"address": "anna@vedette.test", "name": "Anna Berg", "department": "Sales", "addresses": ["201"]}"#;
 
 #[derive(Default, Deserialize, IntoParams)]
@@ -224,6 +224,8 @@ fn rows(found: v1::FoundPeople) -> String {
             person.email,
             person.role,
             person.addresses.join(", "),
+            // An empty cell changes nothing, so the import of an old table lifts no later block.
+            if person.blocked { "yes" } else { "" }.to_owned(),
         ]
     }))
 }

@@ -229,6 +229,7 @@ pub fn source_label(source: &str) -> String {
         _ if source == "portal" => "Web page".to_owned(),
         _ if source == "feature-code" => "Feature code or web page".to_owned(),
         _ if source == "ctl" => "Command line".to_owned(),
+        _ if source == "icalendar" => "Calendar".to_owned(),
         _ if Origin::of_source(source) == Origin::Pbx => "PBX".to_owned(),
         _ => source.to_owned(),
     }

@@ -37,7 +37,7 @@ async fn people_come_in_pages_and_as_one_table_without_formulas() {
     let table = table.text().await.unwrap();
     assert_eq!(
         (table.lines().count(), table.lines().last()),
-        (2_501, Some("2499@vedette.test,'=1+1,Sales,mail@example.com,user,"))
+        (2_501, Some("2499@vedette.test,'=1+1,Sales,mail@example.com,user,,"))
     );
     assert_eq!(text(&api, "/v1/people?format=csv&offset=5&limit=1200", TENANT).await.lines().count(), 1_201);
     for wrong in [
