@@ -28,47 +28,68 @@ impl CallRules {
         self.document.forwards().map(|forward| forward.to.to_string()).collect()
     }
 
-    /// Describes the first part that never applies from now on.
-    pub fn idle_part(&self, now: Timestamp) -> Option<String> {
-        let (document, at) = (&self.document, self.local(now));
-        let is_always = |condition: Condition<'_>| condition.hours.is_empty() && condition.except.is_empty();
-        if is_always(document.do_not_disturb.condition())
-            && document.forward.by_status.contains_key(&Status::DoNotDisturb)
-        {
-            return Some(
-                "do not disturb refuses calls, so its forwards apply only outside `do_not_disturb.hours`"
-                    .into(),
-            );
-        }
-        if document.do_not_disturb.in_every_status && is_always(document.do_not_disturb.condition()) {
-            return Some(
-                "`in_every_status` without `hours` refuses calls at all times; add hours, or remove it"
-                    .into(),
-            );
-        }
-        if document.forward.by_status.contains_key(&Status::OnThePhone) {
-            return Some(r#"the status "busy" counts only if the user chooses it; for a busy phone write "default": {"busy": ...}"#.into());
-        }
-        let mut lists = document.forward.all().flat_map(|one| [&one.always, &one.busy, &one.no_answer]);
-        let shadowed = |list: &Vec<Forward>| {
-            let mut later = list.iter().skip_while(|forward| !is_always(forward.condition())).skip(1);
-            later.next().map(|forward| forward.to.to_string())
-        };
-        if let Some(target) = lists.find_map(shadowed) {
-            return Some(format!(
-                "the forward to {target} follows one without hours, which applies first; one call has one target, so it has no effect while that one is there"
-            ));
-        }
-        let zone = document.time_zone.as_ref().map(ToString::to_string).unwrap_or_default();
-        if let Some((_, city)) = WITHOUT_SUMMER_TIME.iter().find(|(name, _)| *name == zone) {
-            return Some(format!("the time zone {zone} has no summer time; write a city, such as {city}"));
-        }
+    /// Describes the parts that never apply from now on: the first one of each kind.
+    pub fn idle_parts(&self, now: Timestamp) -> Vec<String> {
+        let mut parts = self.idle_statuses();
+        parts.extend(
+            [self.shadowed(), self.fixed_zone(), self.country_code(), self.idle_hours(now)]
+                .into_iter()
+                .flatten(),
+        );
+        parts
+    }
+
+    fn idle_statuses(&self) -> Vec<String> {
+        let (do_not_disturb, forward) = (&self.document.do_not_disturb, &self.document.forward);
+        let always_refuses = is_always(do_not_disturb.condition());
+        let hides_default = forward.by_status.get(&Status::Available).is_some_and(|available| {
+            available.always.is_empty()
+                && forward.default.always.iter().any(|one| !is_always(one.condition()))
+        });
+        let parts = [
+            (
+                always_refuses && forward.by_status.contains_key(&Status::DoNotDisturb),
+                "do not disturb refuses calls, so its forwards apply only outside `do_not_disturb.hours`",
+            ),
+            (
+                always_refuses && do_not_disturb.in_every_status,
+                "`in_every_status` without `hours` refuses calls at all times; add hours, or remove it",
+            ),
+            (
+                forward.by_status.contains_key(&Status::OnThePhone),
+                r#"the status "busy" counts only if the user chooses it; for a busy phone write "default": {"busy": ...}"#,
+            ),
+            (
+                hides_default,
+                "the status available has forwards of its own, so the default forward by hours does not apply in it",
+            ),
+        ];
+        parts.into_iter().filter(|(is_idle, _)| *is_idle).map(|(_, reason)| reason.to_owned()).collect()
+    }
+
+    fn shadowed(&self) -> Option<String> {
+        let mut lists = self.document.forward.all().flat_map(|one| [&one.always, &one.busy, &one.no_answer]);
+        let Forward { to, .. } = lists
+            .find_map(|list| list.iter().skip_while(|forward| !is_always(forward.condition())).nth(1))?;
+        Some(format!(
+            "the forward to {to} follows one without hours, which applies first; one call has one target, so it has no effect while that one is there"
+        ))
+    }
+
+    fn fixed_zone(&self) -> Option<String> {
+        let zone = self.document.time_zone.as_ref()?.to_string();
+        let (_, city) = WITHOUT_SUMMER_TIME.iter().find(|(name, _)| *name == zone)?;
+        Some(format!("the time zone {zone} has no summer time; write a city, such as {city}"))
+    }
+
+    fn country_code(&self) -> Option<String> {
         let is_country_code = |callers: &&Callers| matches!(callers, Callers::Number(number) if number.starts_with('+') && number.len() <= "+420".len());
-        if let Some(code) = document.callers().find(is_country_code) {
-            return Some(format!(
-                "no caller has the number {code}; write {code}* for all numbers that begin so"
-            ));
-        }
+        let code = self.document.callers().find(is_country_code)?;
+        Some(format!("no caller has the number {code}; write {code}* for all numbers that begin so"))
+    }
+
+    fn idle_hours(&self, now: Timestamp) -> Option<String> {
+        let (document, at) = (&self.document, self.local(now));
         let mut hours = document.conditions().flat_map(|condition| [condition.hours, condition.except]);
         if let Some((days, times)) = hours.find_map(times_without_days) {
             return Some(format!(
@@ -83,6 +104,10 @@ impl CallRules {
         let hours: Vec<_> = over.hours.iter().map(ToString::to_string).collect();
         Some(format!("the hours \"{}\" are over, or are all in `except`", hours.join("; ")))
     }
+}
+
+fn is_always(condition: Condition<'_>) -> bool {
+    condition.hours.is_empty() && condition.except.is_empty()
 }
 
 /// Finds times alone after times with days, as in `Mon-Fri 08:00-12:00; 13:00-20:00`.
@@ -102,7 +127,8 @@ mod tests {
             let document = format!(r#"{{"time_zone": "UTC", "forward": {forward}}}"#);
             CallRules::parse_for(document.as_bytes(), &["a@x"])
                 .unwrap()
-                .idle_part(Timestamp(1_800_000_000_000))
+                .idle_parts(Timestamp(1_800_000_000_000))
+                .join("; ")
         };
 
         for (forward, reason) in [
@@ -116,15 +142,20 @@ mod tests {
             (r#"{"default": {"busy": {"to": "2", "hours": "Mon 8-12; 13-20"}}}"#, "on every day"),
             (r#"{}, "do_not_disturb": {"in_every_status": true}"#, "at all times"),
             (r#"{}, "ring_through": "100, +43""#, "write +43* for"),
+            (r#"{"busy": {"always": "300"}}, "ring_through": "+43""#, "write +43* for"),
+            (
+                r#"{"available": {"busy": "1"}, "default": {"always": {"to": "2", "hours": "Sun"}}}"#,
+                "of its own",
+            ),
         ] {
-            assert!(idle(forward).unwrap().contains(reason), "{forward}");
+            assert!(idle(forward).contains(reason), "{forward}");
         }
         let eastern = CallRules::parse_for(br#"{"time_zone": "est"}"#, &["a@x"]).unwrap();
-        assert!(eastern.idle_part(Timestamp(1)).unwrap().contains("America/New_York"));
+        assert!(eastern.idle_parts(Timestamp(1))[0].contains("America/New_York"));
         for hours in ["Mon", "Sat 9-17", "2030-12-24"] {
             assert_eq!(
                 idle(&format!(r#"{{"default": {{"busy": [{{"to": "2", "hours": "{hours}"}}, "1"]}}}}"#)),
-                None
+                ""
             );
         }
     }

@@ -85,6 +85,10 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
                     history.changes.len()
                 }
             };
+            if count == 0 {
+                let range = if from.is_some() || to.is_some() { " in this range" } else { "" };
+                warn(&format!("{uri} has no recorded changes{range}; check how the address is written"));
+            }
             if count >= LATEST && from.is_none() && to.is_none() && limit.is_none() {
                 eprintln!(
                     "vedette ctl: these are the latest {LATEST} changes; --from or --limit gives earlier ones"
@@ -92,6 +96,9 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
             }
             Ok(())
         }
+        (None, _) if limit.is_some() => Err(Failure::Usage(
+            "--limit needs the address of one presentity; shorten an export with --from and --to".to_owned(),
+        )),
         (None, format) => {
             add("domain", uri.as_deref());
             add("format", Some(format.unwrap_or(if as_json { "ndjson" } else { "csv" })));

@@ -30,7 +30,13 @@ pub fn share(routes: Router, origins: &[CorsOrigin]) -> Router {
         _ if origins.iter().any(|origin| origin.0 == "*") => AllowOrigin::any(),
         _ => AllowOrigin::list(origins.iter().map(|origin| origin.0.clone())),
     };
-    let exposed = [header::RETRY_AFTER, header::ETAG, header::CONTENT_DISPOSITION, header::WWW_AUTHENTICATE];
+    let exposed = [
+        header::RETRY_AFTER,
+        header::ETAG,
+        header::CONTENT_DISPOSITION,
+        header::WWW_AUTHENTICATE,
+        crate::api::history::WARNING,
+    ];
     let cors = CorsLayer::new()
         .allow_origin(allowed)
         .allow_methods(AllowMethods::mirror_request())

@@ -197,7 +197,7 @@ fn changes_are_listed_in_a_table() {
         note: String::new(),
     };
     let changes = vec![change("7.0", "said", "away", "open"), change("9.1", "said", "", "closed")];
-    let mut found = History { presentity: "sip:alice@vedette.test".into(), changes };
+    let mut found = History { presentity: "sip:alice@vedette.test".into(), changes, warning: String::new() };
 
     let expected = "\
 2 changes of sip:alice@vedette.test

@@ -1,8 +1,8 @@
 //! The command line: exit codes, and one line for an error.
 
 use std::fs::File;
-use std::io::{Read, Seek, Write};
-use std::net::{TcpListener, TcpStream};
+use std::io::{Seek, Write};
+use std::net::TcpListener;
 use std::process::{Command, Output};
 
 use crate::server::{Server, vedette};
@@ -62,7 +62,7 @@ fn status_lists_every_member_and_one_leader() {
 fn the_version_and_the_metric_name_the_same_build() {
     let server = Server::up(&["--managers", "1"]);
 
-    let (name, metrics) = (printed(&["--version"]), metrics(&server));
+    let (name, metrics) = (printed(&["--version"]), server.get("/metrics"));
 
     let version = env!("CARGO_PKG_VERSION");
     let commit = name.strip_prefix(&format!("vedette {version} (")).and_then(|rest| rest.strip_suffix(")\n"));
@@ -107,15 +107,6 @@ fn printed(args: &[&str]) -> String {
     let output = run(args);
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
-}
-
-fn metrics(server: &Server) -> String {
-    let (mut socket, mut text) = (TcpStream::connect(server.http).unwrap(), String::new());
-    socket
-        .write_all(b"GET /metrics HTTP/1.0\r\n\r\n")
-        .and_then(|()| socket.read_to_string(&mut text))
-        .unwrap();
-    text
 }
 
 fn file_with(text: &str) -> File {

@@ -1,7 +1,7 @@
 //! Runs the binary under test on free ports until the end of the test.
 
-use std::io::{BufRead, BufReader};
-use std::net::SocketAddr;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
@@ -63,6 +63,14 @@ impl Server {
         let output = command.output().expect("ctl starts");
         assert!(output.status.success(), "ctl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Returns the whole response, with its head, to a GET without a token.
+    pub fn get(&self, path: &str) -> String {
+        let (mut socket, mut text) = (TcpStream::connect(self.http).expect("the API listens"), String::new());
+        write!(socket, "GET {path} HTTP/1.0\r\n\r\n").expect("the API reads");
+        socket.read_to_string(&mut text).expect("the API responds");
+        text
     }
 
     /// kill -9.

@@ -30,6 +30,9 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
         (&["policy", ALICE, "allow", "*", "--except", "bob", "anna.li"], false, "--except bob,anna.li"),
         (&["list", "team@vedette.test", "bbo@vedette.test"], true, "no account sip:bbo@vedette.test"),
         (&["history", "vedete.test"], false, "\"vedete.test\" is not served"),
+        (&["history", "alcie@vedette.test", "--format", "csv"], true, "has no recorded changes"),
+        (&["history", "vedette.test", "--limit", "2"], false, "--limit needs"),
+        (&["list", "team@vedette.test", "bob@vedette.tset"], true, "vedette.tset is another domain"),
         (&["publish", "alcie@vedette.test", "away"], true, "no account sip:alcie@vedette.test"),
     ] {
         let (is_success, errors) = errors(args);
@@ -41,11 +44,12 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
 
     assert_eq!(errors(&["policy", ALICE, "block", "*@partner.test"]), (true, String::new()));
     let calls = folder.path().join("calls.json");
-    std::fs::write(&calls, r#"{"ring_through": "Bob@vedette.test"}"#).unwrap();
+    std::fs::write(&calls, r#"{"ring_through": "Bob@vedette.test, +43"}"#).unwrap();
     for (args, warning) in [
         (&["policy", ALICE, "block", "Bob"][..], "no account sip:Bob@vedette.test"),
         (&["policy", "Alice@vedette.test", "block", "bob"], "no account sip:Alice@vedette.test"),
         (&["policy", ALICE, "block", "*@other.test", "--until", "2020-01-01"], "ended already"),
+        (&["policy", ALICE, "block", "*@vedete.test"], "vedete.test is another domain"),
         (&["policy", ALICE, "block", "team"], "no account sip:team@vedette.test"),
         (&["policy", ALICE, "allow", "*"], "outweighs for_all_at_partner.test"),
         (&["policy", ALICE, "block", "*@third.test"], "still gets `allow` by the rule for_all"),
@@ -74,4 +78,35 @@ fn a_block_holds_outside_the_time_for_which_the_watcher_is_allowed() {
     server.ctl(&["policy", ALICE, "block", "bob", "--until", "2998-01-01"]);
     assert!(handling().contains("block, because"), "{}", handling());
     assert!(server.ctl(&["policy", ALICE, "remove", "bob", "carol"]).contains("has no rules"));
+}
+
+#[test]
+fn an_exception_names_a_user_by_any_address() {
+    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    server.ctl(&["people", "add", "bob", "--addresses", "902"]);
+
+    server.ctl(&["policy", ALICE, "block", "901..905,carol", "--except", "bob"]);
+
+    let is_blocked = |watcher| server.ctl(&["explain", watcher, ALICE]).contains("block, because");
+    assert_eq!(["bob@vedette.test", "carol@vedette.test"].map(is_blocked), [false, true]);
+}
+
+#[test]
+fn a_history_without_a_range_says_when_it_leaves_changes_out() {
+    let server = Server::up(&["--managers", "1"]);
+    let publish =
+        |note: u32| server.ctl(&["publish", "900@vedette.test", "away", "--note", &note.to_string()]);
+    let rows = || {
+        let answer = server.get("/v1/history/900@vedette.test?format=csv");
+        (
+            answer.contains("vedette-warning: these are the latest 32"),
+            answer.lines().filter(|row| row.contains(",away,")).count(),
+        )
+    };
+    (0..32).for_each(|note| drop(publish(note)));
+    assert_eq!(rows(), (false, 32));
+
+    publish(32);
+
+    assert_eq!(rows(), (true, 32));
 }

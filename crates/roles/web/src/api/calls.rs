@@ -60,17 +60,19 @@ pub async fn set_rules(
     Ok(Json(shown))
 }
 
-/// Returns why a part of the rules probably has no effect; empty if there is no such part.
+/// Returns why parts of the rules probably have no effect; empty if there is no such part.
 pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules) -> String {
     let now = Timestamp(jiff::Timestamp::now().as_millisecond().unsigned_abs());
-    // A forward to a forbidden target has no effect, so it hides no later one.
-    if rules.idle_part(now).is_some()
-        && let Some(reason) = rules.clone().within(&service.target_limits(owner).await).idle_part(now)
-    {
-        return reason;
+    let mut reasons = rules.idle_parts(now);
+    if !reasons.is_empty() {
+        // A forward to a forbidden target has no effect, so it hides no later one.
+        reasons = rules.clone().within(&service.target_limits(owner).await).idle_parts(now);
     }
     let named = rules.addresses().filter_map(|uri| PresentityKey::read(&uri).ok());
-    accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect()).await
+    let unknown =
+        accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect());
+    reasons.extend(Some(unknown.await).filter(|unknown| !unknown.is_empty()));
+    reasons.join("; ")
 }
 
 pub async fn remove_rules(

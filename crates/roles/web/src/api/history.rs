@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -30,6 +30,9 @@ pub const NDJSON: &str = "application/x-ndjson";
 const PAGE: u32 = 10_000;
 /// The changes in an answer without a range.
 const LATEST: u32 = 32;
+const ONLY_LATEST: &str = "these are the latest 32 changes; `since` or `limit` gives earlier ones";
+/// Has the `warning` of an answer whose format has no place for it.
+pub const WARNING: HeaderName = HeaderName::from_static("vedette-warning");
 /// How long the record is searched for a domain that is not served.
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 
@@ -111,10 +114,11 @@ pub async fn history(
     let since = since.as_deref().map_or(Ok(Since::Ever), Since::parse)?;
     let to = end(to.as_deref())?;
     check_range(since.request().from, to)?;
-    let max = service.limits.history_changes;
+    let (max, is_default) = (service.limits.history_changes, !has_range && limit.is_none());
     let limit = match limit.as_deref().map(notation::whole_number) {
         None if has_range => u32::MAX,
-        None => LATEST,
+        // One more shows whether there are earlier ones.
+        None => LATEST + 1,
         Some(Some(limit @ 1..)) => u32::try_from(limit).unwrap_or(u32::MAX),
         Some(_) => {
             let hint = format!("write a number from 1 to {max}");
@@ -122,12 +126,19 @@ pub async fn history(
         }
     };
     let page = |to, limit| page(&service, &caller, &presentity, &since, to, limit);
-    let changes: Vec<Change> = latest(page, to, limit, max).await?.into_iter().map(Change::from).collect();
-    Ok(match format {
-        Format::Json => Json(History { presentity: presentity.uri(), changes }).into_response(),
+    let found = latest(page, to, limit, max.saturating_add(is_default.into())).await?;
+    let is_cut = is_default && found.len() > LATEST as usize;
+    let changes: Vec<Change> = found.into_iter().skip(is_cut.into()).map(Change::from).collect();
+    let warning = is_cut.then_some(ONLY_LATEST);
+    let body = match format {
+        Format::Json => {
+            let warning = warning.unwrap_or_default().to_owned();
+            Json(History { presentity: presentity.uri(), changes, warning }).into_response()
+        }
         Format::Ndjson => ([(header::CONTENT_TYPE, NDJSON)], lines(changes.iter())).into_response(),
         Format::Csv => ([(header::CONTENT_TYPE, CSV)], csv::table(&changes)).into_response(),
-    })
+    };
+    Ok((warning.map(|warning| [(WARNING, warning)]), body).into_response())
 }
 
 async fn page(

@@ -11,7 +11,7 @@ pub(crate) mod calls;
 mod cluster;
 mod connectors;
 pub(crate) mod csv;
-mod history;
+pub mod history;
 mod imports;
 pub(crate) mod input;
 pub(crate) mod passes;

@@ -2,12 +2,13 @@
 
 mod review;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
+use futures_util::future::join_all;
 use jiff::Timestamp as Moment;
 use notation::{BadInput, DayEdge, Doubt, Party};
 use placement::PresentityKey;
@@ -32,6 +33,9 @@ const LOCATION: &str = "location";
 /// The watchers or exceptions of one rule. Ranges make many of a short text.
 const MAX_NAMED: usize = 20_000;
 
+/// The other addresses of users, by the URI of one.
+type FurtherAddresses = BTreeMap<String, Vec<PresentityKey>>;
+
 pub async fn rules(service: Shared, caller: Caller, Segments(owner): Segments<String>) -> Reply<json::Rules> {
     let owner = service.owner(&owner)?;
     let stored = service.document(&caller, &owner, Fact::Rules).await?;
@@ -48,7 +52,9 @@ pub async fn set_rule(
     let hint =
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
     let mut doubts = Vec::new();
-    let rule = rule(json::Rule { id, ..body(sent, hint)? }, owner.domain(), &mut doubts)?;
+    let sent = json::Rule { id, ..body(sent, hint)? };
+    let further = further_addresses(&service, &caller, &owner, &sent.except).await?;
+    let rule = rule(sent, owner.domain(), &further, &mut doubts)?;
     if !doubts.is_empty() {
         service.authorize(Operation::Write, &caller, &owner).await?;
         accounts::settle(&service, owner.domain(), doubts).await?;
@@ -134,8 +140,35 @@ fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
     }
 }
 
+/// Returns the further addresses of the users among the exceptions of a rule, which its watchers may name instead.
+async fn further_addresses(
+    service: &Service,
+    caller: &Caller,
+    owner: &PresentityKey,
+    except: &[String],
+) -> Result<FurtherAddresses, ApiError> {
+    let users =
+        read_watchers(except, owner.domain(), &mut Vec::new())?.into_iter().filter_map(|one| match one {
+            Watchers::One(uri) => {
+                PresentityKey::read(&uri).ok().filter(|user| user.domain() == owner.domain())
+            }
+            Watchers::Many { .. } => None,
+        });
+    let users: Vec<_> = users.take(service.limits.name_lookups).collect();
+    if !users.is_empty() {
+        service.authorize(Operation::Write, caller, owner).await?;
+    }
+    let ask = async |user: PresentityKey| (user.uri(), accounts::further_addresses(service, &user).await);
+    Ok(join_all(users.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().collect())
+}
+
 /// Checks a rule. Addresses without a domain belong to `domain`. `doubts` gets the names that may be no users.
-fn rule(sent: json::Rule, domain: &str, doubts: &mut Vec<Doubt>) -> Result<Rule, ApiError> {
+fn rule(
+    sent: json::Rule,
+    domain: &str,
+    further: &FurtherAddresses,
+    doubts: &mut Vec<Doubt>,
+) -> Result<Rule, ApiError> {
     let handling = Handling::parse(&sent.handling.trim().to_ascii_lowercase()).ok_or_else(|| {
         let hint = "use allow, polite-block, confirm or block";
         ApiError::bad_request(format!("the handling {:?} is unknown", sent.handling), hint)
@@ -147,7 +180,7 @@ fn rule(sent: json::Rule, domain: &str, doubts: &mut Vec<Doubt>) -> Result<Rule,
         return Err(ApiError::bad_request("the rule has no watchers", hint));
     }
     let except = read_watchers(&sent.except, domain, doubts)?;
-    let from_named = apply_exceptions(&mut watchers, except)?;
+    let from_named = apply_exceptions(&mut watchers, except, further)?;
     let mut conditions = vec![Condition::Identity(watchers)];
     if !sent.spheres.is_empty() {
         conditions.push(Condition::Sphere(sent.spheres));
@@ -201,7 +234,11 @@ fn read_watchers(texts: &[String], domain: &str, doubts: &mut Vec<Doubt>) -> Res
 
 /// Gives the exceptions to the domains among the watchers. Returns the exceptions from the named watchers, which RFC 4745 has only
 /// as a further condition; a block on the page makes them too.
-fn apply_exceptions(watchers: &mut [Watchers], except: Vec<Watchers>) -> Result<Vec<Except>, BadInput> {
+fn apply_exceptions(
+    watchers: &mut [Watchers],
+    except: Vec<Watchers>,
+    further: &FurtherAddresses,
+) -> Result<Vec<Except>, BadInput> {
     let (mut uris, mut domains, mut groups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for watchers in &*watchers {
         match watchers {
@@ -218,7 +255,11 @@ fn apply_exceptions(watchers: &mut [Watchers], except: Vec<Watchers>) -> Result<
     for one in except {
         // Beside a domain, a named watcher stays although its own domain is excepted.
         let (text, is_named, one) = match one {
-            Watchers::One(uri) => (uri.clone(), uris.contains(&uri), Except::Id(uri)),
+            Watchers::One(uri) => {
+                let mut others = further.get(&uri).into_iter().flatten();
+                let is_named = uris.contains(&uri) || others.any(|other| uris.contains(&other.uri()));
+                (uri.clone(), is_named, Except::Id(uri))
+            }
             Watchers::Many { domain: None, .. } => return Err(nobody("*")),
             Watchers::Many { domain: Some(domain), .. } => {
                 let is_named = groups.is_empty() && domains.contains(&domain);
@@ -366,7 +407,7 @@ mod tests {
     }
 
     fn rule(sent: json::Rule, domain: &str) -> Result<Rule, ApiError> {
-        super::rule(sent, domain, &mut Vec::new())
+        super::rule(sent, domain, &FurtherAddresses::new(), &mut Vec::new())
     }
 
     #[test]

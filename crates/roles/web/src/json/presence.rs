@@ -171,6 +171,9 @@ pub struct SourceChanged {
 pub struct History {
     pub presentity: String,
     pub changes: Vec<Change>,
+    /// Present if there are earlier changes, and the request has neither a range nor a limit.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub warning: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]

@@ -52,8 +52,8 @@ pub async fn further_addresses(service: &Service, user: &PresentityKey) -> Vec<P
         .collect()
 }
 
-/// Returns a warning about those of the addresses in `domain` that billing does not know; empty if there are none. Documents may be
-/// stored before the accounts exist, so this is no refusal.
+/// Returns a warning about those of the addresses in `domain` that billing does not know, and about a domain that looks like `domain`
+/// misspelt; empty if there is neither. Documents may be stored before the accounts exist, so this is no refusal.
 pub async fn warning(service: &Service, domain: &str, addresses: Vec<PresentityKey>) -> String {
     warning_about(service, domain, addresses, false).await
 }
@@ -76,10 +76,18 @@ async fn warning_about(
     let unknown =
         join_all(own.iter().map(|address| unknown(service, address, takes_lists)).collect::<Vec<_>>()).await;
     let unknown: Vec<_> = unknown.into_iter().flatten().collect();
-    match unknown.is_empty() {
-        true => String::new(),
-        false => format!("there is no account {}; check the spelling, and capitals", unknown.join(", ")),
-    }
+    let unknown = (!unknown.is_empty())
+        .then(|| format!("there is no account {}; check the spelling, and capitals", unknown.join(", ")));
+    let misspelt = addresses.iter().map(PresentityKey::domain).find(|other| is_misspelt(other, domain));
+    let misspelt =
+        misspelt.map(|other| format!("{other} is another domain than {domain}; check the spelling"));
+    Vec::from_iter(unknown.into_iter().chain(misspelt)).join("; ")
+}
+
+/// Recognises one slip of the keys. Numbered domains, and short names such as `a.test`, differ by one character on purpose.
+fn is_misspelt(other: &str, domain: &str) -> bool {
+    let letters = |name: &str| name.replace(|one: char| one.is_ascii_digit(), "");
+    domain.find('.') >= Some(3) && strsim::osa_distance(&letters(other), &letters(domain)) == 1
 }
 
 /// Returns the URI of an address that is no account, nor a list if that is allowed.

@@ -30,8 +30,10 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rule
     if until.parse::<jiff::Timestamp>().is_ok_and(|until| until < now) {
         return format!("the rule has ended already, at {until}");
     }
-    let named = watchers.iter().chain(&except).filter(|text| !text.starts_with('*'));
-    let named = named.filter_map(|uri| PresentityKey::read(uri).ok());
+    let named = watchers.iter().chain(&except).filter_map(|text| match text.strip_prefix("*@") {
+        Some(domain) => (domain != owner.domain()).then(|| PresentityKey::of_domain(domain)),
+        None => PresentityKey::read(text).ok().filter(|_| text != "*"),
+    });
     let users = Some(owner.clone()).filter(|owner| !owner.user().is_empty()).into_iter().chain(named);
     let samples = watchers.iter().take(service.limits.name_lookups).map(async |text| {
         let mut sample = Sample::of(text);
@@ -115,7 +117,13 @@ mod tests {
         let rule = |(place, (handling, watchers, more)): (usize, &(&str, &str, &str))| {
             let sent =
                 format!(r#"{{"id": "r{place}", "handling": "{handling}", "watchers": "{watchers}"{more}}}"#);
-            super::super::rule(serde_json::from_str(&sent).unwrap(), "x", &mut Vec::new()).unwrap()
+            super::super::rule(
+                serde_json::from_str(&sent).unwrap(),
+                "x",
+                &Default::default(),
+                &mut Vec::new(),
+            )
+            .unwrap()
         };
         let rules = Ruleset::new(rules.iter().enumerate().map(rule).collect()).unwrap();
         let last = rules.rules().last().unwrap();
