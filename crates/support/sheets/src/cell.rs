@@ -23,7 +23,7 @@ pub fn user(cell: &str) -> Result<String, String> {
         return Err(format!("holds the range {user}: write a row for each number"));
     }
     // `101-2` is a name at some PBXs.
-    let joined = notation::normalise_number(user).filter(|_| user.contains([' ', '(']));
+    let joined = notation::normalise_number(user).filter(|_| user.contains([' ', '(', '/']));
     Ok(joined.unwrap_or_else(|| user.to_owned()))
 }
 

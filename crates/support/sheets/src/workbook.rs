@@ -3,6 +3,7 @@
 //! A number is read as its digits, with the leading zeros that its format shows. Time and memory depend on the cells that exist, not
 //! on their positions.
 
+use std::collections::BTreeSet;
 use std::io::{self, Cursor, Read};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
@@ -87,10 +88,16 @@ fn unpacked_bytes(bytes: &[u8], max_bytes: u64) -> io::Result<u64> {
 
 /// Returns the rows that are not empty; `None` if their text needs more than `room` bytes. Many cells may share one long text.
 fn rows(workbook: &mut Workbook<'_>, sheet: &str, room: &mut u64) -> Result<Option<Vec<Row>>, XlsxError> {
+    let uncomputed = uncomputed(workbook, sheet)?;
     let (mut reader, mut rows) = (workbook.worksheet_cells_reader(sheet)?, Vec::<Row>::new());
     while let Some((cell, style)) = reader.next_cell_with_style_id()? {
         let format = reader.styles().get(style).and_then(|style| style.number_format.as_ref());
-        let content = text(cell.get_value(), format.map_or("", |format| &format.format_code));
+        let content = match uncomputed.contains(&cell.get_position()) {
+            true => Err(
+                "is a formula without a stored result: open the file in a spreadsheet program and save it",
+            ),
+            false => text(cell.get_value(), format.map_or("", |format| &format.format_code)),
+        };
         let Some(left) = room.checked_sub(content.as_ref().map_or(0, String::len) as u64) else {
             return Ok(None);
         };
@@ -106,6 +113,17 @@ fn rows(workbook: &mut Workbook<'_>, sheet: &str, room: &mut u64) -> Result<Opti
         }
     }
     Ok(Some(rows))
+}
+
+/// Returns the positions of the formulas without a result. Programs that generate workbooks compute none.
+fn uncomputed(workbook: &mut Workbook<'_>, sheet: &str) -> Result<BTreeSet<(u32, u32)>, XlsxError> {
+    let (mut reader, mut found) = (workbook.worksheet_cells_reader(sheet)?, BTreeSet::new());
+    while let Some(cell) = reader.next_cell_with_formula_metadata()? {
+        if cell.formula.is_some() && cell.value == DataRef::Empty {
+            found.insert(cell.pos);
+        }
+    }
+    Ok(found)
 }
 
 fn text(value: &DataRef<'_>, format: &str) -> Result<String, &'static str> {
@@ -237,6 +255,7 @@ mod tests {
         for (row, expected) in [
             ("ann|=1234567890123450", "a.xlsx:3: `password` is a number that the spreadsheet has shortened"),
             ("ann|=12.5", "a.xlsx:3: `password` is a fraction"),
+            ("ann|=</v><f>A1</f><v>", "a.xlsx:3: `password` is a formula without a stored result"),
             ("=45000@3|pw", "a.xlsx:3: `user` is a date"),
         ] {
             let refusal = read(row).err().unwrap().in_file("a.xlsx");

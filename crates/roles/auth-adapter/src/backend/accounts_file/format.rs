@@ -293,12 +293,14 @@ impl Entry {
     }
 }
 
-/// Returns the users of a range or of `+43-1-234`, and refuses a pattern; `None` for another text. `101-2` is a name, as at some PBXs.
+/// Returns the users of a range or of a number such as `+43-1-234` or `0664/123`, and refuses a pattern; `None` for another text. `101-2` is a name, as at some PBXs.
 fn range(text: &str, domain: &str) -> Result<Option<Vec<PresentityKey>>, BadAccount> {
     let bounds =
         text.split_once("..").or_else(|| text.split_once('…')).or_else(|| text.split_once(notation::is_dash));
     let may_be_range = bounds.and_then(|(first, _)| notation::normalise_number(first)).is_some();
-    if text.contains('@') || !may_be_range && !text.starts_with('_') {
+    let is_grouped = text.starts_with('+') || text.contains(['(', '/']);
+    let is_number = is_grouped && !text.contains(' ') && notation::normalise_number(text).is_some();
+    if text.contains('@') || !may_be_range && !is_number && !text.starts_with('_') {
         return Ok(None);
     }
     let bad = |bad: BadInput| BadAccount::Range(bad.to_string());
@@ -306,7 +308,7 @@ fn range(text: &str, domain: &str) -> Result<Option<Vec<PresentityKey>>, BadAcco
         [listed @ ListedParty { party: Party::Range(_) | Party::Pattern(_), .. }] => {
             listed.users(domain).map(Some).map_err(bad)
         }
-        [listed @ ListedParty { party: Party::Number(_), .. }] if text.starts_with('+') => {
+        [listed @ ListedParty { party: Party::Number(_), .. }] if is_grouped => {
             listed.users(domain).map(Some).map_err(bad)
         }
         _ => Ok(None),

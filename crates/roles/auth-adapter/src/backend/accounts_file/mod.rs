@@ -126,27 +126,26 @@ impl AccountsFile {
     }
 
     fn log_warnings(&self, loaded: &Loaded) {
-        self.health.lock().succeeded(unix_millis(), loaded.warnings.iter().map(ToString::to_string));
-        for warning in &loaded.warnings {
-            warn!("The accounts file: {warning}");
-        }
+        let mut warnings = loaded.warnings.clone();
         if let Some(account) = loaded.accounts.with_more_addresses(MAX_ADDRESSES).next() {
-            warn!(
-                %account,
-                "An account has more than {MAX_ADDRESSES} further addresses, so rules that name one of the others do not apply to it: name its main address in rules"
-            );
+            warnings.push(format!(
+                "{account} has more than {MAX_ADDRESSES} further addresses, so rules that name one of the others do not apply to it: name its main address in rules"
+            ));
         }
         let mut unserved = loaded.accounts.domains();
         unserved.retain(|domain| !self.served.contains(domain));
         if !self.served.is_empty() && !unserved.is_empty() {
-            let count = unserved.len();
+            let more = if unserved.len() > MAX_DOMAINS { " and more" } else { "" };
             unserved.truncate(MAX_DOMAINS);
-            warn!(
-                count,
-                domains = unserved.join(", "),
-                "Accounts have addresses in domains that are not served, so requests for these are refused: add the domains to the configuration"
-            );
+            warnings.push(format!(
+                "the domains {}{more} of accounts are not in the settings, so their requests are refused unless a tenant has them: check the spelling, or add them to `domains`",
+                unserved.join(", ")
+            ));
         }
+        for warning in &warnings {
+            warn!("The accounts file: {warning}");
+        }
+        self.health.lock().succeeded(unix_millis(), warnings);
     }
 }
 

@@ -137,6 +137,11 @@ fn a_range_in_a_list_stands_for_its_users() {
     assert_eq!(super::range("201-205", "x").unwrap().unwrap().len(), 5);
     assert_eq!(super::range("101-2", "x"), Ok(None));
     assert_eq!(super::range("+43-1-234", "x").unwrap().unwrap()[0].to_string(), "+431234@x");
+    for (typed, user) in
+        [("+43(0)1234", "+431234@x"), ("0664/123", "0664123@x"), ("(555)123-45", "55512345@x")]
+    {
+        assert_eq!(super::range(typed, "x").unwrap().unwrap()[0].to_string(), user);
+    }
     assert!(["_1XX", "101-110"].iter().all(|text| super::range(text, "x").is_err()));
 }
 
