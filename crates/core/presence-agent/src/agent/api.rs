@@ -89,11 +89,10 @@ impl Agent {
         now: Now,
     ) {
         let main = addresses::resolve(&mut context!(self, now), address, answer);
-        let has_answer = !self.config.open && answer.decision != Decision::Unavailable;
         let addresses =
             answer.addresses.iter().chain([address]).filter(|address| **address != main).cloned().collect();
         let is_denied = answer.decision == Decision::Deny;
-        let is_account = has_answer && !answer.is_unknown && (!is_denied || answer.has_secret());
+        let is_account = answer.names_account(self.config.open);
         self.reply(ticket, ApiReply::Resolved(Owner { main, addresses, is_account, is_denied }));
     }
 

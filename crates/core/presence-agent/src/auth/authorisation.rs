@@ -228,6 +228,12 @@ impl Authorisation {
         self.identity.as_ref().map_or(&question.subject.account, |identity| identity.as_str())
     }
 
+    /// Returns whether billing knows the account. `is_open`: the server has no accounts.
+    pub(crate) fn names_account(&self, is_open: bool) -> bool {
+        let has_answer = !is_open && self.decision != Decision::Unavailable;
+        has_answer && !self.is_unknown && (self.decision != Decision::Deny || self.has_secret())
+    }
+
     /// Returns whether there is an HA1 to check a digest against.
     pub fn has_secret(&self) -> bool {
         Algorithm::ALL.into_iter().any(|algorithm| !self.ha1(algorithm).is_empty())

@@ -92,6 +92,25 @@ fn an_exception_names_a_user_by_any_address() {
 }
 
 #[test]
+fn the_number_of_a_colleague_calls_as_a_user_of_the_domain() {
+    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    let rules = server.folder.path().join("calls.json");
+    std::fs::write(
+        &rules,
+        r#"{"ring_through": "*@vedette.test", "forward": {"default": {"always": "903"}}}"#,
+    )
+    .unwrap();
+    server.ctl(&["calls", ALICE, "--set", rules.to_str().unwrap()]);
+    let password = server.folder.path().join("people.csv");
+    std::fs::write(&password, "extension,password\n901,a-long-password\n").unwrap();
+    server.ctl(&["people", "import", password.to_str().unwrap()]);
+
+    let is_forwarded = |caller| server.ctl(&["calls", ALICE, "--from", caller]).contains("is forwarded");
+
+    assert_eq!(["901", "902"].map(is_forwarded), [false, true]);
+}
+
+#[test]
 fn a_history_without_a_range_says_when_it_leaves_changes_out() {
     let server = Server::up(&["--managers", "1"]);
     let publish =

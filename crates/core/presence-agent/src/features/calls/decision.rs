@@ -135,6 +135,8 @@ impl Question {
         let Question { called, caller, topic, asker, .. } = self;
         let user = user_of(&caller, &called);
         let is_foreign = user.as_ref().is_none_or(|user| !cx.config.serves(user.domain()));
+        // A number that billing knows is a user of the domain, as in the call of that user's phone.
+        let account = user.as_ref().filter(|_| !is_foreign && billing.names_account(cx.config.open));
         let user = billing.identity.as_ref().or(user.as_ref()).map_or("", PresentityKey::as_str);
         // Billing has no say about a caller without an account.
         let (is_outsider, outsider) = (is_foreign || billing.is_unknown, Authorisation::allowed());
@@ -145,8 +147,8 @@ impl Question {
             is_outsider && has_rules(cx.shard, &called) && !cx.gate.has_rule_for(user, called.as_str());
         let watcher = (state == Some(SubscriptionState::Active) && !is_hidden)
             .then_some((user, &billing.addresses[..]));
-        let aliases: Vec<_> =
-            billing.identity.iter().chain(&billing.addresses).map(PresentityKey::uri).collect();
+        let aliases = billing.identity.iter().chain(&billing.addresses).chain(account);
+        let aliases: Vec<_> = aliases.map(PresentityKey::uri).collect();
         let (decision, reason) = match decide(cx, &called, (&caller, &aliases), &visited, watcher) {
             Decision::Ring { if_busy: Some(target), .. } if is_busy(cx, &called) => {
                 (Decision::Forward(target), DiversionReason::Busy)
