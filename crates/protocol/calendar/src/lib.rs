@@ -74,6 +74,8 @@ pub struct BusyTimes {
     pub busy: Vec<Busy>,
     /// The time from which the calendar has more periods than `busy`.
     pub cut_at: Option<Timestamp>,
+    /// The file ends within an entry, or before its first event, as after an interrupted transfer.
+    pub is_cut_off: bool,
     pub guessed: Guessed,
     /// With the reasons, in at most 10 lines.
     pub passed_over: Vec<String>,
@@ -122,6 +124,8 @@ pub enum BadCalendar {
         "this is not a calendar, because the line BEGIN:VCALENDAR is missing: use the address or the export in the format iCalendar (.ics), and keep its line ends (with curl: --data-binary)"
     )]
     NotCalendar,
+    #[error("the server's answer ends in the middle of the calendar")]
+    CutOff,
 }
 
 impl BusyQuery<'_> {
@@ -211,6 +215,7 @@ impl BusyQuery<'_> {
         BusyTimes {
             busy: busy.filter(|busy| busy.from < self.until && busy.until > self.from).collect(),
             cut_at: cut_at.map(to_timestamp),
+            is_cut_off: search.is_cut_off,
             guessed,
             passed_over: passed_over.into_lines(),
         }

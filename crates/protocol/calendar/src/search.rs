@@ -23,6 +23,9 @@ pub struct Search<'s> {
     work: Work,
     /// The last component had no END.
     is_broken_off: bool,
+    has_event: bool,
+    /// The file ends within an entry, or before its first event.
+    pub is_cut_off: bool,
 }
 
 /// An event with what changes its occurrences.
@@ -57,12 +60,16 @@ impl<'s> Search<'s> {
             edits,
             work: WORK_OF_FILE,
             is_broken_off: false,
+            has_event: false,
+            is_cut_off: false,
         }
     }
 
     pub fn add(&mut self, component: &Component) {
         let Component { name, line, flaw, .. } = component;
         let was_broken_off = std::mem::replace(&mut self.is_broken_off, *flaw == Some(Flaw::NoEnd));
+        self.has_event |= matches!(name.as_str(), "VEVENT" | "VFREEBUSY");
+        self.is_cut_off = self.is_broken_off && name == "VCALENDAR" && (was_broken_off || !self.has_event);
         let reason = match (name.as_str(), flaw) {
             ("VCALENDAR", Some(Flaw::NoEnd)) if !was_broken_off => {
                 "this calendar may be incomplete, because its END:VCALENDAR is missing".to_owned()

@@ -86,6 +86,10 @@ impl UserCalendar {
             time_zone: &self.time_zone,
         };
         let times = query.read(file)?;
+        // The next reading of a URL may be whole. Until then the known meetings are better than a part of them.
+        if times.is_cut_off && !self.url.is_empty() {
+            return Err(BadCalendar::CutOff);
+        }
         let last_read = LastRead {
             last_success: now.0,
             passed_over: times.passed_over,
@@ -167,6 +171,21 @@ mod tests {
 
             assert_eq!((meetings[0].from.to_string(), read.passed_over.len()), (from.to_owned(), 0));
         }
+    }
+
+    #[test]
+    fn a_feed_that_ends_within_an_event_or_before_the_first_is_refused() {
+        let feed = UserCalendar { url: "https://calendar.test/a.ics".into(), ..UserCalendar::default() };
+        let file =
+            "BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nDTSTART:19700102T090000Z\r\nDURATION:PT1H\r\nEND:VEVENT\r\n";
+        let read = |bytes| {
+            feed.meetings(&file.as_bytes()[..bytes], &[], Timestamp(0), 1 << 20).map(|read| read.0.len())
+        };
+
+        assert_eq!(
+            [20, 50, file.len()].map(read),
+            [Err(BadCalendar::CutOff), Err(BadCalendar::CutOff), Ok(1)]
+        );
     }
 
     #[test]
