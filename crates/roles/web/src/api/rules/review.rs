@@ -56,9 +56,13 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rule
 fn outweighed(rule: &Rule, rules: &Ruleset, samples: &[Sample], now: Timestamp) -> Option<String> {
     samples.iter().find_map(|sample| {
         let Rule { id, handling, .. } = sample.stronger_rule(rule, rules, now)?;
-        let (watcher, handling) = (&sample.text, handling.unwrap_or(Handling::Block).as_str());
+        let effect = match handling.unwrap_or(Handling::Block) {
+            _ if *handling == rule.handling => "sees more".to_owned(),
+            handling => format!("gets `{}`", handling.as_str()),
+        };
         Some(format!(
-            "{watcher} still gets `{handling}` by the rule {id}: remove that rule, or give it an exception"
+            "{} still {effect} by the rule {id}: remove that rule, or give it an exception",
+            sample.text
         ))
     })
 }
@@ -71,10 +75,18 @@ fn outweighs_domain(rule: &Rule, rules: &Ruleset, now: Timestamp) -> Option<Stri
             .and_then(|domain| Sample::of(&domain).stronger_rule(other, rules, now))
             .is_some_and(|stronger| stronger.id == rule.id)
     };
-    let others = rules.rules().iter().filter(|other| other.handling < rule.handling);
+    let others = rules.rules().iter().filter(|other| grants_more(rule, other));
     let other =
         (written(rule).watchers == ["*"]).then(|| others.take(MAX_COMPARED).find(is_outweighed))??;
     Some(format!("the rule outweighs {}: make that domain an exception if its rule is to apply", other.id))
+}
+
+/// Returns whether `rule` has a higher handling than `other`, or shows a watcher what `other` does not.
+fn grants_more(rule: &Rule, other: &Rule) -> bool {
+    let mut both = other.shows.clone();
+    both.add(&rule.shows);
+    let are_allowed = [rule, other].iter().all(|one| one.handling == Some(Handling::Allow));
+    rule.handling > other.handling || are_allowed && both != other.shows && !other.shows.is_everything()
 }
 
 impl Sample {
@@ -104,7 +116,7 @@ impl Sample {
         let decides = |other: &&Rule| {
             other.handling == Some(verdict.handling) && verdict.rules.contains(&other.id.as_str())
         };
-        rules.rules().iter().filter(|other| other.handling > rule.handling).find(decides)
+        rules.rules().iter().filter(|other| grants_more(other, rule)).find(decides)
     }
 }
 
@@ -141,6 +153,8 @@ mod tests {
                 "sip:bob@x still gets `allow` by the rule r0",
             ),
             ([("allow", "bob", ""), ("block", "bob", later)], "sip:bob@x still gets"),
+            ([("allow", "bob", ""), ("allow", "bob", r#", "shows": ["note"]"#)], "sip:bob@x still sees more"),
+            ([("allow", "*", ""), ("allow", "*@y", r#", "shows": ["note"]"#)], "*@y still sees more"),
             ([("polite-block", "*", ""), ("block", "*@y", "")], "*@y still gets `polite-block`"),
             ([("block", "*@y", ""), ("allow", "*", "")], "the rule outweighs r0"),
         ] {
@@ -152,6 +166,7 @@ mod tests {
     fn rules_that_each_apply_get_no_warning() {
         for rules in [
             [("allow", "*", ""), ("block", "bob", "")],
+            [("allow", "bob", r#", "shows": ["note"]"#), ("allow", "bob", "")],
             [("allow", "*", r#", "except": "*@y""#), ("block", "*@y", "")],
             [("block", "*@y", ""), ("allow", "*", r#", "except": "*@y""#)],
             [("allow", "bob", r#", "until": "2029-01-01""#), ("block", "bob", r#", "from": "2030-01-01""#)],
