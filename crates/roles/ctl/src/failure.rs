@@ -20,9 +20,7 @@ const REMEDIES: [(&str, &str); 2] = [
 pub enum Failure {
     #[error("{0}")]
     Usage(String),
-    #[error(
-        "no server answers at {api} ({reason}): start one with `vedette up`, or set --api URL or VEDETTE_API to another"
-    )]
+    #[error("no server answers at {api} ({reason}): {}", remedy_for_silence(.reason))]
     Unreachable { api: String, reason: String },
     #[error("the server at {api} is not Vedette's API ({reason}): set --api URL or VEDETTE_API to the API")]
     NotVedette { api: String, reason: String },
@@ -103,6 +101,13 @@ impl Failure {
             Failure::Refused { status, .. } => *status >= 500 || *status == 429,
             _ => false,
         }
+    }
+}
+
+fn remedy_for_silence(reason: &str) -> &'static str {
+    match reason.contains("the proxy ") {
+        true => "check --api-proxy",
+        false => "start one with `vedette up`, or set --api URL or VEDETTE_API to another",
     }
 }
 
