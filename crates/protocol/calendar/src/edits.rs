@@ -23,6 +23,8 @@ pub struct Edits {
     versions: Vec<(Identity, Reverse<Version>)>,
     /// The EXDATEs of edited series with their SEQUENCE, in order. They outdate older changes of these occurrences.
     removals: Vec<(Identity, u32)>,
+    /// The last days of edited series that are cancelled or have an UNTIL, by their SEQUENCE. They outdate older changes of later days.
+    last_days: BTreeMap<(Uid, u32), Date>,
     tails: BTreeMap<Uid, Tails>,
 }
 
@@ -73,6 +75,7 @@ type Identity = u64;
 type Version = (u32, u32);
 
 const MAX_REMOVALS: usize = 100_000;
+const MAX_LAST_DAYS: usize = 20_000;
 const MAX_TAILS: usize = 5_000;
 
 impl Edits {
@@ -84,6 +87,7 @@ impl Edits {
     ) -> Result<Edits, BadCalendar> {
         let (mut versions, mut removals, mut tails) =
             (Vec::with_capacity(identities), Vec::new(), Vec::new());
+        let mut last_days = BTreeMap::new();
         read_components(file, &event::PROPERTIES, &mut |component| {
             let Some(uid) = Uid::of(&component).filter(|_| component.flaw.is_none()) else { return };
             let (identities, version) = (uid.identities(&component, reader), version(&component));
@@ -91,6 +95,9 @@ impl Edits {
             let Some(original) = component.property("RECURRENCE-ID") else {
                 if event::is_private(&component) && component.property("RRULE").is_some() {
                     reader.private.insert(uid);
+                }
+                if version.0 > 0 && last_days.len() < MAX_LAST_DAYS {
+                    last_days.extend(last_day(&component).map(|day| ((uid, version.0), day)));
                 }
                 for dates in component.all("EXDATE").filter(|_| version.0 > 0) {
                     let named =
@@ -114,7 +121,7 @@ impl Edits {
         versions.sort_unstable();
         removals.sort_unstable();
         tails.sort_by_key(|(_, tail)| tail.from);
-        let mut edits = Edits { versions, removals, tails: BTreeMap::new() };
+        let mut edits = Edits { versions, removals, last_days, tails: BTreeMap::new() };
         for (uid, tail) in tails {
             if edits.rank_of(tail.version) != Rank::Outdated {
                 let shift = tail.event.begin().saturating_sub(tail.from).saturating_abs();
@@ -127,6 +134,9 @@ impl Edits {
     }
 
     pub fn rank(&self, uid: Uid, component: &Component, reader: &mut EventReader) -> Rank {
+        if self.follows_series(uid, component) {
+            return Rank::Outdated;
+        }
         let own = uid.identities(component, reader).first().copied();
         own.map_or(Rank::Newest, |identity| self.rank_of((identity, version(component))))
     }
@@ -143,6 +153,14 @@ impl Edits {
 
     pub fn tails(&self, uid: Uid) -> Option<&Tails> {
         self.tails.get(&uid)
+    }
+
+    /// Returns whether a change is of an occurrence after the end of a newer version of its series.
+    fn follows_series(&self, uid: Uid, change: &Component) -> bool {
+        let original = change.property("RECURRENCE-ID").and_then(|original| Moment::parse(&original.value));
+        let newer = self.versions_of(uid.identity(None)).next().filter(|series| series.0 > version(change).0);
+        let last_day = newer.and_then(|series| self.last_days.get(&(uid, series.0)));
+        original.zip(last_day).is_some_and(|(original, last_day)| original.written().date() > *last_day)
     }
 
     fn rank_of(&self, (identity, own): (Identity, Version)) -> Rank {
@@ -235,6 +253,18 @@ impl Tail {
 }
 
 /// DTSTAMP decides only between changes of one occurrence, because some programs give different events the same UID.
+/// Returns the last day on which a series may have an occurrence, in any zone.
+fn last_day(series: &Component) -> Option<Date> {
+    let rule = series.property("RRULE")?;
+    if series.property("STATUS").is_some_and(|status| status.is("CANCELLED")) {
+        return Some(Date::MIN);
+    }
+    let is_only_rule = series.all("RRULE").count() == 1 && series.property("RDATE").is_none();
+    let until =
+        rule.value.split(';').find_map(|part| part.strip_prefix("UNTIL=")).filter(|_| is_only_rule)?;
+    Moment::parse(until)?.written().date().tomorrow().ok()
+}
+
 fn version(component: &Component) -> Version {
     let sequence = component.property("SEQUENCE").and_then(|sequence| sequence.value.parse().ok());
     let stamp = component.property("RECURRENCE-ID").and(component.property("DTSTAMP"));

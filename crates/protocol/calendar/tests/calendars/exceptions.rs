@@ -148,6 +148,23 @@ fn a_changed_occurrence_is_removed_by_a_newer_exdate_only() {
 }
 
 #[test]
+fn a_changed_occurrence_ends_with_a_newer_series_that_is_cancelled_or_ends_before_it() {
+    let moved = "UID:1\nSEQUENCE:1\nRECURRENCE-ID:20260326T080000Z\nDTSTART:20260326T150000Z\nDURATION:PT1H";
+    for (rest, expected) in [
+        ("UNTIL=20260324T080000Z\nSEQUENCE:2", "23T08 24T08"),
+        ("UNTIL=20260326T080000Z\nSEQUENCE:2", "23T08 24T08 25T08 26T15"),
+        ("UNTIL=20260324T080000Z\nSEQUENCE:1", "23T08 24T08 26T15"),
+        ("COUNT=5\nSEQUENCE:2\nSTATUS:CANCELLED", ""),
+    ] {
+        let series = format!("UID:1\nDTSTART:20260323T080000Z\nDURATION:PT1H\nRRULE:FREQ=DAILY;{rest}");
+
+        let (busy, _) = answer(days("2026-03-20", "2026-04-10"), event(&format!("{moved}{NEXT}{series}")));
+
+        assert_eq!(starts(&busy), expected, "{rest}");
+    }
+}
+
+#[test]
 fn a_change_of_this_and_all_following_occurrences_lasts_until_the_next_such_change() {
     let from = |day| format!("UID:1\nDURATION:PT1H\nRECURRENCE-ID;RANGE=THISANDFUTURE:202603{day}T080000Z");
     let later = format!("{}\nDTSTART:20260324T140000Z", from(24));
