@@ -52,6 +52,8 @@ impl Sheet {
     ) -> Result<Sheet, Problem> {
         let (mut accounts, mut without_password, mut with_decimals) = (Vec::new(), Vec::new(), Vec::new());
         let (mut with_invisible, mut heads, mut passed_over) = (Vec::new(), Vec::new(), Vec::new());
+        let enabled = columns.others.iter().find(|(_, key)| *key == "enabled" && !columns.is_export);
+        let mut not_ticked = Vec::new();
         for row in rows {
             let row = row?;
             let secrets = columns.others.iter().filter(|(_, key)| matches!(*key, "password" | "ha1"));
@@ -70,6 +72,9 @@ impl Sheet {
             }
             if secrets.clone().any(|secret| without_decimals(secret) != secret) {
                 with_decimals.push(row.line.to_string());
+            }
+            if enabled.is_some_and(|(at, key)| row.text(*at, key) == Ok("")) {
+                not_ticked.push(row.line.to_string());
             }
             let mut account =
                 row.account(columns, served).map_err(|reason| Problem::new(reason).on_line(row.line))?;
@@ -101,6 +106,10 @@ impl Sheet {
             (
                 "the passwords on these lines have a no-break or an invisible space, which a phone's may lack",
                 with_invisible,
+            ),
+            (
+                "`enabled` is empty on these lines, so their accounts are active; write no to block them",
+                not_ticked,
             ),
             (HolderField::PASSED_OVER, passed_over),
         ];

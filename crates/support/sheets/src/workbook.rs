@@ -214,6 +214,19 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_cell_in_the_column_enabled_gets_a_warning() {
+        let rows = ["user|password|enabled", "101|a|x", "102|b|"];
+
+        let sheet = read(&workbook(&[("visible", &rows)]), &["lab.test".into()]).unwrap();
+
+        assert!(
+            sheet.warnings[0].starts_with("`enabled` is empty") && sheet.warnings[0].ends_with('3'),
+            "{:?}",
+            sheet.warnings
+        );
+    }
+
+    #[test]
     fn the_digits_that_a_format_adds_are_part_of_the_number() {
         for (format, shown) in [
             (r"00\ 00", "0123"),
