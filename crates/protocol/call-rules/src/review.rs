@@ -1,6 +1,7 @@
 //! Finds what valid rules have that their author probably does not mean.
 
 use notation::Hours;
+use placement::PresentityKey;
 use presence::status::Status;
 use presence::time::Timestamp;
 
@@ -16,11 +17,17 @@ const WITHOUT_SUMMER_TIME: [(&str, &str); 3] =
     [("EST", "America/New_York"), ("MST", "America/Denver"), ("GMT", "Europe/London")];
 
 impl CallRules {
-    /// Returns the SIP URIs among the callers and the targets.
-    pub fn addresses(&self) -> impl Iterator<Item = String> {
-        let callers = self.document.callers().map(ToString::to_string);
-        let targets = self.document.forwards().map(|forward| forward.to.to_string());
-        callers.chain(targets).filter(|text| text.starts_with("sip:"))
+    /// Returns the addresses and domains among the callers, and the SIP addresses among the targets.
+    pub fn addresses(&self) -> impl Iterator<Item = PresentityKey> {
+        let callers = self.document.callers().filter_map(|callers| match callers {
+            Callers::Address(address) => Some(address.clone()),
+            Callers::Domain(domain) => Some(PresentityKey::of_domain(domain)),
+            Callers::Number(_) | Callers::Pattern(_) => None,
+        });
+        let targets = self.document.forwards().map(|forward| forward.to.as_str());
+        callers.chain(
+            targets.filter(|text| text.starts_with("sip:")).filter_map(|uri| PresentityKey::read(uri).ok()),
+        )
     }
 
     /// Returns the targets of all forwards, each once.
@@ -78,6 +85,11 @@ impl CallRules {
 
     fn fixed_zone(&self) -> Option<String> {
         let zone = self.document.time_zone.as_ref()?.to_string();
+        if zone.starts_with("Etc/GMT") && zone.contains(['+', '-']) {
+            return Some(format!(
+                "the time zone {zone} has the reverse sign of its offset from UTC, and no summer time; write a city"
+            ));
+        }
         let (_, city) = WITHOUT_SUMMER_TIME.iter().find(|(name, _)| *name == zone)?;
         Some(format!("the time zone {zone} has no summer time; write a city, such as {city}"))
     }

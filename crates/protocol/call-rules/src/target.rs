@@ -22,7 +22,8 @@ impl Target {
     /// Reads what a person wrote. [`FromStr`] reads a stored target.
     pub fn read(text: &str) -> Result<Target, String> {
         let refusal = |bad: BadInput| bad.to_string();
-        let is_pattern = |number: &String| number.starts_with('+') && number.ends_with('*');
+        let is_pattern =
+            |number: &String| (number.starts_with('+') || number.starts_with("00")) && number.ends_with('*');
         if let Some(number) = notation::number(text).map_err(refusal)?.filter(|number| !is_pattern(number)) {
             return Ok(Target::Number(number));
         }

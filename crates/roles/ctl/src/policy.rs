@@ -316,7 +316,8 @@ pub async fn list(
             None => format!("  {}\n", printable(entry)),
         };
         let entries: String = list.entries.iter().map(line).collect();
-        format!("{} with {} entries\n{entries}", printable(&list.list), list.entries.len())
+        let unit = if list.entries.len() == 1 { "entry" } else { "entries" };
+        format!("{} with {} {unit}\n{entries}", printable(&list.list), list.entries.len())
     })
 }
 

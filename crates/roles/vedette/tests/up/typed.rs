@@ -44,7 +44,7 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
 
     assert_eq!(errors(&["policy", ALICE, "block", "*@partner.test"]), (true, String::new()));
     let calls = folder.path().join("calls.json");
-    std::fs::write(&calls, r#"{"ring_through": "Bob@vedette.test, +43"}"#).unwrap();
+    std::fs::write(&calls, r#"{"ring_through": "Bob@vedette.test, +43, *@vedette.tset"}"#).unwrap();
     for (args, warning) in [
         (&["policy", ALICE, "block", "Bob"][..], "no account sip:Bob@vedette.test"),
         (&["policy", "Alice@vedette.test", "block", "bob"], "no account sip:Alice@vedette.test"),
@@ -55,6 +55,7 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
         (&["policy", ALICE, "block", "*@third.test"], "still gets `allow` by the rule for_all"),
         (&["policy", ALICE, "block", "*", "--from", "2999-01-01"], "replaces the earlier `allow`"),
         (&["calls", ALICE, "--set", calls.to_str().unwrap()], "no account sip:Bob@vedette.test"),
+        (&["calls", ALICE, "--set", calls.to_str().unwrap()], "vedette.tset is another domain"),
     ] {
         let (is_success, errors) = errors(args);
 

@@ -68,7 +68,7 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules
         // A forward to a forbidden target has no effect, so it hides no later one.
         reasons = rules.clone().within(&service.target_limits(owner).await).idle_parts(now);
     }
-    let named = rules.addresses().filter_map(|uri| PresentityKey::read(&uri).ok());
+    let named = rules.addresses();
     let unknown =
         accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect());
     reasons.extend(Some(unknown.await).filter(|unknown| !unknown.is_empty()));

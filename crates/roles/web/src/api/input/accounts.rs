@@ -70,7 +70,9 @@ async fn warning_about(
     takes_lists: bool,
 ) -> String {
     let mut seen = BTreeSet::new();
-    let own = addresses.iter().filter(|address| address.domain() == domain && seen.insert(*address));
+    let own = addresses
+        .iter()
+        .filter(|address| address.domain() == domain && !address.is_domain() && seen.insert(*address));
     let mut own: Vec<_> = own.collect();
     own.truncate(lookups(service, own.len()));
     let unknown =

@@ -31,10 +31,10 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rule
         return format!("the rule has ended already, at {until}");
     }
     let named = watchers.iter().chain(&except).filter_map(|text| match text.strip_prefix("*@") {
-        Some(domain) => (domain != owner.domain()).then(|| PresentityKey::of_domain(domain)),
+        Some(domain) => Some(PresentityKey::of_domain(domain)),
         None => PresentityKey::read(text).ok().filter(|_| text != "*"),
     });
-    let users = Some(owner.clone()).filter(|owner| !owner.user().is_empty()).into_iter().chain(named);
+    let users = [owner.clone()].into_iter().chain(named);
     let samples = watchers.iter().take(service.limits.name_lookups).map(async |text| {
         let mut sample = Sample::of(text);
         let user = PresentityKey::restored(&sample.address);
