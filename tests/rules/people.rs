@@ -61,6 +61,18 @@ fn a_department_is_a_list_with_names_that_follows_its_people() {
 }
 
 #[test]
+fn a_phone_that_subscribed_to_a_department_before_its_first_person_begins_again_at_its_refresh() {
+    let mut server = Server::open();
+    let (tag, _) = server.exchange(&watch("eve", "department.sales", 1, "", LIST));
+    server.exchange(&watch("eve", "department.sales", 2, &tag, LIST));
+    set(&mut server, person("anna", "Anna Berg", "Sales"));
+
+    let sent = server.receive(&udp(PHONE), &watch("eve", "department.sales", 3, &tag, LIST));
+
+    assert_eq!(statuses(&sent), [481]);
+}
+
+#[test]
 fn a_tenant_with_more_people_than_a_list_has_entries_is_refused() {
     let mut config = config(true);
     config.limits.list_entries = 1;

@@ -266,18 +266,22 @@ impl Agent {
                 }
                 // The sender is authenticated later.
                 let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
-                // A subscription never changes between a list and one presentity (RFC 4662 section 4.5).
-                let may_become_list = known.is_none() && !subscribe.is_list();
-                if may_become_list
+                let is_refresh = known.is_some() && subscribe.expires > 0;
+                if !subscribe.is_list()
+                    && (known.is_none() || is_refresh && subscribe::supports_lists(request))
                     && self.notifier.lists().is_list(&self.config, subscribe.presentity.as_str(), sender)
                 {
+                    // A subscription never changes into a list (RFC 4662 section 4.5), so the phone has to begin a new one.
+                    if is_refresh {
+                        return Err(Refusal::UnknownDialog);
+                    }
                     subscribe.watch_stored_list(request)?;
                 }
                 if !self.shard.level().has(Capability::DialogValues) && subscribe.is_list() {
                     return Err(Refusal::UnknownExtension(crate::requests::list_body::BODY_LISTS.to_owned()));
                 }
                 subscribe.flow = subscribe::flow(request, &self.keys.flow)?;
-                if known.is_some() && subscribe.expires > 0 && !subscribe.is_list() {
+                if is_refresh && !subscribe.is_list() {
                     self.addresses.note_refresh(
                         &context!(self, now),
                         &mut subscribe.presentity,

@@ -224,8 +224,7 @@ impl SubscribeRequest {
 
     /// Makes this a subscription to the list stored under the presentity's address (RFC 4662 section 4.1).
     pub fn watch_stored_list(&mut self, request: &Message) -> Result<(), Refusal> {
-        let supports = |name| request.values(name).any(|tag| tag.eq_ignore_ascii_case(b"eventlist"));
-        if !supports(Name::Supported) && !supports(Name::Require) {
+        if !supports_lists(request) {
             return Err(Refusal::NeedsExtension("eventlist"));
         }
         STORED.clone_into(&mut self.entries);
@@ -311,6 +310,11 @@ impl SubscribeRequest {
         fields.write(&mut command, level);
         command
     }
+}
+
+pub(crate) fn supports_lists(request: &Message) -> bool {
+    let has_tag = |name| request.values(name).any(|tag| tag.eq_ignore_ascii_case(b"eventlist"));
+    has_tag(Name::Supported) || has_tag(Name::Require)
 }
 
 impl Grant {
