@@ -38,6 +38,8 @@ pub struct Erasure {
     pub has_account: bool,
     /// A PBX reports the calls of the extension, also later ones.
     pub has_pbx: bool,
+    /// Billing did not answer about the account.
+    pub is_unchecked: bool,
     pub is_finished: bool,
 }
 
@@ -159,7 +161,7 @@ impl Service {
         let rights = self.administer(RequestKind::Write, "erasures", caller)?;
         let request = v1::GetPersonRequest { rights: Some(rights.clone()), address: address.uri() };
         let ask = async |manager: ManagerClients| manager.people().erase_person(request.clone()).await;
-        let v1::PersonErased { version, address, has_account, has_pbx } =
+        let v1::PersonErased { version, address, has_account, has_pbx, is_unchecked } =
             self.managers.write(&caller.actor(), ask).await?;
         let request = v1::GetPersonRequest { address: address.clone(), ..request.clone() };
         let is_erasing =
@@ -179,7 +181,7 @@ impl Service {
             }
         };
         let is_finished = timeout_at(answer_by() - ANSWER_TIME, finished).await.is_ok();
-        Ok(Erasure { address, has_account, has_pbx, is_finished })
+        Ok(Erasure { address, has_account, has_pbx, is_unchecked, is_finished })
     }
 
     pub async fn tenants(&self, caller: &Caller) -> Result<Vec<v1::ShownTenant>, ApiError> {

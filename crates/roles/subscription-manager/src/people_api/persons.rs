@@ -249,6 +249,7 @@ pub async fn erase(
         version,
         address: main.to_string(),
         has_account: owner.is_account && owner.main == main && !api.has_accounts,
+        is_unchecked: api.auth.is_some() && !owner.is_account && !owner.is_denied,
         has_pbx: api.pbxs.all().contains_key(main.domain()),
     })
 }

@@ -131,6 +131,9 @@ pub async fn erase_person(
             "{} has an account in the accounts file or at billing, so the person will return; remove the account there",
             erasure.address
         ),
+        false if erasure.is_unchecked => {
+            "billing did not answer; if it has the account, the person will return. Erase again when it answers".to_owned()
+        }
         false if erasure.has_pbx => {
             "remove the extension from the PBX too; its later calls are recorded, and the next holder would find them".to_owned()
         }

@@ -135,7 +135,12 @@ impl People for FakeRoster {
             .iter_mut()
             .filter(|person| person.address == address)
             .for_each(|person| person.erasure = VERSION);
-        Ok(Response::new(PersonErased { has_pbx: false, version: VERSION, address, has_account: true }))
+        Ok(Response::new(PersonErased {
+            version: VERSION,
+            address,
+            has_account: true,
+            ..PersonErased::default()
+        }))
     }
 
     async fn import(&self, request: Request<ImportRequest>) -> Answer<Self::ImportStream> {

@@ -43,10 +43,11 @@ pub enum Done {
     AtPbx,
     Erasing,
     Returning,
+    Unchecked,
 }
 
 /// The names and the texts, in the order of the variants.
-const NOTICES: [(&str, &str); 9] = [
+const NOTICES: [(&str, &str); 10] = [
     ("saved", "Saved."),
     ("removed", "Removed."),
     ("revoked", "The token is revoked, and every server refuses it."),
@@ -62,6 +63,10 @@ const NOTICES: [(&str, &str); 9] = [
         "returning",
         "The data of the person is erased, but the accounts file or billing still has the account, so the person will return. \
          Remove the account there.",
+    ),
+    (
+        "unchecked",
+        "The person is erased, but billing did not answer. If it has the account, the person will return.",
     ),
 ];
 

@@ -115,6 +115,7 @@ impl Editor for PersonEditor {
                 let erasure = service.erase_person(caller, &address).await?;
                 let done = match erasure.is_finished {
                     _ if erasure.has_account => Done::Returning,
+                    _ if erasure.is_unchecked => Done::Unchecked,
                     true if erasure.has_pbx => Done::AtPbx,
                     true => Done::Erased,
                     false => Done::Erasing,
