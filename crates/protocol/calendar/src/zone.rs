@@ -128,6 +128,7 @@ impl Zones {
         place(name)
             .or_else(|| defined().map(Arc::new).map(Zone::Defined))
             .or_else(|| known(name.rsplit('/').next()?))
+            .or_else(|| city(name))
     }
 }
 
@@ -137,6 +138,18 @@ fn place(name: &str) -> Option<Zone> {
     let ends = name.match_indices('/').map(|(at, _)| &name[at + 1..]);
     let mut places = std::iter::once(name).chain(ends).filter(|name| name.contains('/')).take(8);
     places.find_map(known).or_else(|| known(iana_name(name)?))
+}
+
+/// Returns the zone of the first known city in a name that Outlook shows: `(UTC+01:00) Amsterdam, Berlin, Bern`.
+fn city(name: &str) -> Option<Zone> {
+    let (_, cities) = name
+        .split_once(") ")
+        .filter(|(offset, _)| ["(UTC", "(GMT"].iter().any(|base| offset.starts_with(base)))?;
+    let in_region = |city: &str| {
+        let regions = ["Europe", "Asia", "Australia", "Africa", "America", "Pacific"];
+        regions.iter().find_map(|region| known(&format!("{region}/{}", city.trim().replace(' ', "_"))))
+    };
+    cities.split(',').take(8).find_map(in_region)
 }
 
 /// The system's database gets new rules earlier than the copy in the binary. Its `localtime` differs between hosts.

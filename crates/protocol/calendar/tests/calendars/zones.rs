@@ -174,3 +174,16 @@ fn the_last_change_of_a_definition_counts_however_long_ago_it_was() {
 
     assert_eq!(busy, ["2026-01-15T01:00/02:00"]);
 }
+
+#[test]
+fn a_zone_that_outlook_names_by_its_cities_needs_no_definition() {
+    for (name, hour) in
+        [("(UTC+01:00) Amsterdam, Berlin", "T10:00"), ("(GMT+09:00) Osaka, Sapporo, Tokyo", "T03:00")]
+    {
+        let file = crate::event(&format!("DTSTART;TZID=\"{name}\":20260701T120000\nDURATION:PT1H"));
+
+        let busy = crate::read(&file, "2026-07-01", "2026-07-02");
+
+        assert!(busy[0].contains(hour), "{name}: {busy:?}");
+    }
+}
