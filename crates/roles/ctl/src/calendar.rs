@@ -89,7 +89,15 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
     let address = names::address(client, person.clone()).await?;
     let calendar = match args.step {
         Step::Show { .. } => client.calendar(&address).await?,
-        Step::Set(set) => set.send(client, &address).await?,
+        Step::Set(set) => {
+            let calendar = set.send(client, &address).await?;
+            if calendar["health"]["status"] == "unknown" && !as_json {
+                eprintln!(
+                    "vedette ctl: the URL is being read; `vedette ctl calendar show {address}` has the result"
+                );
+            }
+            calendar
+        }
         Step::Remove { .. } => {
             client.remove_calendar(&address).await?;
             return answer(out, as_json, &json!({ "removed": address }), |_| {

@@ -75,15 +75,21 @@ async fn warning_about(
         .filter(|address| address.domain() == domain && !address.is_domain() && seen.insert(*address));
     let mut own: Vec<_> = own.collect();
     own.truncate(lookups(service, own.len()));
-    let unknown =
-        join_all(own.iter().map(|address| unknown(service, address, takes_lists)).collect::<Vec<_>>()).await;
-    let unknown: Vec<_> = unknown.into_iter().flatten().collect();
-    let unknown = (!unknown.is_empty())
-        .then(|| format!("there is no account {}; check the spelling, and capitals", unknown.join(", ")));
+    let unknown = join_all(own.iter().map(|address| unknown(service, address)).collect::<Vec<_>>()).await;
+    let named = |is_list| {
+        let uris = unknown.iter().flatten().filter(|(_, found)| *found == is_list).map(|(uri, _)| &**uri);
+        Some(Vec::from_iter(uris).join(", ")).filter(|uris| !uris.is_empty())
+    };
+    let lists = named(true).filter(|_| !takes_lists);
+    let lists =
+        lists.map(|uris| format!("{uris} is a list, which does not stand for its members here; name them"));
+    let unknown = named(false).map(|uris| {
+        format!("there is no account {uris}, or it is blocked; check the spelling, and capitals")
+    });
     let misspelt = addresses.iter().map(PresentityKey::domain).find(|other| is_misspelt(other, domain));
     let misspelt =
         misspelt.map(|other| format!("{other} is another domain than {domain}; check the spelling"));
-    Vec::from_iter(unknown.into_iter().chain(misspelt)).join("; ")
+    Vec::from_iter([unknown, lists, misspelt].into_iter().flatten()).join("; ")
 }
 
 /// Recognises one slip of the keys. Numbered domains, and short names such as `a.test`, differ by one character on purpose.
@@ -92,12 +98,12 @@ fn is_misspelt(other: &str, domain: &str) -> bool {
     domain.find('.') >= Some(3) && strsim::osa_distance(&letters(other), &letters(domain)) == 1
 }
 
-/// Returns the URI of an address that is no account, nor a list if that is allowed.
-async fn unknown(service: &Service, address: &PresentityKey, takes_lists: bool) -> Option<String> {
+/// Returns the URI of an address that is no account, and whether the address is a list.
+async fn unknown(service: &Service, address: &PresentityKey) -> Option<(String, bool)> {
     if lookup(service, address).await != Account::Unknown {
         return None;
     }
-    (!(takes_lists && is_list(service, address).await)).then(|| address.uri())
+    Some((address.uri(), is_list(service, address).await))
 }
 
 async fn is_list(service: &Service, address: &PresentityKey) -> bool {

@@ -48,6 +48,13 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rule
         tokio::join!(accounts::warning(service, owner.domain(), users.collect()), samples);
     let now = Timestamp(now.as_millisecond().unsigned_abs());
     let conflict = outweighed(rule, rules, &samples, now).or_else(|| outweighs_domain(rule, rules, now));
+    let is_excepted = |sample: &Sample| {
+        except.contains(&sample.text)
+            || sample.further_addresses.iter().any(|other| except.contains(&other.uri()))
+    };
+    let is_empty = samples.len() == watchers.len() && samples.iter().all(is_excepted);
+    let conflict =
+        conflict.or_else(|| is_empty.then(|| "the exceptions leave no watcher in the rule".to_owned()));
     let warnings = Some(unknown).filter(|unknown| !unknown.is_empty()).into_iter().chain(conflict);
     warnings.collect::<Vec<_>>().join("; ")
 }
