@@ -4,12 +4,14 @@ mod shell;
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
 use bytes::Bytes;
 use cluster::{CaptureReply, Event, Group, GroupEvents};
+use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
 use metrics::counter;
 use placement::{Directory, GroupId, PresentityKey, rendezvous};
@@ -49,6 +51,16 @@ pub struct Driver {
     shortage: watch::Receiver<Option<Bound>>,
     last_ticket: ApiTicket,
     gauges: Gauges,
+}
+
+/// What wakes a driver besides its log, its inputs and the timeouts of its agent.
+#[derive(Clone, Copy, PartialEq)]
+enum Seldom {
+    Shutdown,
+    Directory,
+    Dispatchers,
+    Shortage,
+    ShowCounts,
 }
 
 /// What a driver receives, except log events. A reply to a caller that no longer waits is dropped.
@@ -150,8 +162,8 @@ impl Driver {
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<GroupEvents> {
         let group = self.shell.group.id();
         let mut stop_at = None;
-        let mut shows = tokio::time::interval(Gauges::EVERY);
-        shows.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut seldom = self.seldom_events(shutdown);
+        let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
         self.follow_directory();
         loop {
             self.perform();
@@ -168,13 +180,11 @@ impl Driver {
             if stop_at.is_some_and(|at| is_done() || tokio::time::Instant::now() >= at) {
                 return Ok(self.events);
             }
-            let deadline = self.shell.clock.until(self.agent.poll_timeout());
+            let timeout = self.agent.poll_timeout();
+            if timer_at.replace(timeout) != Some(timeout) || timer.is_elapsed() {
+                timer.as_mut().reset(tokio::time::Instant::now() + self.shell.clock.until(timeout));
+            }
             tokio::select! {
-                () = shutdown.cancelled(), if stop_at.is_none() => {
-                    self.agent.drain();
-                    self.shell.group.hurry_erasure();
-                    stop_at = Some(tokio::time::Instant::now() + DRAIN);
-                }
                 event = self.events.next() => match event {
                     Some(event) => self.take_events(event).await,
                     None => bail!("the log of group {group} failed; the messages before this one have the reason"),
@@ -183,23 +193,56 @@ impl Driver {
                     Some(input) => self.take_inputs(input),
                     None => return Ok(self.events),
                 },
-                // The directory exists for as long as the node.
-                Ok(()) = self.directory.changed() => self.follow_directory(),
-                Ok(()) = self.reached.changed() => {
-                    let reached = self.reached.borrow_and_update().clone();
-                    self.agent.handle_dispatchers(reached, self.now());
+                Some(event) = seldom.next() => {
+                    if event == Seldom::Shutdown {
+                        stop_at = Some(tokio::time::Instant::now() + DRAIN);
+                    }
+                    self.take_seldom(event);
                 }
-                Ok(()) = self.shortage.changed() => {
-                    let bound = *self.shortage.borrow_and_update();
-                    self.agent.set_shortage(bound);
-                }
-                _ = shows.tick() => self.show_counts(),
-                () = tokio::time::sleep(deadline) => {}
+                () = &mut timer => {}
             }
             let now = self.now();
             if now.monotonic >= self.agent.poll_timeout() {
                 self.handle_timeout(now);
             }
+        }
+    }
+
+    /// Returns one stream for all these events. It polls only the sources that have woken it, so they cost the loop nothing.
+    fn seldom_events(&self, shutdown: CancellationToken) -> SelectAll<BoxStream<'static, Seldom>> {
+        fn changes<T: Send + Sync + 'static>(
+            of: &watch::Receiver<T>,
+            event: Seldom,
+        ) -> BoxStream<'static, Seldom> {
+            let next = move |mut of: watch::Receiver<T>| async move {
+                of.changed().await.ok().map(|()| (event, of))
+            };
+            stream::unfold(of.clone(), next).boxed()
+        }
+        let mut ticks = tokio::time::interval(Gauges::EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        stream::select_all([
+            stream::once(shutdown.cancelled_owned()).map(|()| Seldom::Shutdown).boxed(),
+            changes(&self.directory, Seldom::Directory),
+            changes(&self.reached, Seldom::Dispatchers),
+            changes(&self.shortage, Seldom::Shortage),
+            stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Seldom::ShowCounts))).boxed(),
+        ])
+    }
+
+    fn take_seldom(&mut self, event: Seldom) {
+        match event {
+            Seldom::Shutdown => {
+                self.agent.drain();
+                self.shell.group.hurry_erasure();
+            }
+            Seldom::Directory => self.follow_directory(),
+            Seldom::Dispatchers => {
+                let reached = self.reached.borrow().clone();
+                self.agent.handle_dispatchers(reached, self.now());
+            }
+            Seldom::Shortage => self.agent.set_shortage(*self.shortage.borrow()),
+            Seldom::ShowCounts => self.show_counts(),
         }
     }
 
@@ -209,7 +252,7 @@ impl Driver {
 
     /// Passes the level of the cluster and the drained state of this manager to the agent.
     fn follow_directory(&mut self) {
-        let directory = self.directory.borrow_and_update();
+        let directory = self.directory.borrow();
         let node = self.shell.group.node();
         self.agent
             .set_withdrawn(directory.withdrawn.contains_key(&node) || directory.standby.contains(&node));
