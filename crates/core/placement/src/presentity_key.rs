@@ -132,7 +132,7 @@ impl PresentityKey {
 
     /// Returns the address-of-record as a URI.
     pub fn uri(&self) -> String {
-        if self.0.starts_with("tel:") { self.0.to_string() } else { format!("sip:{}", self.0) }
+        if self.0.starts_with("tel:") { self.as_str().to_owned() } else { ["sip:", self.as_str()].concat() }
     }
 }
 

@@ -110,10 +110,13 @@ impl OuterBranches {
         text.extend_from_slice(via.branch.as_bytes());
         text.push(u8::from(via.address.is_ipv6()));
         let key = self.via_key.keys().next()?;
-        let mut sealed = seal_of(key, &text).to_vec();
-        encrypt(key, &mut text, &sealed);
-        sealed.append(&mut text);
-        Some([COOKIE, &URL_SAFE_NO_PAD.encode(sealed)].concat())
+        let seal = seal_of(key, &text);
+        encrypt(key, &mut text, &seal);
+        let sealed = [&seal[..], &text].concat();
+        let mut branch = String::with_capacity(COOKIE.len() + 2 * sealed.len());
+        branch.push_str(COOKIE);
+        URL_SAFE_NO_PAD.encode_string(sealed, &mut branch);
+        Some(branch)
     }
 
     /// Returns the manager's Via from a branch that [`OuterBranches::seal`] made.

@@ -98,7 +98,7 @@ impl Deliverer {
         let mut vias = response.values(Name::Via);
         let branch = vias.next().and_then(|via| branch_of_ours(via, local)).ok_or(DropReason::NotOurs)?;
         if let Some(ManagerVia { address, branch }) = self.branches.open(branch) {
-            let via = ["SIP/2.0/TCP ", &address.to_string(), ";branch=", &branch];
+            let via = ["SIP/2.0/TCP ", &sip::digits::address_text(address), ";branch=", &branch];
             return Ok((address, Edit::new(response).pop_via().push_via(&via).finish()));
         }
         let manager = vias.next().and_then(Via::parse).ok_or(DropReason::NotOurs)?;

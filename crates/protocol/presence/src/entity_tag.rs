@@ -1,6 +1,6 @@
 //! Entity-tags (RFC 3903 section 5), which a publisher sends to change its publication.
 
-use std::fmt;
+use std::fmt::{self, Write};
 use std::sync::Arc;
 
 use sip::digits::push_hex;
@@ -14,7 +14,8 @@ pub struct EntityTag(Arc<str>);
 impl EntityTag {
     /// `slot` is the text that `placement::Slot` writes.
     pub fn minted(slot: impl fmt::Display, position: Position) -> EntityTag {
-        let mut tag = slot.to_string();
+        let mut tag = String::with_capacity(32);
+        let _infallible = write!(tag, "{slot}");
         for number in [position.entry(), position.offset()] {
             tag.push('-');
             push_hex(&mut tag, number.into(), 1);

@@ -71,11 +71,8 @@ impl RequestId {
 
     /// Encodes the id for a command. Without a branch it is the key alone, as level 1 expects.
     pub fn asking(&self) -> Vec<u8> {
-        let mut bytes = self.key.0.to_vec();
-        if self.has_branch() {
-            bytes.extend(self.branch.to_be_bytes());
-        }
-        bytes
+        let branch = self.branch.to_be_bytes();
+        [&self.key.0[..], if self.has_branch() { &branch } else { &[] }].concat()
     }
 
     /// Encodes the id for a snapshot; see [`Self::recorded`].

@@ -1,5 +1,7 @@
 //! Formats numbers faster than the standard library, for code that writes many of them.
 
+use std::net::SocketAddr;
+
 /// Hexadecimal digits of the largest number.
 const MAX_DIGITS: usize = 32;
 
@@ -13,6 +15,18 @@ pub fn push_decimal(text: &mut Vec<u8>, number: u64) {
             return text.extend_from_slice(&digits[begins..]);
         }
     }
+}
+
+/// Returns an address with its port, as `Display` writes it.
+pub fn address_text(address: SocketAddr) -> String {
+    let SocketAddr::V4(address) = address else { return address.to_string() };
+    let mut text = Vec::with_capacity("255.255.255.255:65535".len());
+    for (octet, separator) in address.ip().octets().into_iter().zip(*b"...:") {
+        push_decimal(&mut text, octet.into());
+        text.push(separator);
+    }
+    push_decimal(&mut text, address.port().into());
+    String::from_utf8(text).expect("digits are ASCII")
 }
 
 /// Appends lower-case hexadecimal with at least `width` digits, at most 32.
@@ -44,5 +58,12 @@ mod tests {
         let mut longest = String::new();
         push_hex(&mut longest, u128::MAX, 1);
         assert_eq!(longest, format!("{:x}", u128::MAX));
+    }
+
+    #[test]
+    fn an_address_is_written_as_the_standard_library_does() {
+        for text in ["0.0.0.0:0", "10.200.3.255:65535", "[::1]:5060"] {
+            assert_eq!(address_text(text.parse().unwrap()), text);
+        }
     }
 }

@@ -33,7 +33,9 @@ const TRANSPORT: u8 = 0x0f;
 
 impl FlowToken {
     pub fn seal(&self, key: &Secret) -> String {
-        let mut token = vec![self.kind()];
+        // Two IPv6 addresses with their ports, the connection and the signature.
+        let mut token = Vec::with_capacity(64 + SIGNATURE);
+        token.push(self.kind());
         put_address(&mut token, self.listener);
         put_address(&mut token, self.remote);
         if self.connection != 0 {

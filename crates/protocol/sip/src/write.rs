@@ -7,6 +7,7 @@ use std::fmt::{self, Display, Write};
 
 use bytes::Bytes;
 
+use crate::digits::push_decimal;
 use crate::header::{Name, lex};
 use crate::message::Message;
 use crate::status;
@@ -59,7 +60,9 @@ impl<'a> ResponseWriter<'a> {
     pub fn finish(self) -> Bytes {
         let mut bytes = Vec::with_capacity(512 + self.added.head.len() + self.added.body.len());
         let reason = self.reason.unwrap_or_else(|| status::reason(self.status));
-        push_line(&mut bytes, format_args!("SIP/2.0 {} {reason}", self.status));
+        bytes.extend_from_slice(b"SIP/2.0 ");
+        push_decimal(&mut bytes, self.status.into());
+        push_parts(&mut bytes, &[" ", reason]);
         copy_lines(&mut bytes, self.request, Name::Via);
         copy_lines(&mut bytes, self.request, Name::From);
         self.write_to(&mut bytes);
@@ -81,17 +84,14 @@ impl<'a> ResponseWriter<'a> {
             return push_line(bytes, format_args!("To: <{}>;tag={tag}", to.uri));
         }
         bytes.extend_from_slice(&self.request.bytes()[line.whole.start as usize..line.value.end as usize]);
-        push_line(bytes, format_args!(";tag={tag}"));
+        push_parts(bytes, &[";tag=", tag]);
     }
 }
 
 impl<'a> RequestWriter<'a> {
     pub fn new(method: &str, uri: &str) -> RequestWriter<'a> {
         let mut head = Vec::with_capacity(TYPICAL);
-        for part in [method, " ", uri, " SIP/2.0"] {
-            push_clean(&mut head, part);
-        }
-        head.extend_from_slice(b"\r\n");
+        push_parts(&mut head, &[method, " ", uri, " SIP/2.0"]);
         RequestWriter(Added { head, body: &[] })
     }
 
@@ -112,6 +112,8 @@ impl<'a> RequestWriter<'a> {
 
 /// The capacity for the head of most requests.
 const TYPICAL: usize = 1024;
+/// The capacity for the added headers of most responses.
+const TYPICAL_ADDED: usize = 256;
 
 /// The headers and the body that the caller adds.
 #[derive(Default)]
@@ -122,7 +124,12 @@ struct Added<'a> {
 
 impl<'a> Added<'a> {
     fn header(&mut self, name: &str, value: &dyn Display) {
-        push_line(&mut self.head, format_args!("{name}: {value}"));
+        if self.head.capacity() == 0 {
+            self.head.reserve(TYPICAL_ADDED);
+        }
+        push_clean(&mut self.head, name);
+        self.head.extend_from_slice(b": ");
+        push_line(&mut self.head, format_args!("{value}"));
     }
 
     fn body(&mut self, content_type: &str, body: &'a [u8]) {
@@ -133,8 +140,9 @@ impl<'a> Added<'a> {
 
 fn finish(mut bytes: Vec<u8>, body: &[u8]) -> Bytes {
     bytes.reserve(body.len() + 32);
-    push_line(&mut bytes, format_args!("Content-Length: {}", body.len()));
-    bytes.extend_from_slice(b"\r\n");
+    bytes.extend_from_slice(b"Content-Length: ");
+    push_decimal(&mut bytes, body.len() as u64);
+    bytes.extend_from_slice(b"\r\n\r\n");
     bytes.extend_from_slice(body);
     Bytes::from(bytes)
 }
@@ -142,6 +150,12 @@ fn finish(mut bytes: Vec<u8>, body: &[u8]) -> Bytes {
 /// Writes one line with its CRLF. Other line ends in it become spaces.
 pub(crate) fn push_line(bytes: &mut Vec<u8>, text: fmt::Arguments<'_>) {
     let _infallible = OneLine(bytes).write_fmt(text);
+    bytes.extend_from_slice(b"\r\n");
+}
+
+/// The same for a line of texts, without the cost of formatting.
+fn push_parts(bytes: &mut Vec<u8>, parts: &[&str]) {
+    parts.iter().for_each(|part| push_clean(bytes, part));
     bytes.extend_from_slice(b"\r\n");
 }
 

@@ -66,7 +66,7 @@ impl Authenticator {
         let request = &client.request;
         if self.open {
             let sender = client.sender()?;
-            return Ok(Claim { account: sender.to_string(), proof: Proof::Asserted(sender.uri()) });
+            return Ok(Claim { account: sender.as_str().to_owned(), proof: Proof::Asserted(sender.uri()) });
         }
         let Some(credentials) = digest::credentials(request, realm) else {
             return Err(self.challenge(request, realm, false, now));

@@ -210,7 +210,7 @@ fn compose(
         scopes = presentity
             .publications
             .iter()
-            .map(|(_, publication)| format!("{:?}", publication.made_by.key))
+            .map(|(_, publication)| sip::hex(&publication.made_by.key.0))
             .collect();
         (facts.contributions, facts.is_reachable) =
             (contributions(presentity, &scopes), presentity.is_reachable());

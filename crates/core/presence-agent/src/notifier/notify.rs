@@ -82,7 +82,9 @@ impl Notify<'_> {
         push(&mut bytes, &[dialog.shared_lines(), if id.is_empty() { "" } else { ";id=" }, id, "\r\n"]);
         self.state(&mut bytes, rates);
         if tag != 0 {
-            push(&mut bytes, &["SIP-ETag: ", &format!("{tag:x}"), "\r\n"]);
+            let mut digits = String::with_capacity(16);
+            sip::digits::push_hex(&mut digits, tag.into(), 1);
+            push(&mut bytes, &["SIP-ETag: ", &digits, "\r\n"]);
         }
         if dialog.is_list() {
             // RFC 4662 section 4.1.
