@@ -179,9 +179,17 @@ impl EventReader {
         let mut rules = Vec::new();
         for property in component.all(name) {
             let counting = Counting { until, includes_start: name == "RRULE" && rules.is_empty() };
+            // RFC 5545 section 3.3.10.
+            let parts = property.value.split(';').filter(|part| !(event.is_all_day && selects_times(part)));
             let rule = match rules.len() < MAX_RULES {
-                true => Rule::parse_counting(&property.value, event.start, to_local, counting, work)
-                    .map_err(|reason| format!("in its {name} {reason}")),
+                true => Rule::parse_counting(
+                    &Vec::from_iter(parts).join(";"),
+                    event.start,
+                    to_local,
+                    counting,
+                    work,
+                )
+                .map_err(|reason| format!("in its {name} {reason}")),
                 false => Err(format!("the event has more than {MAX_RULES} of {name}")),
             };
             match rule {
@@ -233,6 +241,12 @@ impl EventReader {
             (_, None, duration) => Ok(duration.unwrap_or_default()),
         }
     }
+}
+
+/// Returns whether a part of a rule selects times within a day.
+fn selects_times(part: &str) -> bool {
+    let name = part.split('=').next().unwrap_or_default().trim();
+    ["BYHOUR", "BYMINUTE", "BYSECOND"].iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
 impl Event {

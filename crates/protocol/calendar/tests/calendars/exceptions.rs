@@ -148,6 +148,16 @@ fn a_changed_occurrence_is_removed_by_a_newer_exdate_only() {
 }
 
 #[test]
+fn the_rule_of_whole_days_selects_no_times() {
+    let file =
+        event("DTSTART;VALUE=DATE:20260323\nRRULE:FREQ=DAILY;BYHOUR=9;BYMINUTE=1,2;INTERVAL=2;COUNT=3");
+
+    let (busy, _) = answer(days("2026-03-20", "2026-04-10"), file);
+
+    assert_eq!(starts(&busy), "23T00 25T00 27T00");
+}
+
+#[test]
 fn a_changed_occurrence_ends_with_a_newer_series_that_is_cancelled_or_ends_before_it() {
     let moved = "UID:1\nSEQUENCE:1\nRECURRENCE-ID:20260326T080000Z\nDTSTART:20260326T150000Z\nDURATION:PT1H";
     for (rest, expected) in [
