@@ -168,6 +168,14 @@ impl Editor<'_> {
                 ));
             }
         }
+        let in_lower_case =
+            Some(person.address.to_lowercase()).filter(|lower| before.is_none() && *lower != person.address);
+        if let Some(other) = in_lower_case.and_then(|address| self.served.roster.person(&address)) {
+            return Some(format!(
+                "{} is a second person beside {}, because capitals differ",
+                person.address, other.address
+            ));
+        }
         let is_colleague = |other: &Person| domain_of(&other.address) == domain_of(&person.address);
         if let Some(other) = self
             .served
@@ -521,6 +529,7 @@ mod tests {
             PersonFields { supplier_id: Some("7".into()), ..fields("120@lab.test") },
             PersonFields { addresses: texts(&["103"]), ..fields("bob@lab.test") },
             fields("102@lab.test"),
+            fields("Zoe@lab.test"),
         ];
         let rows = (2..).zip(rows).map(|(line, fields)| ImportRow {
             line,
@@ -530,9 +539,10 @@ mod tests {
 
         let warnings = editor(&served).plan(rows.collect(), false, || 9).warnings;
 
-        let expected = ["the id of zoe@lab.test", "loses the further addresses 102@lab.test"];
+        let expected =
+            ["the id of zoe@lab.test", "loses the further addresses 102@lab.test", "capitals differ"];
         assert!(
-            warnings.len() == 2
+            warnings.len() == 3
                 && warnings.iter().zip(expected).all(|(warning, text)| warning.contains(text)),
             "{warnings:?}"
         );

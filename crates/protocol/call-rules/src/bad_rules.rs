@@ -21,7 +21,7 @@ pub enum BadRules {
     Delay(String),
     #[error("{0:?} is an address of the user itself, so the call would come back; choose another target")]
     OwnAddress(String),
-    #[error("the tenant does not allow forwards to {0}; choose another target, or ask its administrator")]
+    #[error("the tenant does not allow forwards to {0}; choose another target")]
     Forbidden(String),
 }
 

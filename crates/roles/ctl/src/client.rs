@@ -313,6 +313,9 @@ impl Client {
 
     /// Writes the body of an export as it arrives.
     async fn copy(&self, mut response: HttpResponse, out: &mut impl Write) -> Result<(), Failure> {
+        crate::warn(
+            response.headers.get("vedette-warning").and_then(|text| text.to_str().ok()).unwrap_or_default(),
+        );
         let (mut progress, mut written) = (Progress::of_output(), 0);
         let broken = |error| Failure::Unreachable {
             api: self.api().into(),

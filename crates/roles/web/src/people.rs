@@ -141,6 +141,12 @@ impl Service {
         self.stored_person(rights, &address.uri()).await
     }
 
+    /// Returns whether neither the directory nor billing knows an address; `false` if the managers do not answer.
+    pub async fn is_nobody(&self, caller: &Caller, address: &PresentityKey) -> bool {
+        self.person(caller, address).await.is_ok_and(|details| details.person.is_none())
+            && self.readers.resolve(RequestKind::Read, address).await.is_ok_and(|owner| !owner.is_account)
+    }
+
     /// Adds or changes a person. `is_new` refuses an address that a person has.
     pub async fn set_person(
         &self,

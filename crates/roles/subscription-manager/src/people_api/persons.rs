@@ -242,7 +242,11 @@ pub async fn erase(
         };
         person.addresses.extend(owner.addresses.iter().filter(is_free).map(ToString::to_string));
         let change = (person.erasure == 0).then(|| (Person { erasure: 1, ..person }, Vec::new()));
-        Ok(change.map(|change| (Kind::SetPerson(change.0.clone()), Some(of_person(actor, &change)))))
+        let entry = |change| match of_person(actor, change) {
+            entry if known.is_some() || owner.is_account => entry,
+            entry => AuditEntry { what: "address without a person erased".to_owned(), ..entry },
+        };
+        Ok(change.as_ref().map(|change| (Kind::SetPerson(change.0.clone()), Some(entry(change)))))
     };
     let version = link.edit_roster(plan).await?;
     Ok(v1::PersonErased {

@@ -132,6 +132,24 @@ fn a_person_cannot_take_the_address_of_a_list_and_an_erasure_spares_it() {
 }
 
 #[test]
+fn the_erasure_and_the_export_of_a_mistyped_address_have_a_warning() {
+    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    server.ctl(&["people", "add", "anna"]);
+    let is_warned = |line: &str| {
+        let done = run(&server, &line.split(' ').collect::<Vec<_>>(), "");
+        assert!(done.status.success(), "{done:?}");
+        text(&done.stderr).contains("no person and no account")
+    };
+
+    for (address, expected) in [("Anna@vedette.test", true), ("anna@vedette.test", false)] {
+        let lines = [format!("people export {address}"), format!("people erase {address} --yes")];
+
+        assert_eq!(lines.map(|line| is_warned(&line)), [expected; 2], "{address}");
+    }
+    assert_eq!(server.ctl(&["audit", "--json"]).matches("\"person erased\"").count(), 1);
+}
+
+#[test]
 fn a_token_works_until_it_is_revoked_and_the_audit_log_names_it() {
     let server = Server::up(&["--managers", "1"]);
     server.ctl(&["tenant", "set", "acme", "--domains", "acme.test"]);

@@ -21,8 +21,9 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::history::earlier_changes;
+use super::history::{WARNING, earlier_changes};
 use super::input::{Segments, Shared};
+use super::people::NOBODY;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::json;
@@ -75,7 +76,10 @@ pub async fn export(
     caller: Caller,
     Segments(address): Segments<String>,
 ) -> Result<Response, ApiError> {
-    service.export_person(&caller, &service.person_address(&caller, &address)?).await
+    let address = service.person_address(&caller, &address)?;
+    let export = service.export_person(&caller, &address).await?;
+    let warning = service.is_nobody(&caller, &address).await.then_some([(WARNING, NOBODY)]);
+    Ok((warning, export).into_response())
 }
 
 impl Service {
