@@ -130,6 +130,11 @@ impl<'s> Search<'s> {
             let until = self.timeline.until().saturating_add(reach).saturating_add(MARGIN);
             repetitions = self.reader.repetitions(&event, component, until, &mut self.work);
         }
+        // In another zone, a series that has just ended by an UNTIL in UTC may have one more occurrence.
+        let [earlier, now] =
+            [MARGIN, 0].map(|ago| event.zone.local(self.timeline.from().saturating_sub(ago)));
+        let has_just_ended = repetitions.rules.iter().any(|rule| (earlier..=now).contains(&rule.end()));
+        self.has_used_default_zone |= event.is_floating && has_just_ended;
         if !repetitions.rules.is_empty() || !repetitions.excluding_rules.is_empty() {
             self.work = self.work.saturating_add(WORK_OF_EVENT);
         }

@@ -187,3 +187,11 @@ fn a_zone_that_outlook_names_by_its_cities_needs_no_definition() {
         assert!(busy[0].contains(hour), "{name}: {busy:?}");
     }
 }
+
+#[test]
+fn a_guessed_zone_that_may_have_ended_a_series_is_shown() {
+    let file = crate::event("DTSTART;VALUE=DATE:20261206\nRRULE:FREQ=WEEKLY;UNTIL=20261226T230000Z");
+    let read = |day| days(day, day).read(file.as_bytes()).unwrap();
+
+    assert_eq!(["2026-12-27", "2027-01-03"].map(|day| read(day).guessed.time_zone.is_some()), [true, false]);
+}
