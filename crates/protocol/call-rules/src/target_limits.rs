@@ -1,5 +1,7 @@
 //! The targets to which a tenant does not let its users forward calls, such as numbers abroad.
 
+use std::collections::BTreeSet;
+
 use notation::BadInput;
 
 use crate::json::Line;
@@ -97,6 +99,15 @@ impl CallRules {
             Some(forward) => Err(BadRules::Forbidden(forward.to.to_string())),
             None => Ok(()),
         }
+    }
+
+    /// Describes the forwards that were stored before their targets were forbidden.
+    pub fn forbidden_part(&self, limits: &TargetLimits) -> Option<String> {
+        let forbidden = self.document.forwards().filter(|forward| limits.forbid(&forward.to));
+        let targets =
+            Vec::from_iter(BTreeSet::from_iter(forbidden.map(|forward| forward.to.as_str()))).join(", ");
+        (!targets.is_empty())
+            .then(|| format!("the tenant does not allow forwards to {targets}, so they have no effect"))
     }
 
     /// Removes the forwards that were stored before their targets were forbidden.

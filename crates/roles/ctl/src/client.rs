@@ -196,7 +196,10 @@ impl Client {
     }
 
     pub async fn call_rules(&self, uri: &str) -> Result<Value, Failure> {
-        self.get(&["v1", "call-rules", uri], &[]).await.map_err(|failure| older_api(failure, "call rules"))
+        let response = self.open(&["v1", "call-rules", uri], &[], ANSWER).await;
+        let response = response.map_err(|failure| older_api(failure, "call rules"))?;
+        show_warning(&response);
+        self.decoded(response).await
     }
 
     pub async fn set_call_rules(&self, uri: &str, rules: String) -> Result<Value, Failure> {
@@ -313,9 +316,7 @@ impl Client {
 
     /// Writes the body of an export as it arrives.
     async fn copy(&self, mut response: HttpResponse, out: &mut impl Write) -> Result<(), Failure> {
-        crate::warn(
-            response.headers.get("vedette-warning").and_then(|text| text.to_str().ok()).unwrap_or_default(),
-        );
+        show_warning(&response);
         let (mut progress, mut written) = (Progress::of_output(), 0);
         let broken = |error| Failure::Unreachable {
             api: self.api().into(),
@@ -464,6 +465,12 @@ impl Client {
         };
         Ok(url)
     }
+}
+
+fn show_warning(response: &HttpResponse) {
+    crate::warn(
+        response.headers.get("vedette-warning").and_then(|text| text.to_str().ok()).unwrap_or_default(),
+    );
 }
 
 /// Explains a 404 of a role with an older release, whose API does not have the path.

@@ -93,6 +93,9 @@ impl Sheet {
         let known = [&KEYS[..], &HolderField::ALL.map(HolderField::key)].concat();
         let with_hint = |name: &String| match settings::closest(name, &known).filter(|_| !columns.is_export) {
             Some(known) => format!("{name} (did you mean `{known}`?)"),
+            None if ["active", "status"].contains(&&**name) => {
+                format!("{name} (only `enabled` blocks an account)")
+            }
             None => name.clone(),
         };
         let warnings = [

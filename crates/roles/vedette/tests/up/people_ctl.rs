@@ -112,6 +112,8 @@ fn a_forward_that_was_forbidden_later_hides_no_other_one() {
     server.ctl(&["tenant", "set", "vedette.test", "--forbidden-targets", "+*"]);
 
     assert!(!is_warned("103"));
+    let shown = run(&server, &["calls", "alice@vedette.test"], "");
+    assert!(text(&shown.stderr).contains("does not allow forwards to +4930123"), "{shown:?}");
 }
 
 #[test]

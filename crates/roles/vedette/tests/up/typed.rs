@@ -51,6 +51,7 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
         (&["policy", ALICE, "block", "*@other.test", "--until", "2020-01-01"], "ended already"),
         (&["policy", ALICE, "block", "*@vedete.test"], "vedete.test is another domain"),
         (&["policy", ALICE, "block", "bob", "--except", "bob"], "leave no watcher"),
+        (&["policy", ALICE, "block", "bob@vedette"], "vedette is another domain"),
         (&["policy", ALICE, "block", "team"], "sip:team@vedette.test is a list"),
         (&["policy", ALICE, "allow", "*"], "outweighs for_all_at_partner.test"),
         (&["policy", ALICE, "block", "*@third.test"], "still gets `allow` by the rule for_all"),

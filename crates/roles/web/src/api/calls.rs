@@ -2,7 +2,8 @@
 
 use axum::Json;
 use axum::body::Bytes;
-use axum::http::StatusCode;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
@@ -11,6 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use utoipa::IntoParams;
 
+use super::history::WARNING;
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
 use crate::caller::Caller;
 use crate::checks::{needs_level_3, with_plus};
@@ -34,8 +36,19 @@ pub async fn decide(service: Shared, client: Caller, query: Parameters<Call>) ->
     Ok(Json(service.decide(&client, &called, with_plus(&caller).into_owned()).await?.into()))
 }
 
-pub async fn rules(service: Shared, caller: Caller, Presentity(owner): Presentity) -> Reply<Value> {
-    written(&service.document(&caller, &owner, Fact::CallRules).await?.document)
+/// The warning is a header, so that a client can send the rules back as they are.
+pub async fn rules(
+    service: Shared,
+    caller: Caller,
+    Presentity(owner): Presentity,
+) -> Result<Response, ApiError> {
+    let stored = service.document(&caller, &owner, Fact::CallRules).await?.document;
+    let warning = match CallRules::parse(&stored) {
+        Ok(rules) => rules.forbidden_part(&service.target_limits(&owner).await),
+        Err(_) => None,
+    };
+    let warning = warning.and_then(|text| HeaderValue::try_from(text).ok()).map(|text| [(WARNING, text)]);
+    Ok((warning, written(&stored)?).into_response())
 }
 
 pub async fn set_rules(
@@ -63,11 +76,10 @@ pub async fn set_rules(
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
 pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules) -> String {
     let now = Timestamp(jiff::Timestamp::now().as_millisecond().unsigned_abs());
-    let mut reasons = rules.idle_parts(now);
-    if !reasons.is_empty() {
-        // A forward to a forbidden target has no effect, so it hides no later one.
-        reasons = rules.clone().within(&service.target_limits(owner).await).idle_parts(now);
-    }
+    let limits = service.target_limits(owner).await;
+    // A forward to a forbidden target has no effect, so it hides no later one.
+    let mut reasons = rules.clone().within(&limits).idle_parts(now);
+    reasons.extend(rules.forbidden_part(&limits));
     let named = rules.addresses();
     let unknown =
         accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect());

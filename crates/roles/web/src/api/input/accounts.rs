@@ -92,10 +92,11 @@ async fn warning_about(
     Vec::from_iter([unknown, lists, misspelt].into_iter().flatten()).join("; ")
 }
 
-/// Recognises one slip of the keys. Numbered domains, and short names such as `a.test`, differ by one character on purpose.
+/// Recognises one slip of the keys, and a domain without its end. Numbered domains, and short names such as `a.test`, differ by one character on purpose.
 fn is_misspelt(other: &str, domain: &str) -> bool {
     let letters = |name: &str| name.replace(|one: char| one.is_ascii_digit(), "");
-    domain.find('.') >= Some(3) && strsim::osa_distance(&letters(other), &letters(domain)) == 1
+    let is_cut = domain.strip_prefix(other).is_some_and(|rest| rest.starts_with('.'));
+    is_cut || domain.find('.') >= Some(3) && strsim::osa_distance(&letters(other), &letters(domain)) == 1
 }
 
 /// Returns the URI of an address that is no account, and whether the address is a list.
