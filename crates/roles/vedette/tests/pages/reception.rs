@@ -110,6 +110,30 @@ fn open_details_follow_a_new_name_and_an_outdated_form_changes_nothing() {
 }
 
 #[test]
+fn details_that_arrive_late_show_the_newer_status() {
+    let Some(mut site) = Site::with_people("reception") else { return };
+    site.log_in_at("/reception");
+    site.browser.evaluate(
+        "const prompt = fetch;
+         window.fetch = async (url, options) => {
+           const answer = await prompt(url, options);
+           if (`${url}`.includes('/person?')) await new Promise((go) => { window.go = go; });
+           return answer;
+         }; 0",
+    );
+    site.browser.click("link", "Bob Müller");
+    site.browser.waits_until("window.go !== undefined");
+    site.server.ctl(&["publish", "bob@vedette.test", "away"]);
+    site.browser.waits_until("document.querySelector('#found [data-status=away]') !== null");
+
+    site.browser.evaluate("window.go(); 0");
+
+    site.browser.waits_for("Set the status");
+    assert_eq!(site.browser.evaluate("document.getElementById('details').dataset.status"), "away");
+    site.ends();
+}
+
+#[test]
 fn a_person_with_a_phone_calls_and_picks_up_at_the_pbx() {
     let (Some(mut site), asterisk) = (Site::with_people("user"), Asterisk::start()) else { return };
     let calls = json!({ "context": "phones", "allowed": ["_2XX"], "pickup": "**" });

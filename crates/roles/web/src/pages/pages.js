@@ -242,6 +242,7 @@ function receive(data) {
   heard = Date.now();
   const people = JSON.parse(data);
   people.forEach(update);
+  overtaking = people.find((person) => person.who === opener) || overtaking;
   applyFilter();
   return people;
 }
@@ -351,6 +352,12 @@ function search() {
   return searching;
 }
 
+// Loads details. A status that arrives meanwhile may be newer than theirs.
+let overtaking;
+function loadDetails(...request) {
+  overtaking = undefined;
+  return load(...request);
+}
 // Shows the details on a page that a link or a form has led to. Returns whether there are any.
 function showDetails(page) {
   const details = page?.getElementById("details");
@@ -361,6 +368,7 @@ function showDetails(page) {
   }
   dialog.lastElementChild.replaceChildren(details);
   prepare(dialog);
+  if (overtaking) update(overtaking);
   if (!dialog.open) dialog.showModal();
   return true;
 }
@@ -430,7 +438,7 @@ if (finder) {
     if (!tile || event.ctrlKey || event.metaKey || event.shiftKey) return;
     event.preventDefault();
     opener = tile.dataset.who;
-    if (showDetails(await load(tile.href))) firstAction().focus();
+    if (showDetails(await loadDetails(tile.href))) firstAction().focus();
   });
   dialog.addEventListener("submit", async (event) => {
     const form = event.target;
@@ -441,7 +449,7 @@ if (finder) {
     form.dataset.isSent = "yes";
     const place = all("button", dialog).indexOf(event.submitter);
     const body = new URLSearchParams(new FormData(form, event.submitter));
-    const page = await load(form.action, { method: "POST", body });
+    const page = await loadDetails(form.action, { method: "POST", body });
     delete form.dataset.isSent;
     if (!page || page.isOutage) return showProblem(page?.querySelector(".problem")?.textContent || problemOf(page));
     if (showDetails(page)) all("button", dialog)[place]?.focus();

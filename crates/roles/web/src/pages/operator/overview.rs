@@ -191,7 +191,11 @@ fn warnings(nodes: &[&v1::NodeStatus], managers: &[(Manager, Machine)], work: &[
     }
     let is_own = |work: &&Work| work.kind == "pbx" || !work.is_of_tenant && work.kind != "billing";
     let failing = work.iter().filter(|work| work.is_failing()).filter(is_own);
-    all.extend(failing.map(|work| format!("The last attempt of {} failed.", work.title())));
+    all.extend(
+        failing.map(|work| {
+            format!("The last attempt of {} failed; the table below has the reason.", work.title())
+        }),
+    );
     all
 }
 
