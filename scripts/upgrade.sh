@@ -84,7 +84,12 @@ crash_and_roll_back() {
   BIN=$old "$here/cluster/local.sh" start >/dev/null || fail "the older release did not start after the crash"
   ! compgen -G "$DIR/manager-*/quarantine-*" >/dev/null || fail "the older release moved data to quarantine"
   [[ -s $DIR/acknowledged ]] || fail "no change was acknowledged before the crash"
-  ctl history alice@vedette.test --limit 10000 --format ndjson >"$DIR/history" || true
+  # The record gets the entries that the start has applied again a moment after the manager serves.
+  for _ in {1..40}; do
+    ctl history alice@vedette.test --limit 10000 --format ndjson >"$DIR/history" || true
+    (($(wc -l <"$DIR/history") < $(wc -l <"$DIR/acknowledged"))) || break
+    sleep 0.25
+  done
   while read -r note; do
     grep -qF "\"$note\"" "$DIR/history" || fail "the change $note is lost"
   done <"$DIR/acknowledged"
