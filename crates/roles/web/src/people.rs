@@ -142,7 +142,7 @@ impl Service {
     }
 
     /// Returns whether neither the directory nor billing knows an address; `false` if the managers do not answer.
-    pub async fn is_nobody(&self, caller: &Caller, address: &PresentityKey) -> bool {
+    pub async fn is_unknown_address(&self, caller: &Caller, address: &PresentityKey) -> bool {
         self.person(caller, address).await.is_ok_and(|details| details.person.is_none())
             && self.readers.resolve(RequestKind::Read, address).await.is_ok_and(|owner| !owner.is_account)
     }

@@ -22,7 +22,7 @@ const DEFAULT_PAGE: u32 = 100;
 /// An import reads these columns.
 const COLUMNS: [&str; 7] = ["address", "name", "department", "email", "role", "addresses", "blocked"];
 /// An address can have state without a person, so its erasure and its export are not refused.
-pub const NOBODY: &str = "no person and no account has this address, so this concerns only what was stored under it; check the spelling, and capitals";
+pub const UNKNOWN_ADDRESS: &str = "no person and no account has this address, so this concerns only what was stored under it; check the spelling, and capitals";
 const PERSON_HINT: &str = r#"send {"address": "anna@vedette.test", "name": "Anna Berg", "department": "Sales", "addresses": ["201"]}"#;
 
 #[derive(Default, Deserialize, IntoParams)]
@@ -128,7 +128,7 @@ pub async fn erase_person(
     Segments(address): Segments<String>,
 ) -> Result<(StatusCode, Json<json::Erased>), ApiError> {
     let address = service.person_address(&caller, &address)?;
-    let is_nobody = service.is_nobody(&caller, &address).await;
+    let is_unknown_address = service.is_unknown_address(&caller, &address).await;
     let erasure = service.erase_person(&caller, &address).await?;
     let warning = match erasure.has_account {
         true => format!(
@@ -138,7 +138,7 @@ pub async fn erase_person(
         false if erasure.is_unchecked => {
             "billing did not answer; if it has the account, the person will return. Erase again when it answers".to_owned()
         }
-        false if is_nobody => NOBODY.to_owned(),
+        false if is_unknown_address => UNKNOWN_ADDRESS.to_owned(),
         false if erasure.has_pbx => {
             "remove the extension from the PBX too; its later calls are recorded, and the next holder would find them".to_owned()
         }

@@ -23,7 +23,7 @@ use utoipa::ToSchema;
 
 use super::history::{WARNING, earlier_changes};
 use super::input::{Segments, Shared};
-use super::people::NOBODY;
+use super::people::UNKNOWN_ADDRESS;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::json;
@@ -78,7 +78,7 @@ pub async fn export(
 ) -> Result<Response, ApiError> {
     let address = service.person_address(&caller, &address)?;
     let export = service.export_person(&caller, &address).await?;
-    let warning = service.is_nobody(&caller, &address).await.then_some([(WARNING, NOBODY)]);
+    let warning = service.is_unknown_address(&caller, &address).await.then_some([(WARNING, UNKNOWN_ADDRESS)]);
     Ok((warning, export).into_response())
 }
 

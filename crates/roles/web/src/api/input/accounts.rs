@@ -92,7 +92,8 @@ async fn warning_about(
     Vec::from_iter([unknown, lists, misspelt].into_iter().flatten()).join("; ")
 }
 
-/// Recognises one slip of the keys, and a domain without its end. Numbered domains, and short names such as `a.test`, differ by one character on purpose.
+/// Recognises one typing error, and a domain without its end. Numbered domains, and short names such as `a.test`, differ by one
+/// character on purpose.
 fn is_misspelt(other: &str, domain: &str) -> bool {
     let letters = |name: &str| name.replace(|one: char| one.is_ascii_digit(), "");
     let is_cut = domain.strip_prefix(other).is_some_and(|rest| rest.starts_with('.'));
