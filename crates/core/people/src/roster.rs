@@ -18,8 +18,8 @@ use crate::account::is_blocked;
 use crate::domain_of;
 use crate::search::sort_key;
 
-/// A change copies the chunks that it touches, so they are small.
-type SharedMap<K, V> = Map<K, V, 32>;
+/// A change copies the chunks that it touches, with a cache miss for each record, so they are small.
+type SharedMap<K, V> = Map<K, V, 8>;
 
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
