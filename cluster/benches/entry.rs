@@ -160,7 +160,7 @@ async fn follow(at: usize, group: Group, mut events: GroupEvents, committed: mps
             }
             Event::Capture(reply) => reply.send(Box::new(std::iter::empty())),
             Event::Failed { .. } | Event::Lost { .. } => panic!("a command did not reach the log"),
-            Event::Restore { .. } | Event::Leadership { .. } => {}
+            Event::Restore { .. } | Event::Leadership { .. } | Event::Split { .. } => {}
         }
     }
 }

@@ -5,16 +5,19 @@
 
 use bytes::Bytes;
 use lz4_flex::block;
-use placement::NodeId;
+use placement::{NodeId, Split};
 use prost::Message;
 use proto::v1::log_entry::Content;
-use proto::v1::{LogEntry, LogItem, LogItems, PackedItems};
+use proto::v1::{GroupSplit, LogEntry, LogItem, LogItems, PackedItems};
 
 use crate::config::MAX_UNPACKED_BYTES;
+use crate::directory::wire::{self, BadRecord};
 use crate::events::{Entry, Submitted};
 
 /// Maximum size of a command in an entry beyond its own bytes, including its share of the stamp.
 pub const ITEM_OVERHEAD: usize = 64;
+/// The origin of an item that splits the group. No node has this id.
+pub const SPLIT_ORIGIN: NodeId = NodeId(0);
 /// Shorter entries are not compressed.
 const WORTH_PACKING: usize = 2048;
 
@@ -32,6 +35,8 @@ enum Reason {
     Message(#[from] prost::DecodeError),
     #[error(transparent)]
     Block(#[from] block::DecompressError),
+    #[error(transparent)]
+    Split(#[from] BadRecord),
     #[error("it has no content")]
     Empty,
     #[error("{0} bytes of commands are above the limit")]
@@ -57,12 +62,19 @@ fn pack(items: LogItems) -> Content {
     }
 }
 
-pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<Entry, BadEntry> {
+/// Returns the commands of an entry, and the splits that follow them.
+pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<(Entry, Vec<Split>), BadEntry> {
     let unreadable = |reason| BadEntry { index, reason };
     let entry = LogEntry::decode(bytes).map_err(|error| unreadable(error.into()))?;
-    let items = unpack(entry.content).map_err(unreadable)?;
-    let commands = items.items.into_iter().map(submitted).collect();
-    Ok(Entry { index, term, stamp: entry.stamp_ms, commands })
+    let LogItems { mut items } = unpack(entry.content).map_err(unreadable)?;
+    let splits = items.extract_if(.., |item| item.origin == SPLIT_ORIGIN.0).map(split);
+    let splits = splits.collect::<Result<_, _>>().map_err(unreadable)?;
+    let commands = items.into_iter().map(submitted).collect();
+    Ok((Entry { index, term, stamp: entry.stamp_ms, commands }, splits))
+}
+
+fn split(item: LogItem) -> Result<Split, Reason> {
+    Ok(wire::read_split(GroupSplit::decode(item.command)?)?)
 }
 
 fn unpack(content: Option<Content>) -> Result<LogItems, Reason> {
@@ -106,7 +118,7 @@ mod tests {
             LogItem { origin: 3, incarnation: 7, ticket: u64::MAX, command: Bytes::from_static(b"boot") };
         let bytes = encode(1_700_000_000_123, vec![item]);
 
-        let entry = decode(7, 42, bytes.clone()).unwrap();
+        let entry = decode(7, 42, bytes.clone()).unwrap().0;
 
         assert_eq!((entry.term, entry.index, entry.stamp), (7, 42, 1_700_000_000_123));
         assert_eq!(entry.commands[0].command, "boot");
@@ -121,7 +133,7 @@ mod tests {
         let bytes = encode(1, items.clone());
 
         assert!(bytes.len() < 10_000, "{}", bytes.len());
-        let entry = decode(1, 42, bytes).unwrap();
+        let entry = decode(1, 42, bytes).unwrap().0;
         let read: Vec<_> = entry.commands.into_iter().map(|read| (read.ticket, read.command)).collect();
         assert_eq!(read, items.into_iter().map(|item| (item.ticket, item.command)).collect::<Vec<_>>());
     }

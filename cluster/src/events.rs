@@ -4,7 +4,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use placement::NodeId;
+use placement::{NodeId, Split};
 use tokio::sync::{mpsc, oneshot};
 
 /// The consumer's end of a group. The channel is bounded: if the consumer stops reading, the group stops applying
@@ -25,6 +25,9 @@ pub enum Event {
     Restore { index: u64, stamp: u64, chunks: Vec<Bytes> },
     /// Capture the state as of the last entry received, as a copy-on-write image, and reply at once.
     Capture(CaptureReply),
+    /// After the last entry received, some slots belong to a new group: remove their state, refuse later commands for them, and reply at
+    /// once with the first state of that group. [`Node::next_group`](crate::Node::next_group) then returns the group, unless it is open already.
+    Split { split: Split, reply: CaptureReply },
     /// The leader changed. `mine`: this node leads.
     Leadership { leader: Option<NodeId>, mine: bool },
 }

@@ -66,6 +66,10 @@ impl Group {
         Group { proposals, raft, clock }
     }
 
+    pub(crate) fn raft(&self) -> &RaftGroup {
+        &self.raft
+    }
+
     pub fn id(&self) -> GroupId {
         self.proposals.group
     }

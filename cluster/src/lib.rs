@@ -23,6 +23,7 @@ mod machine;
 mod membership;
 pub mod metrics;
 mod node;
+mod open_groups;
 mod peers;
 mod planted;
 mod propose;
@@ -31,6 +32,7 @@ mod random;
 #[cfg(test)]
 mod simulation;
 mod snapshots;
+mod splits;
 mod store;
 mod supervisor;
 
@@ -53,3 +55,4 @@ pub use membership::secrets::Keys;
 pub use membership::startup::Startup;
 pub use membership::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};
 pub use node::{Node, StartError, server};
+pub use splits::{NotSplit, Splits};

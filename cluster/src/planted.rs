@@ -10,6 +10,8 @@ pub enum Planted {
     LeaseFromArrival,
     /// A command counts as never proposed if the leader did not answer.
     UnansweredFails,
+    /// A leader keeps its lease although its consumer has not performed a split.
+    LeaseBeyondSplit,
 }
 
 impl Planted {

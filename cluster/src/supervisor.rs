@@ -19,8 +19,10 @@ use crate::membership::bootstrap::StartRefusal;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
+use crate::open_groups::{GroupStarter, OpenGroups};
 use crate::peers::Peers;
 use crate::raft::group::RaftGroup;
+use crate::splits::Children;
 
 /// Minimum interval between two checks with the other members.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -34,28 +36,57 @@ pub async fn run_directory(keeper: DirectoryKeeper, ended: watch::Sender<Option<
     ended.send_replace(Some(reason));
 }
 
-/// Ends the node when its first task ends or panics: without it the node might lead a group and accept no commands.
-/// Returns the tasks once `stop` is received: from then on they may end.
+/// Opens the groups that splits make, and ends the node when its first task ends or panics: without that task the node might lead a
+/// group and accept no commands. Returns once `stop` is received: from then on the tasks may end.
 pub async fn supervise(
-    mut tasks: JoinSet<()>,
+    mut starter: GroupStarter,
+    mut children: Children,
     mut stop: oneshot::Receiver<()>,
     ended: watch::Sender<Option<String>>,
-) -> JoinSet<()> {
+) -> GroupStarter {
+    let reason = loop {
+        let child = match watch_tasks(&mut starter.tasks, &mut stop, children.next()).await {
+            Watched::Stop => return starter,
+            Watched::Ended(reason) => break reason,
+            Watched::Done(child) => child,
+        };
+        if let Err(error) = children.open(child, &mut starter).await {
+            break format!("the new group of a split does not start: {error}");
+        }
+    };
+    end(&ended, reason);
+    let _ = stop.await;
+    starter
+}
+
+#[derive(Debug, PartialEq)]
+enum Watched<T> {
+    /// The node is stopped, or was dropped.
+    Stop,
+    Ended(String),
+    Done(T),
+}
+
+/// Waits for `work`, unless the node stops or a task ends first.
+async fn watch_tasks<T>(
+    tasks: &mut JoinSet<()>,
+    stop: &mut oneshot::Receiver<()>,
+    work: impl Future<Output = T>,
+) -> Watched<T> {
     tokio::select! {
         biased;
-        // The node is stopped, or was dropped.
-        _ = &mut stop => return tasks,
-        Some(end) = tasks.join_next() => {
-            let reason = match end {
-                Ok(()) => "a task of this node ended".to_owned(),
-                Err(failure) => format!("a task of this node failed: {failure}"),
-            };
-            // A reason that the task itself gave takes precedence.
-            ended.send_if_modified(|given| given.is_none() && given.replace(reason).is_none());
-        }
+        _ = stop => Watched::Stop,
+        Some(end) = tasks.join_next() => Watched::Ended(match end {
+            Ok(()) => "a task of this node ended".to_owned(),
+            Err(failure) => format!("a task of this node failed: {failure}"),
+        }),
+        done = work => Watched::Done(done),
     }
-    let _ = stop.await;
-    tasks
+}
+
+/// A reason that a task itself gave takes precedence.
+fn end(ended: &watch::Sender<Option<String>>, reason: String) {
+    ended.send_if_modified(|given| given.is_none() && given.replace(reason).is_none());
 }
 
 pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: watch::Sender<Option<String>>) {
@@ -94,10 +125,11 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
 
 /// Logs once that the majority is lost and once that it is reached again, and updates the leadership metrics. While
 /// it is lost, the other members are asked whether this node was removed: a removed member receives no more messages.
-pub async fn report_majority(groups: Vec<RaftGroup>, peers: Peers) {
+pub async fn report_majority(groups: OpenGroups, peers: Peers) {
     let mut majority = Majority::new(Instant::now());
     loop {
         tokio::time::sleep(LOOK).await;
+        let groups = groups.all();
         groups.iter().for_each(RaftGroup::show);
         let is_standby = groups.iter().any(RaftGroup::is_standby);
         let is_led = |group: &RaftGroup| match is_standby {
@@ -182,34 +214,26 @@ mod tests {
 
     #[tokio::test]
     async fn a_task_that_panics_ends_the_node() {
-        let (mut tasks, ended) = (JoinSet::new(), watch::Sender::new(None));
-        let (_stop, stopped) = oneshot::channel();
+        let (mut tasks, (_stop, mut stopped)) = (JoinSet::new(), oneshot::channel());
         tasks.spawn(std::future::pending());
         tasks.spawn(async { panic!("on purpose") });
 
-        tokio::spawn(supervise(tasks, stopped, ended.clone()));
+        let watched = watch_tasks(&mut tasks, &mut stopped, std::future::pending::<()>()).await;
 
-        let mut given = ended.subscribe();
-        let reason = given.wait_for(Option::is_some).await.unwrap().clone().unwrap();
-        assert!(reason.contains("on purpose"), "{reason}");
+        assert!(matches!(&watched, Watched::Ended(reason) if reason.contains("on purpose")), "{watched:?}");
     }
 
     #[tokio::test]
     async fn tasks_may_end_after_the_stop_and_the_first_reason_is_kept() {
-        let (mut tasks, ended) = (JoinSet::new(), watch::Sender::new(None));
-        let (stop, stopped) = oneshot::channel();
+        let (mut tasks, (stop, mut stopped), ended) =
+            (JoinSet::new(), oneshot::channel(), watch::Sender::new(None));
         tasks.spawn(async {});
-        stop.send(()).unwrap();
-        let mut tasks = supervise(tasks, stopped, ended.clone()).await;
-        assert_eq!(*ended.borrow(), None);
-
-        tasks.spawn(async {});
-        ended.send_replace(Some("replaced".to_owned()));
-        let (stop, stopped) = oneshot::channel();
-        let standing_by = tokio::spawn(supervise(tasks, stopped, ended.clone()));
         tokio::task::yield_now().await;
-        drop(stop);
-        standing_by.await.unwrap();
+        stop.send(()).unwrap();
+
+        ["replaced", "a task ended"].into_iter().for_each(|reason| end(&ended, reason.to_owned()));
+
+        assert_eq!(watch_tasks(&mut tasks, &mut stopped, async {}).await, Watched::Stop);
         assert_eq!(ended.borrow().as_deref(), Some("replaced"));
     }
 

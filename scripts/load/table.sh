@@ -15,6 +15,7 @@ Starts clusters in a temporary folder, loads them with vedette-load, and prints 
   accounts     SUBSCRIBE with a digest, with and without a request to the auth-adapter
   memory       the memory of each manager per subscription
   takeover     the delay of NOTIFYs after kill -9 of the leader, and the time of a restart
+  splits       the delay of NOTIFYs while groups are split, and the time of each split
   traffic      lists, and the extensions that save messages; needs Python 3
 
   BIN=FILE        the vedette binary [built by cargo build --profile dist]
@@ -23,7 +24,7 @@ Starts clusters in a temporary folder, loads them with vedette-load, and prints 
   CALLS=FILE      the load generator for `calls` [PRESLOAD]
   SURVIVE=FILE    the program that kills managers [built by cargo build --profile dist -p vedette-tests --bin survive]
   REPEAT=N        repetitions, of which the median is printed [3]
-  HELD=N          the number of subscriptions for `memory` and `takeover` [50000]
+  HELD=N          the number of subscriptions for `memory`, `takeover` and `splits` [50000]
   USERS=N         the users of `office` [10000]
   OFFICE=FLAGS    more flags for `office`, such as --tcp; see vedette-load office --help
   PIN=1           run the servers on core 0 and the generator on core 1; needs taskset
@@ -44,12 +45,12 @@ main() {
   local part parts=("$@")
   for part; do
     case $part in
-      operations | latency | calls | office | accounts | memory | takeover | traffic) ;;
+      operations | latency | calls | office | accounts | memory | takeover | splits | traffic) ;;
       -h | --help | help) usage && exit ;;
       *) usage >&2 && exit 2 ;;
     esac
   done
-  ((${#parts[@]})) || parts=(operations latency calls office accounts memory takeover traffic)
+  ((${#parts[@]})) || parts=(operations latency calls office accounts memory takeover splits traffic)
   provide BIN vedette
   provide PRESLOAD vedette-load
   [[ " ${parts[*]} " != *" takeover "* ]] || provide SURVIVE vedette-tests survive
@@ -176,6 +177,22 @@ takeover() {
   "$SURVIVE" --fault kill-leader --rounds "$REPEAT" --script "$local_sh"
   "$local_sh" kill 1 >/dev/null
   time "$local_sh" restart 1 >/dev/null
+}
+
+splits() {
+  local TIMEFORMAT='  the split took %1R s' groups
+  begin_cluster open
+  REPEAT=1 run hold -s "$HELD" -p "$((HELD / 10))" -n 32 --settle 1 --sockets 64
+  for groups in 2 3; do
+    (
+      sleep 4
+      time VEDETTE_TOKEN=$(sed -n 's/^TOKEN=//p' "$DIR/cluster") "$BIN" ctl --api "http://$HTTP" group split >/dev/null 2>&1
+    ) &
+    REPEAT=1 run fanout -p 1000 -F 2 -c 1000 --rate 200 -d 12 --sockets 64
+    wait $!
+    echo "to $groups groups: PUBLISH to NOTIFY takes $(figure publish_to_notify_p50_ms) ms, at most $(figure publish_to_notify_max_ms) ms"
+  done
+  "$BIN" ctl --api "http://$HTTP" group
 }
 
 main "$@"

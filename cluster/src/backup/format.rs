@@ -43,6 +43,7 @@ pub struct BackupBegin {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "parts pass one at a time")]
 pub enum BackupPart {
     Begin(BackupBegin),
     /// Its `chunks` do not count the file pieces.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use placement::directory::Member;
-use placement::{ClusterId, Directory, GroupId, NodeId};
+use placement::{ClusterId, Directory, GroupId, NodeId, Slot};
 use proto::v1::{BackupFilePiece, BackupGroup, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
 
 use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
@@ -55,6 +55,8 @@ pub struct LostGroup {
     pub chunks: Vec<Bytes>,
     /// The log after the snapshot.
     pub entries: Vec<Entry>,
+    /// The slots that splits have moved, with their groups. The snapshot may be from before a split, and then has their state.
+    pub given: Vec<(Slot, GroupId)>,
 }
 
 /// What the conversion of a group's state needs to know about the new cluster.
@@ -283,12 +285,12 @@ fn write_folder<E: Display>(
             read.write(data, &start, &mut convert)?;
         }
         match (part, &mut group) {
-            (BackupPart::Group(next), _) => group = Some(ReadGroup::begin(&next)),
+            (BackupPart::Group(next), _) => group = Some(ReadGroup::begin(&next, directory)),
             (BackupPart::File(piece), _) => record.append(&piece).map_err(unwritten(&record.path))?,
             (BackupPart::Chunk(chunk), Some(group)) => group.lost.chunks.push(chunk),
             (BackupPart::Entry(next), Some(ReadGroup { lost, stamp })) => {
                 let entry = entry::decode(next.term, next.index, next.data);
-                let entry = entry
+                let (entry, _) = entry
                     .map_err(|error| NotRestored::State { group: lost.id, reason: error.to_string() })?;
                 *stamp = entry.stamp;
                 lost.entries.push(entry);
@@ -345,12 +347,13 @@ struct ReadGroup {
 }
 
 impl ReadGroup {
-    fn begin(group: &BackupGroup) -> ReadGroup {
+    fn begin(group: &BackupGroup, directory: &Directory) -> ReadGroup {
         let lost = LostGroup {
             id: GroupId(group.group),
             index: group.index,
             chunks: Vec::new(),
             entries: Vec::new(),
+            given: directory.given_by(GroupId(group.group)).collect(),
         };
         ReadGroup { lost, stamp: group.stamp_ms }
     }
@@ -373,8 +376,8 @@ impl ReadGroup {
             last,
             members: Some(StoredMembers { id: last, members: Some(members) }),
             stamp_ms: self.stamp,
-            chunks: 0,
             snapshot_id: "restored".to_owned(),
+            ..SnapshotHeader::default()
         };
         format::write(&path_of(&data.join("snapshots"), group), header, chunks)?;
         Ok(())

@@ -44,7 +44,8 @@ pub fn lock(folder: &Path) -> Result<Option<File>, NotRestored> {
 
 /// Opening a log writes to it, so a copy is opened in `scratch`, which must be an empty folder.
 pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
-    let directory = copy::read(folder)?.ok_or(NotRestored::NoCluster)?;
+    let known = copy::read(folder)?.ok_or(NotRestored::NoCluster)?;
+    let directory = known.clone().with_states(|group| path_of(&folder.join("snapshots"), group).exists());
     let name = data_folder::identity(folder)?.ok_or(NotRestored::NoCluster)?.name;
     let log = LogFiles::open_copy(&folder.join("log"), &scratch.join("log")).map_err(NotRestored::Unread)?;
 
@@ -74,7 +75,16 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     let taken_at = groups.iter().map(GroupContents::stamp).max().filter(|stamp| *stamp > 0);
     let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
     let begin = BackupBegin { directory, taken_at, release: String::new(), without_majority: true, lacks };
-    Ok(Survivor { name, begin, contents: Contents { record, groups } })
+    let contents = Contents { record, groups };
+    match contents.missing_child(&known) {
+        Some(group) => Err(NotRestored::State {
+            group,
+            reason:
+                "a split has made it, and this manager had not received it; use another manager or a backup"
+                    .to_owned(),
+        }),
+        None => Ok(Survivor { name, begin, contents }),
+    }
 }
 
 fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, SnapshotError> {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::GroupId;
+use placement::{Directory, GroupId};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio::time::{MissedTickBehavior, timeout};
@@ -21,6 +21,7 @@ use super::format::{BackupBegin, BackupEncoder, BackupPart};
 use crate::machine;
 use crate::membership::local_node::LocalNode;
 use crate::metrics::BACKUPS;
+use crate::open_groups::OpenGroups;
 use crate::raft::group::RaftGroup;
 use crate::snapshots::format::Snapshot;
 
@@ -36,7 +37,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 #[derive(Clone)]
 pub struct Backups {
     local: LocalNode,
-    groups: Arc<BTreeMap<GroupId, RaftGroup>>,
+    groups: OpenGroups,
     place: Arc<Semaphore>,
 }
 
@@ -65,9 +66,8 @@ enum Ended {
 }
 
 impl Backups {
-    /// `groups`: the presence groups.
-    pub(crate) fn new(local: LocalNode, groups: BTreeMap<GroupId, RaftGroup>) -> Backups {
-        Backups { local, groups: Arc::new(groups), place: Arc::new(Semaphore::new(1)) }
+    pub(crate) fn new(local: LocalNode, groups: OpenGroups) -> Backups {
+        Backups { local, groups, place: Arc::new(Semaphore::new(1)) }
     }
 
     /// Starts a backup, which the receiver gets in pieces. `report` is called at its end, with what the backup may lack or
@@ -118,17 +118,24 @@ impl Backups {
         if without_majority {
             lacks.insert(0, super::lack_of_majority(&self.local.identity().name));
         }
-        let (directory, taken_at) = ((*self.local.directory()).clone(), machine::wall());
+        let has_state = |id| match &reached {
+            Some(reached) => reached.contains_key(&id),
+            None => self.groups.get(id).is_some_and(|group| group.snapshots().current().is_some()),
+        };
+        let (directory, taken_at) =
+            (Directory::clone(&self.local.directory()).with_states(has_state), machine::wall());
+        let open: Vec<_> =
+            directory.slots.groups().into_iter().filter_map(|id| self.groups.get(id)).collect();
         let begin = BackupBegin { directory, taken_at, release, without_majority, lacks: lacks.clone() };
         output.part(BackupPart::Begin(begin)).await?;
 
         let mut groups = Vec::new();
-        for (id, group) in self.groups.iter() {
+        for group in &open {
             groups.push(match &reached {
                 Some(reached) => {
-                    let from = reached.get(id).copied().unwrap_or_default();
+                    let from = reached.get(&group.id()).copied().unwrap_or_default();
                     let snapshot = Some(snapshot_since(group, from, output).await?);
-                    GroupContents { id: *id, snapshot, entries: Vec::new() }
+                    GroupContents { id: group.id(), snapshot, entries: Vec::new() }
                 }
                 None => {
                     let group = group.clone();
@@ -136,7 +143,13 @@ impl Backups {
                 }
             });
         }
-        let mut parts = Contents { record: blocking(open_record).await?, groups }.parts();
+        let contents = Contents { record: blocking(open_record).await?, groups };
+        if let Some(child) = contents.missing_child(&self.local.directory()) {
+            return Err(Ended::Failed(format!(
+                "a split has made group {child}, and this manager did not have it when the backup began; take the backup again"
+            )));
+        }
+        let mut parts = contents.parts();
         loop {
             let part;
             (part, parts) = blocking(move || Ok((parts.next().transpose()?, parts))).await?;

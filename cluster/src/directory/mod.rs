@@ -155,7 +155,7 @@ impl DirectoryKeeper {
                 self.applied = index;
             }
             Event::Capture(reply) => self.capture(reply),
-            Event::Leadership { .. } => {}
+            Event::Leadership { .. } | Event::Split { .. } => {}
         }
         Ok(())
     }

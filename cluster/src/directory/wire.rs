@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use placement::directory::{DirectoryChange, Member, MembersVersion, Withdrawal};
-use placement::{ClusterId, Directory, GroupId, NodeId, SlotTable};
+use placement::{ClusterId, Directory, GroupId, NodeId, Slot, SlotTable, Split};
 use prost::Message;
 use proto::v1::{self, directory_change::Kind};
 
@@ -39,7 +39,11 @@ pub fn record(directory: &Directory) -> v1::DirectoryRecord {
         withdrawal: write_withdrawal(Some(*withdrawal)).into(),
     });
     let barred = directory.barred.iter().map(|(name, at)| v1::BarredName { name: name.clone(), at: *at });
+    let parents =
+        directory.parents.iter().map(|(group, parent)| v1::GroupParent { group: group.0, parent: parent.0 });
     v1::DirectoryRecord {
+        splitting: directory.splitting.as_ref().map(split),
+        parents: parents.collect(),
         state: Some(state(directory)),
         members_version: directory.members_version,
         gone: gone.collect(),
@@ -65,6 +69,8 @@ pub fn read_record(record: v1::DirectoryRecord) -> Result<Directory, BadRecord> 
         gone: record.gone.into_iter().map(|gone| (NodeId(gone.node), gone.at)).collect(),
         withdrawn: withdrawn.collect::<Result<_, BadRecord>>()?,
         barred: record.barred.into_iter().map(|barred| (barred.name, barred.at)).collect(),
+        splitting: record.splitting.map(read_split).transpose()?,
+        parents: record.parents.into_iter().map(read_parent).collect::<Result<_, _>>()?,
     })
 }
 
@@ -76,6 +82,22 @@ pub fn member(node: NodeId, member: &Member) -> v1::DirectoryMember {
 pub fn read_member(member: v1::DirectoryMember) -> (NodeId, Member) {
     let v1::DirectoryMember { node, name, grpc, sip, incarnation, level, advertise, secrets, site } = member;
     (NodeId(node), Member { name, grpc, sip, advertise, incarnation, level, secrets, site })
+}
+
+pub fn split(split: &Split) -> v1::GroupSplit {
+    let slots = split.slots.iter().map(|slot| slot.number().into()).collect();
+    v1::GroupSplit { parent: split.parent.0, child: split.child.0, slots }
+}
+
+pub fn read_split(split: v1::GroupSplit) -> Result<Split, BadRecord> {
+    let slots: Option<_> = split.slots.into_iter().map(|slot| Slot::new(slot.try_into().ok()?)).collect();
+    let slots = slots.ok_or(BadRecord::Part("a slot of a split"))?;
+    Ok(Split { parent: GroupId(split.parent), child: GroupId(split.child), slots })
+}
+
+/// A parent has the lower number, so the ancestors of a group form no loop.
+fn read_parent(v1::GroupParent { group, parent }: v1::GroupParent) -> Result<(GroupId, GroupId), BadRecord> {
+    (parent < group).then_some((GroupId(group), GroupId(parent))).ok_or(BadRecord::Part("a parent"))
 }
 
 pub fn change(change: &DirectoryChange) -> Bytes {
@@ -103,6 +125,8 @@ pub fn change(change: &DirectoryChange) -> Bytes {
             withdrawal: write_withdrawal(*withdrawal).into(),
         }),
         DirectoryChange::NameAllowed { name } => Kind::NameAllowed(name.clone()),
+        DirectoryChange::SplitBegun(begun) => Kind::SplitBegun(split(begun)),
+        DirectoryChange::SplitEnded(child) => Kind::SplitEnded(child.0),
     };
     v1::DirectoryChange { kind: Some(kind) }.encode_to_vec().into()
 }
@@ -149,6 +173,8 @@ pub fn read_change(bytes: Bytes) -> Result<DirectoryChange, BadRecord> {
             withdrawal: read_withdrawal(withdrawn.withdrawal)?,
         },
         Kind::NameAllowed(name) => DirectoryChange::NameAllowed { name },
+        Kind::SplitBegun(begun) => DirectoryChange::SplitBegun(read_split(begun)?),
+        Kind::SplitEnded(child) => DirectoryChange::SplitEnded(GroupId(child)),
     })
 }
 

@@ -90,6 +90,11 @@ impl ElectionTimer {
         election_timer
     }
 
+    /// Lets the first round begin no earlier than this time after the start.
+    pub fn postpone(&mut self, wait: Duration) {
+        self.not_before += wait.saturating_sub(self.timings.answer_wait());
+    }
+
     /// Records a message of a leader.
     pub fn leader_seen(&mut self, now: Instant) {
         self.leader_seen_at = Some(now);

@@ -36,6 +36,18 @@ struct Known {
     lease: Lease,
     last_heard: LastHeard,
     election_timer: ElectionTimer,
+    /// The last split that this node has written as leader.
+    split: Option<OwnSplit>,
+    /// The newest group that the consumer has split off.
+    last_child: GroupId,
+}
+
+/// A leader's lease does not need the latest entries, but the child of a split may get another leader. So the lease ends unless the
+/// consumer performs the split.
+struct OwnSplit {
+    child: GroupId,
+    leader_id: Option<LeaderId>,
+    lease_ends: Instant,
 }
 
 /// What a leader reports about itself in an append.
@@ -50,6 +62,14 @@ pub struct LeaderReport {
     pub log_end: u64,
 }
 
+impl Known {
+    fn lease_cap(&self) -> Option<Instant> {
+        let split = self.split.as_ref().filter(|split| split.child > self.last_child)?;
+        (split.leader_id == self.role.leader_id && !Planted::LeaseBeyondSplit.is_on())
+            .then_some(split.lease_ends)
+    }
+}
+
 impl LeaderState {
     pub fn new(me: NodeId, group: GroupId, timings: &Timings) -> LeaderState {
         let started = Instant::now();
@@ -60,6 +80,8 @@ impl LeaderState {
             lease: Lease::new(me, timings.lease),
             last_heard: LastHeard::new(timings.lease),
             election_timer: ElectionTimer::new(me, group, timings, started),
+            split: None,
+            last_child: GroupId::SYSTEM,
         };
         LeaderState { me, known: Mutex::new(known), started, set_to: machine::wall() }
     }
@@ -169,14 +191,42 @@ impl LeaderState {
     /// Returns the end of the lease for a consumer that has applied all entries up to `applied`.
     pub fn lease_until(&self, applied: u64) -> Option<Instant> {
         let known = self.known.lock();
-        known.lease.until(&known.role, applied, Instant::now())
+        let until = known.lease.until(&known.role, applied, Instant::now())?;
+        match known.lease_cap() {
+            Some(cap) => Some(until.min(cap)).filter(|until| Instant::now() < *until),
+            None => Some(until),
+        }
     }
 
     /// A follower has a lease too, so role and lease are read together.
     pub fn leads_with_lease(&self, term: u64) -> bool {
-        let Known { role, lease, .. } = &*self.known.lock();
+        let known = self.known.lock();
+        let Known { role, lease, .. } = &*known;
         role.leader_id.is_some_and(|leader_id| leader_id.term == term)
+            && known.lease_cap().is_none_or(|cap| Instant::now() < cap)
             && lease.leads_alone(role, Instant::now())
+    }
+
+    /// Call it before this leader writes a split into the log.
+    pub fn split_proposed(&self, child: GroupId) {
+        let mut known = self.known.lock();
+        let (leader_id, lease_ends) = (known.role.leader_id, Instant::now() + known.lease.length());
+        if known.split.as_ref().is_none_or(|split| (split.child, split.leader_id) != (child, leader_id)) {
+            known.split = Some(OwnSplit { child, leader_id, lease_ends });
+        }
+    }
+
+    /// Records that the consumer has removed the state of this new group.
+    pub fn split_performed(&self, child: GroupId) {
+        let mut known = self.known.lock();
+        known.last_child = known.last_child.max(child);
+    }
+
+    /// Lets the first election of a group that a split has made wait until the leases of its parent have ended.
+    pub fn await_parent(&self) {
+        let mut known = self.known.lock();
+        let lease = known.lease.length();
+        known.election_timer.postpone(lease);
     }
 
     /// Returns until when this node, as leader, grants no vote because of its own election.

@@ -25,7 +25,6 @@ use crate::membership::member_changes::member_to_replace;
 use crate::membership::members::Members;
 use crate::membership::node_info::introduce;
 use crate::membership::secrets::Nonce;
-use crate::raft::group::RaftGroup;
 
 /// Concurrent join requests; another one is refused and has to be repeated.
 const JOINING: usize = 8;
@@ -145,7 +144,7 @@ impl Members {
         node: NodeId,
         member: &Member,
     ) -> Result<Option<NodeId>, Status> {
-        let groups: Vec<_> = self.groups.iter().map(RaftGroup::members).collect();
+        let groups: Vec<_> = self.groups.members(directory);
         let old = member_to_replace(directory, &groups, node, &member.name);
         let old = old.map_err(|reason| Status::unavailable(reason.to_string()))?;
         let Some(old) = old else { return Ok(None) };

@@ -19,6 +19,7 @@ use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::member_changes::{MemberAction, NotChanged, PendingRemovals, decide};
 use crate::membership::node_info::answer_by;
+use crate::open_groups::OpenGroups;
 use crate::raft::group::RaftGroup;
 use crate::raft::network;
 
@@ -27,8 +28,7 @@ use crate::raft::network;
 pub struct Members {
     pub(super) local: LocalNode,
     pub(super) requests: mpsc::Sender<ChangeRequest>,
-    /// All groups of this node.
-    pub(super) groups: Vec<RaftGroup>,
+    pub(super) groups: OpenGroups,
     pub(super) discovery: Arc<DiscoveryClient>,
     /// At a standby: the founder of the promotion that it has agreed to, and until when.
     pub(super) agreed: Arc<Mutex<Option<(NodeId, Instant)>>>,
@@ -79,7 +79,7 @@ impl Members {
     pub(crate) fn new(
         local: LocalNode,
         requests: mpsc::Sender<ChangeRequest>,
-        groups: Vec<RaftGroup>,
+        groups: OpenGroups,
     ) -> Members {
         Members { local, requests, groups, discovery: Arc::default(), agreed: Arc::default() }
     }
@@ -88,7 +88,7 @@ impl Members {
     pub async fn status(&self) -> MembersStatus {
         let (me, directory) = (self.local.identity().id, self.local.directory());
         let answers = self.discovery.ask_members(&self.local).await;
-        let voters: Vec<_> = self.groups.iter().map(|group| group.members().voters).collect();
+        let voters: Vec<_> = self.groups.all().into_iter().map(|group| group.members().voters).collect();
         // During a change of voters, a member must be in both sets.
         let votes = |node: &NodeId| voters.iter().flatten().all(|set| set.contains(node));
         let members = directory.members.iter().map(|(node, member)| MemberStatus {
@@ -118,7 +118,7 @@ impl Members {
 
     /// Returns whether this node leads the system group.
     pub fn is_led_here(&self) -> bool {
-        self.groups.iter().any(|group| group.id() == GroupId::SYSTEM && group.is_leader())
+        self.groups.get(GroupId::SYSTEM).is_some_and(|system| system.is_leader())
     }
 
     pub fn is_standby(&self) -> bool {
@@ -129,7 +129,7 @@ impl Members {
     pub fn votes_here(&self) -> Result<(), String> {
         let me = self.local.identity().id;
         if self.is_standby() {
-            let behind = self.groups.iter().find(|group| !group.members().learners.contains(&me));
+            let behind = self.groups.all().into_iter().find(|group| !group.members().learners.contains(&me));
             return behind.map_or(Ok(()), |group| {
                 Err(format!("this standby has no copy of group {} yet", group.id()))
             });
@@ -138,7 +138,7 @@ impl Members {
             let voters = group.members().voters;
             !voters.is_empty() && voters.iter().all(|set| set.contains(&me))
         };
-        match self.groups.iter().find(|group| !votes(group)) {
+        match self.groups.all().into_iter().find(|group| !votes(group)) {
             None => Ok(()),
             Some(_) if self.local.is_leaving() => Err("this manager leaves the cluster".to_owned()),
             Some(group) => Err(format!("this manager does not vote in group {} yet", group.id())),
@@ -210,7 +210,8 @@ impl Members {
                 pending_removals.forget();
                 continue;
             }
-            let groups: Vec<_> = self.groups.iter().map(RaftGroup::certain_members).collect();
+            let mut groups = self.groups.certain_members(&directory);
+            groups.push(system.certain_members());
             let Some(node) = pending_removals.removable(&directory, &groups, Instant::now()) else {
                 continue;
             };

@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
-use placement::NodeId;
+use placement::{NodeId, Split};
+use prost::Message as _;
 use proto::v1::{LogItem, Proposal, ProposeOutcome};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -28,6 +29,7 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use crate::config::{Limits, MAX_UNPACKED_BYTES};
+use crate::directory::wire;
 use crate::entry::{self, ITEM_OVERHEAD};
 use crate::leadership::log_clock::SharedClock;
 use crate::propose::Proposals;
@@ -51,6 +53,16 @@ impl LeaderQueue {
     ) -> (LeaderQueue, mpsc::Receiver<LogItem>) {
         let (queue, items) = mpsc::channel(capacity.max(1));
         (LeaderQueue { raft, proposals, queue }, items)
+    }
+
+    /// Adds a split of the group to the log, if this node leads. Nothing reports the outcome.
+    pub async fn split(&self, split: &Split) {
+        if self.raft.leader_state().leading().is_none() {
+            return;
+        }
+        self.raft.leader_state().split_proposed(split.child);
+        let command = wire::split(split).encode_to_vec().into();
+        self.accept(entry::SPLIT_ORIGIN, 0, vec![Proposal { ticket: 0, command }]).await;
     }
 
     /// Accepts the whole batch or nothing of it.
@@ -258,7 +270,7 @@ mod tests {
     fn commands_in(gathered: &VecDeque<LogItem>, limits: &Limits) -> usize {
         let (entry, count) = fill(1, gathered, limits);
         assert!(count == 1 || entry.len() <= limits.entry_bytes);
-        assert_eq!(entry::decode(1, 1, entry).unwrap().commands.len(), count);
+        assert_eq!(entry::decode(1, 1, entry).unwrap().0.commands.len(), count);
         count
     }
 

@@ -3,19 +3,23 @@
 //!
 //! The consumer holds the state. Here are only the position up to which it was informed, and the members at that
 //! position. If a snapshot cannot be written, the group continues with a longer log and tries again.
+//!
+//! After a split no snapshot is written until the split has ended. So the log keeps the entry from which each member makes the new
+//! group, until a majority has that group.
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::storage::{RaftStateMachine, Snapshot as RaftSnapshot};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
 use parking_lot::Mutex;
+use placement::{Directory, GroupId, Split};
 use proto::v1::SnapshotHeader;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{error, info};
 
@@ -47,6 +51,23 @@ pub struct Applier {
     snapshot_bytes: u64,
     position: Position,
     since_snapshot: Tail,
+    splits: SplitLink,
+}
+
+/// Connects the splits in a log with the node.
+#[derive(Clone)]
+pub struct SplitLink {
+    /// Has at most one element for each group.
+    pub children: mpsc::UnboundedSender<NewChild>,
+    pub directory: watch::Receiver<Arc<Directory>>,
+}
+
+/// A group that a split has made, as its first snapshot.
+pub struct NewChild {
+    pub id: GroupId,
+    pub parent: GroupId,
+    pub header: SnapshotHeader,
+    pub chunks: oneshot::Receiver<SnapshotChunks>,
 }
 
 /// The log since the last snapshot, which a start applies again.
@@ -62,6 +83,9 @@ struct Tail {
 pub struct Progress {
     applied: AtomicU64,
     advanced: Notify,
+    /// See [`Position::last_child`]. It advances after the [`NewChild`] was sent.
+    last_child: AtomicU32,
+    split_index: AtomicU64,
     /// The members as of `applied`. Set before that advances.
     members: Mutex<Arc<Membership>>,
     /// Notified when the log since the last snapshot is long enough for another one.
@@ -73,6 +97,9 @@ struct Position {
     last: Option<LogId>,
     members: StoredMembership,
     stamp: u64,
+    /// The newest group that was split from this one, and the entry of that split; 0 before the first.
+    last_child: u32,
+    split_index: u64,
 }
 
 /// Writes the state at a position to a snapshot file.
@@ -81,6 +108,7 @@ pub struct SnapshotBuilder {
     snapshots: Arc<Snapshots>,
     position: Position,
     capture: oneshot::Receiver<SnapshotChunks>,
+    directory: watch::Receiver<Arc<Directory>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -114,6 +142,21 @@ impl Progress {
         (index <= self.applied()).then(|| self.members.lock().clone())
     }
 
+    /// Returns whether the state is from after the split that made this group.
+    pub fn has_split_off(&self, child: GroupId) -> bool {
+        self.last_child.load(Ordering::Acquire) >= child.0
+    }
+
+    /// Returns the entry of the last split; 0 before the first.
+    pub fn split_index(&self) -> u64 {
+        self.split_index.load(Ordering::Relaxed)
+    }
+
+    fn set_last_split(&self, position: &Position) {
+        self.split_index.store(position.split_index, Ordering::Relaxed);
+        self.last_child.store(position.last_child, Ordering::Release);
+    }
+
     fn set_members(&self, members: &StoredMembership) {
         *self.members.lock() = Arc::new(members.membership().clone());
     }
@@ -143,6 +186,7 @@ impl Applier {
         chunks: Vec<Bytes>,
         clock: SharedClock,
         events: mpsc::Sender<Event>,
+        splits: SplitLink,
         limits: &Limits,
     ) -> Result<Applier, Malformed> {
         let mut applier = Applier {
@@ -155,6 +199,7 @@ impl Applier {
             snapshot_bytes: limits.snapshot_bytes,
             position: Position::default(),
             since_snapshot: Tail::default(),
+            splits,
         };
         if let Some(snapshot) = applier.snapshots.current() {
             let position = Position::of(&snapshot.header)?;
@@ -172,6 +217,7 @@ impl Applier {
         let index = position.last.map_or(0, |id| id.index);
         self.clock.raise_floor(position.stamp);
         self.progress.set_members(&position.members);
+        self.progress.set_last_split(&position);
         self.progress.advance(index);
         self.since_snapshot = Tail::default();
         let restore = Event::Restore { index, stamp: position.stamp, chunks };
@@ -181,13 +227,38 @@ impl Applier {
 
     async fn forward_entry(&mut self, log_id: LogId, bytes: Bytes) -> Result<(), StorageError> {
         let entry = entry::decode(log_id.leader_id.term, log_id.index, bytes);
-        let entry = entry.map_err(|error| StorageIOError::apply(log_id, &error))?;
+        let (entry, splits) = entry.map_err(|error| StorageIOError::apply(log_id, &error))?;
         let bytes = entry.commands.iter().map(|submitted| submitted.command.len() as u64);
         self.since_snapshot.bytes += bytes.sum::<u64>();
         self.position.stamp = entry.stamp;
         self.proposals.committed(&entry);
         self.proposals.metrics.entries_applied.increment(1);
-        self.send(Event::Committed(entry)).await
+        self.send(Event::Committed(entry)).await?;
+        for split in splits {
+            self.split(log_id.index, split).await?;
+        }
+        Ok(())
+    }
+
+    /// The new group has the members and the time of this one, and its log continues above `index`.
+    async fn split(&mut self, index: u64, split: Split) -> Result<(), StorageError> {
+        let id = split.child;
+        // A leader repeats the split until it has applied it.
+        if id.0 <= self.position.last_child {
+            return Ok(());
+        }
+        // Term 0 is before the first election, so every leader's entries come after it.
+        let last = Some(LogId { index, ..LogId::default() });
+        let members = StoredMembership::new(last, self.position.members.membership().clone());
+        let header =
+            Position { last, members, stamp: self.position.stamp, ..Position::default() }.header(id.0);
+        let (reply, chunks) = events::capture();
+        (self.position.last_child, self.position.split_index) = (id.0, index);
+        self.send(Event::Split { split, reply }).await?;
+        // Without a receiver the node is stopping.
+        let _ = self.splits.children.send(NewChild { id, parent: self.proposals.group, header, chunks });
+        self.progress.set_last_split(&self.position);
+        Ok(())
     }
 
     /// Forwards an entry without commands, so that the consumer knows its position.
@@ -263,6 +334,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
             snapshots: self.snapshots.clone(),
             position: self.position.clone(),
             capture,
+            directory: self.splits.directory.clone(),
         }
     }
 
@@ -334,6 +406,11 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 impl SnapshotBuilder {
     async fn build(&mut self) -> Result<Snapshot, NotBuilt> {
         let chunks = (&mut self.capture).await.map_err(|_| NotBuilt::NoSnapshot)?;
+        let child = GroupId(self.position.last_child);
+        let has_ended = |directory: &Arc<Directory>| directory.parents.contains_key(&child);
+        if child.0 > 0 {
+            self.directory.wait_for(has_ended).await.map_err(|_| NotBuilt::NoSnapshot)?;
+        }
         let (snapshots, header) = (self.snapshots.clone(), self.position.header(self.proposals.group.0));
         let (done, written) = oneshot::channel();
         // If the receiver is gone, the node is being stopped.
@@ -348,6 +425,8 @@ impl Position {
             last: header.last.map(wire::read_log_id),
             members: wire::read_stored_members(header.members.clone())?,
             stamp: header.stamp_ms,
+            last_child: header.last_child,
+            split_index: header.split_index,
         })
     }
 
@@ -359,7 +438,17 @@ impl Position {
             stamp_ms: self.stamp,
             chunks: 0,
             snapshot_id: self.last.map_or_else(String::new, |id| id.to_string()),
+            last_child: self.last_child,
+            split_index: self.split_index,
         }
+    }
+}
+
+#[cfg(test)]
+impl SplitLink {
+    /// For a log without a node.
+    pub fn unused() -> SplitLink {
+        SplitLink { children: mpsc::unbounded_channel().0, directory: watch::channel(Arc::default()).1 }
     }
 }
 

@@ -34,7 +34,11 @@ pub struct Erasure {
 
 impl RaftGroup {
     pub fn erase(&self, upto: u64) {
-        self.0.erasure.send_modify(|erasure| erasure.wanted = erasure.wanted.max(upto));
+        self.0.erasure.send_if_modified(|erasure| {
+            let is_more = erasure.wanted < upto;
+            erasure.wanted = erasure.wanted.max(upto);
+            is_more
+        });
     }
 
     pub fn hurry_erasure(&self) {

@@ -156,6 +156,19 @@ impl RaftGroup {
         LeadershipWatch(self.server_metrics())
     }
 
+    pub fn progress(&self) -> &Progress {
+        &self.0.network.progress
+    }
+
+    pub fn clock(&self) -> &SharedClock {
+        &self.0.clock
+    }
+
+    /// Returns whether an entry of an elected leader is committed, so that a majority has all earlier state.
+    pub fn has_committed(&self) -> bool {
+        self.0.raft.metrics().borrow().last_applied.is_some_and(|id| id.leader_id.term > 0)
+    }
+
     pub fn is_standby(&self) -> bool {
         self.0.network.peers.local.is_standby(self.0.network.header.node)
     }

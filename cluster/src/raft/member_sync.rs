@@ -14,6 +14,7 @@ use crate::directory::AppliedPosition;
 use crate::leadership::transfer_order::preferred_leader;
 use crate::membership::local_node::LocalNode;
 use crate::membership::reconfiguration::{GroupMembers, LeaveDeadlines, MemberStep};
+use crate::open_groups::OpenGroups;
 
 /// Interval at which the members of a group are checked.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -91,8 +92,7 @@ impl RaftGroup {
 pub struct MemberSync {
     pub local: LocalNode,
     pub system: RaftGroup,
-    /// All groups but the system group.
-    pub others: Vec<RaftGroup>,
+    pub groups: OpenGroups,
     pub read: AppliedPosition,
     /// See `Timings::leave_grace`.
     pub leave_grace: Duration,
@@ -101,7 +101,7 @@ pub struct MemberSync {
 /// Changes the members of a group to match the directory while this node leads the group.
 pub async fn sync_members(
     group: RaftGroup,
-    MemberSync { local, system, others, read, leave_grace }: MemberSync,
+    MemberSync { local, system, groups, read, leave_grace }: MemberSync,
 ) {
     let (me, name) = (local.identity().id, group.id().to_string());
     let (mut leave_deadlines, mut lead_until) = (LeaveDeadlines::default(), Instant::now());
@@ -124,7 +124,7 @@ pub async fn sync_members(
         }
         let wanted = match group.id() {
             GroupId::SYSTEM if !wanted.leaving.is_empty() => {
-                wanted.keep_until_left(&others.iter().map(RaftGroup::certain_members).collect::<Vec<_>>())
+                wanted.keep_until_left(&groups.certain_members(&directory))
             }
             _ => wanted,
         };

@@ -1,9 +1,8 @@
 //! The gRPC service `Raft`: appends, votes, snapshots, and proposals for the groups that this node leads.
 //!
 //! Refuses messages that the `MessageFilter` rejects, messages for unknown groups, and messages that openraft would
-//! panic on.
+//! panic on. After a split the other members may have a group a moment earlier, so an unknown group does not end a stream.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,8 +12,8 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 use proto::v1::raft_server::{Raft as RaftService, RaftServer};
-use proto::v1::{self, AppendOutcome, Envelope, snapshot_piece};
-use tonic::{Request, Response, Status, Streaming};
+use proto::v1::{self, AppendOutcome, Envelope, ProposeOutcome, snapshot_piece};
+use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::warn;
 
 use super::group::{RaftGroup, Stopped};
@@ -27,6 +26,7 @@ use crate::machine;
 use crate::membership::local_node::LocalNode;
 use crate::membership::message_filter::{MessageFilter, Rejection};
 use crate::metrics::MESSAGES_REFUSED;
+use crate::open_groups::OpenGroups;
 use crate::propose::leader_queue::LeaderQueue;
 use crate::snapshots::SnapshotData;
 
@@ -52,7 +52,7 @@ struct Shared {
 /// Set once the node takes part.
 struct Serving {
     filter: Mutex<MessageFilter>,
-    groups: BTreeMap<GroupId, (RaftGroup, LeaderQueue)>,
+    groups: OpenGroups,
 }
 
 impl Service {
@@ -61,7 +61,7 @@ impl Service {
         Service(Arc::new(Shared { local, serving: OnceLock::new() }))
     }
 
-    pub fn open(&self, groups: BTreeMap<GroupId, (RaftGroup, LeaderQueue)>) {
+    pub fn open(&self, groups: OpenGroups) {
         let header = self.0.local.header();
         let filter = Mutex::new(MessageFilter::new(header.cluster, header.node));
         // Called once, when the node's groups have started.
@@ -83,14 +83,14 @@ impl Service {
         &self,
         to: Option<Envelope>,
         proven: Option<NodeId>,
-    ) -> Result<(&RaftGroup, &LeaderQueue, Envelope), Status> {
+    ) -> Result<(RaftGroup, LeaderQueue, Envelope), Status> {
         let to = to.ok_or_else(|| malformed(Malformed("envelope")))?;
         let serving = self.0.serving.get();
         let serving = serving.ok_or_else(|| Status::unavailable("this node does not take part yet"))?;
         self.admit(serving, &to, proven)?;
         let (group, queue) = serving
             .groups
-            .get(&GroupId(to.group))
+            .with_queue(GroupId(to.group))
             .ok_or_else(|| Status::not_found(format!("this node has no group {}", to.group)))?;
         group.leader_state().message_received(NodeId(to.source));
         Ok((group, queue, to))
@@ -120,7 +120,12 @@ impl Service {
         message: v1::AppendRequest,
         proven: Option<NodeId>,
     ) -> Result<v1::AppendReply, Status> {
-        let (group, ..) = self.group(message.to, proven)?;
+        let group = match self.group(message.to, proven) {
+            Err(status) if status.code() == Code::NotFound => {
+                return Ok(v1::AppendReply { call: UNANSWERED, ..v1::AppendReply::default() });
+            }
+            found => found?.0,
+        };
         let call = message.call;
         let (log_now, quorum_age) = (message.log_now_ms, message.quorum_age_ms.map(Duration::from_millis));
         let (our_clock, log_end) = (message.your_clock_ms, message.log_end);
@@ -136,11 +141,14 @@ impl Service {
         request: v1::ProposeRequest,
         proven: Option<NodeId>,
     ) -> Result<v1::ProposeReply, Status> {
-        let (_, queue, to) = self.group(request.to, proven)?;
         // Members check this limit before sending; a larger value would be stored outside the synced file.
         let fits = |proposal: &v1::Proposal| proposal.command.len() <= crate::config::MAX_ENTRY_BYTES;
         let proposals = request.proposals.into_iter().filter(fits).collect();
-        let outcome = queue.accept(NodeId(to.source), request.incarnation, proposals).await;
+        let to = request.to.unwrap_or_default();
+        let outcome = match self.group(request.to, proven) {
+            Err(status) if status.code() == Code::NotFound => ProposeOutcome::NotLeader,
+            found => found?.1.accept(NodeId(to.source), request.incarnation, proposals).await,
+        };
         let back = self.0.local.header().to(GroupId(to.group), NodeId(to.source));
         Ok(v1::ProposeReply { to: Some(back), batch: request.batch, outcome: outcome.into() })
     }

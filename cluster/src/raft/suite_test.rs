@@ -8,7 +8,7 @@ use openraft::testing::{StoreBuilder, Suite};
 use placement::{GroupId, NodeId};
 use tempfile::TempDir;
 
-use super::applier::Applier;
+use super::applier::{Applier, SplitLink};
 use super::crash_test::crash_disk::{CrashDisk, Fault};
 use super::disk::Disk;
 use super::group_log::GroupLog;
@@ -73,7 +73,8 @@ impl StoreBuilder<TypeConfig, GroupLog, Applier, Guard> for LogBuilder {
                 }
             }
         });
-        let applier = Applier::new(proposals, Arc::new(snapshots), chunks, clock, sender, &limits);
+        let applier =
+            Applier::new(proposals, Arc::new(snapshots), chunks, clock, sender, SplitLink::unused(), &limits);
         Ok((Guard { _folder: folder }, log, applier.await.unwrap()))
     }
 }

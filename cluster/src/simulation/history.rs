@@ -3,13 +3,14 @@
 //! * All nodes apply the same entry at an index, in all their runs.
 //! * No acknowledged command is lost, and no command that was reported as failed takes effect.
 //! * The swaps are linearizable: the final order gives each swap its answer, and has no swap before one that was answered earlier.
+//! * All nodes split a group at the same entry. The new group keeps the swaps from before, and its positions are higher.
 //! * No two nodes have the lease of the owner at the same time, and no two get true from `leads_with_lease`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use placement::GroupId;
+use placement::{GroupId, Split};
 
 use crate::{Entry, Submitted};
 
@@ -25,6 +26,8 @@ struct State {
     entries: BTreeMap<(GroupId, u64), (u64, Vec<Submitted>, usize)>,
     /// Until when each host would act.
     leases: BTreeMap<(GroupId, LeaseKind), BTreeMap<usize, u64>>,
+    /// For each group that a split has made: its parent, the entry of the split, and the swaps until then.
+    births: BTreeMap<GroupId, (GroupId, u64, Vec<u64>)>,
     violation: Option<String>,
 }
 
@@ -71,7 +74,11 @@ impl History {
     }
 
     pub fn apply(&self, group: GroupId, entry: &Entry, host: usize) {
-        let State { entries, violation, .. } = &mut *self.0.lock();
+        let State { entries, births, violation, .. } = &mut *self.0.lock();
+        if births.get(&group).is_some_and(|(_, born_at, _)| entry.index <= *born_at) {
+            violation
+                .get_or_insert(format!("group {group} uses position {} of its parent again", entry.index));
+        }
         let (term, commands, first) =
             entries.entry((group, entry.index)).or_insert_with(|| (entry.term, entry.commands.clone(), host));
         if (*term, &*commands) != (entry.term, &entry.commands) {
@@ -80,6 +87,32 @@ impl History {
                 entry.index
             ));
         }
+    }
+
+    pub fn split(&self, split: &Split, index: u64, swapped: &[u64], host: usize) {
+        let State { births, leases, violation, .. } = &mut *self.0.lock();
+        let birth = (split.parent, index, swapped.to_vec());
+        if *births.entry(split.child).or_insert_with(|| birth.clone()) != birth {
+            violation
+                .get_or_insert(format!("the first state of group {} differs at host {host}", split.child));
+        }
+        for kind in [LeaseKind::Leader, LeaseKind::Owner] {
+            leases.entry((split.child, kind)).or_default().remove(&host);
+        }
+    }
+
+    pub fn children(&self, group: GroupId) -> Vec<GroupId> {
+        self.0
+            .lock()
+            .births
+            .iter()
+            .filter(|(_, (parent, ..))| *parent == group)
+            .map(|(child, _)| *child)
+            .collect()
+    }
+
+    pub fn splits(&self) -> usize {
+        self.0.lock().births.len()
     }
 
     pub fn hold_lease(&self, group: GroupId, kind: LeaseKind, host: usize, until: u64) {
@@ -106,7 +139,10 @@ impl History {
 
     /// Checks the answers against the final order of a group's swaps. Returns the number of acknowledged swaps.
     pub fn check_order(&self, group: GroupId, order: &[u64]) -> Result<usize, String> {
-        let (swaps, mut latest, mut acknowledged) = (&self.0.lock().swaps, 0, 0);
+        let (State { swaps, births, .. }, mut latest, mut acknowledged) = (&*self.0.lock(), 0, 0);
+        if births.get(&group).is_some_and(|(.., inherited)| !order.starts_with(inherited)) {
+            return Err(format!("swaps from before the split are lost in group {group}"));
+        }
         for (place, number) in order.iter().enumerate() {
             let swap = &swaps[*number as usize];
             match swap.outcome {
@@ -121,7 +157,7 @@ impl History {
                         "swap {number} was answered before an earlier swap of the final order was invoked"
                     ));
                 }
-                outcome => acknowledged += usize::from(outcome != Outcome::Unknown),
+                outcome => acknowledged += usize::from(outcome != Outcome::Unknown && swap.group == group),
             }
             latest = latest.max(swap.invoked);
         }

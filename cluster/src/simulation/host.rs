@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use placement::Directory;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_stream::StreamExt;
@@ -29,7 +30,7 @@ use crate::raft::disk::Disk;
 use crate::raft::log_writer::LogWriter;
 use crate::raft::watermark::Watermark;
 use crate::random::SeededRandom;
-use crate::{Group, Members, NodeConfig, Startup};
+use crate::{Group, Members, NodeConfig, Splits, Startup};
 
 /// The wall clocks at the start of the world, besides their errors.
 const WALL: u64 = 1_800_000_000_000;
@@ -76,7 +77,9 @@ struct MachineState {
 #[derive(Clone)]
 pub struct Serving {
     pub members: Members,
-    /// The system group is last.
+    pub splits: Splits,
+    pub directory: watch::Receiver<Arc<Directory>>,
+    /// Also the system group, which is never first.
     pub groups: Vec<Group>,
     pub replicas: Vec<Replica>,
 }
@@ -209,6 +212,14 @@ impl Host {
     }
 }
 
+impl Serving {
+    /// Returns whether no split is in progress, and this node has the groups of all earlier ones.
+    pub fn has_all_groups(&self) -> bool {
+        let directory = self.directory.borrow();
+        directory.splitting.is_none() && directory.slots.groups().len() == self.replicas.len()
+    }
+}
+
 impl Machine {
     /// Returns the machine whose process runs on this thread.
     pub fn current() -> Option<Machine> {
@@ -259,6 +270,12 @@ impl Machine {
         (state.disk.clone(), writer)
     }
 
+    /// Returns how long a consumer lags behind a split.
+    pub fn split_time(&self) -> Duration {
+        let random = &mut self.0.state.lock().random;
+        Duration::from_millis(if random.one_in(3) { random.below(3_000) } else { 0 })
+    }
+
     fn sync_time(&self) -> Duration {
         let (now, mut state) = (self.now(), self.0.state.lock());
         let longest = if now < state.slow_disk.1 { state.slow_disk.0 } else { 4 };
@@ -268,7 +285,7 @@ impl Machine {
     async fn run(
         self,
         config: NodeConfig,
-        stopped: oneshot::Receiver<()>,
+        mut stopped: oneshot::Receiver<()>,
     ) -> Result<String, crate::StartError> {
         let startup = Startup::open(config).await?;
         let incoming =
@@ -279,14 +296,23 @@ impl Machine {
             groups.into_iter().map(|(group, events)| Replica::start(self.clone(), group, events)).collect();
         let groups: Vec<_> =
             replicas.iter().map(|replica| replica.group.clone()).chain([node.system()]).collect();
-        self.0.state.lock().node = Some(Serving { members: node.members(), groups, replicas });
-        tokio::select! {
-            reason = node.ended() => Ok(reason),
-            _ = stopped => {
-                node.shutdown().await;
-                Ok("it was stopped".to_owned())
+        let (members, splits, directory) = (node.members(), node.splits(), node.directory());
+        self.0.state.lock().node = Some(Serving { members, splits, directory, groups, replicas });
+        loop {
+            tokio::select! {
+                reason = node.ended() => return Ok(reason),
+                (group, events) = node.next_group() => {
+                    let replica = Replica::start(self.clone(), group.clone(), events);
+                    if let Some(serving) = &mut self.0.state.lock().node {
+                        serving.groups.push(group);
+                        serving.replicas.push(replica);
+                    }
+                }
+                _ = &mut stopped => break,
             }
         }
+        node.shutdown().await;
+        Ok("it was stopped".to_owned())
     }
 }
 

@@ -9,7 +9,7 @@
 //! | `replica` | the consumer of a group: a register, and an owner that the leader replaces when it is silent |
 //! | `history` | what clients and owners saw, and the checks |
 //!
-//! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds, and
+//! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -30,14 +30,17 @@ use self::world::World;
 use crate::planted::Planted;
 use crate::random::SeededRandom;
 
-const PLANTS: [Planted; 4] = [
+const PLANTS: [Planted; 5] = [
     Planted::CommitsWithoutMajority,
     Planted::LeaseWithoutMajority,
     Planted::LeaseFromArrival,
     Planted::UnansweredFails,
+    Planted::LeaseBeyondSplit,
 ];
 /// A run of a debug build takes some seconds.
 const USUAL_SEEDS: u64 = 5;
+/// The runs of this seed and later ones also split groups.
+const SPLITS_FROM: u64 = 1_000;
 /// Begins the line of a run that has the result.
 const RESULT: &str = "result: ";
 
@@ -56,6 +59,16 @@ fn every_seed_keeps_the_promises() {
     }
 
     assert!(failed.is_empty(), "{}", failed.join("\n"));
+}
+
+#[test]
+fn groups_that_are_split_during_the_faults_keep_the_promises() {
+    let results = [0, 3].map(|seed| play(SPLITS_FROM + seed, None));
+
+    for (result, report) in &results {
+        assert!(result.starts_with("ok"), "{report}");
+    }
+    assert!(results.iter().any(|(result, _)| !result.contains(" 0 splits")), "no group was split");
 }
 
 #[test]
@@ -89,6 +102,11 @@ fn a_lease_that_an_old_append_renews_is_found() {
 }
 
 #[test]
+fn a_lease_that_outlasts_a_split_is_found() {
+    assert_found(Planted::LeaseBeyondSplit, SPLITS_FROM, "lease");
+}
+
+#[test]
 fn a_failure_that_is_not_true_is_found() {
     assert_found(Planted::UnansweredFails, 5, "had failed");
 }
@@ -108,7 +126,7 @@ fn one_run() {
         std::process::exit(1);
     }));
 
-    match World::new(seed).run() {
+    match World::new(seed, seed >= SPLITS_FROM).run() {
         Ok(summary) => println!("{RESULT}ok, {summary}"),
         Err(violation) => println!("{RESULT}{violation}"),
     }

@@ -4,6 +4,9 @@
 //!
 //! *An owner.* One node owns the group's work, and acts while it has a lease. The leader gives the work away when the owner is silent.
 //! Unlike a manager, it also waits for that silence if the owner was removed from the members.
+//!
+//! *A split.* The new group begins with a copy of the register and the owner. Until a node has applied the split, its lease of the parent
+//! also covers the work of the new group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +18,7 @@ use tokio::time::Instant;
 
 use super::history::LeaseKind;
 use super::host::Machine;
-use crate::{Entry, Event, Group, GroupEvents};
+use crate::{Entry, Event, Group, GroupEvents, SnapshotChunks};
 
 /// As in a manager: the silence after which an owner is replaced, and the longest silence of its successor.
 const SILENT: Duration = Duration::from_millis(750);
@@ -37,7 +40,16 @@ struct State {
     applied: u64,
     /// 0 before the first.
     owner: u64,
+    /// The newest group that was split from this one; 0 before the first.
+    last_child: u64,
     swapped: Vec<u64>,
+}
+
+impl State {
+    fn chunks(&self, last_child: u64) -> SnapshotChunks {
+        let chunks = [encode(&[self.owner, last_child]), encode(&self.swapped)];
+        Box::new(chunks.into_iter().filter(|chunk| !chunk.is_empty()))
+    }
 }
 
 impl Replica {
@@ -76,23 +88,46 @@ impl Replica {
             let until = until.map_or(0, |until| self.machine.time_of(Instant::from_std(until)));
             self.machine.history().hold_lease(group.id(), kind, self.machine.number(), until);
         }
+        let (history, host) = (self.machine.history(), self.machine.number());
+        for child in
+            history.children(group.id()).into_iter().filter(|child| u64::from(child.0) > state.last_child)
+        {
+            for (kind, until) in [(LeaseKind::Owner, as_owner), (LeaseKind::Leader, as_leader)] {
+                let until = until.map(|until| self.machine.time_of(Instant::from_std(until)));
+                until.into_iter().for_each(|until| history.hold_lease(child, kind, host, until));
+            }
+        }
     }
 
     async fn consume(self, mut events: GroupEvents) {
         while let Some(event) = events.next().await {
+            if matches!(event, Event::Split { .. }) {
+                tokio::time::sleep(self.machine.split_time()).await;
+            }
             let mut state = self.state.lock();
             match event {
                 Event::Committed(entry) => self.apply(&mut state, &entry),
                 Event::Failed { ticket } if ticket < OWN_TICKETS => self.machine.history().fail(ticket),
                 Event::Restore { index, chunks, .. } => {
                     let numbers = decode(&chunks.concat());
-                    *state = State { applied: index, owner: numbers[0], swapped: numbers[1..].to_vec() };
+                    *state = State {
+                        applied: index,
+                        owner: numbers[0],
+                        last_child: numbers[1],
+                        swapped: numbers[2..].to_vec(),
+                    };
                 }
-                Event::Capture(reply) => reply.send(Box::new(
-                    [encode(&[state.owner]), encode(&state.swapped)]
-                        .into_iter()
-                        .filter(|chunk| !chunk.is_empty()),
-                )),
+                Event::Capture(reply) => reply.send(state.chunks(state.last_child)),
+                Event::Split { split, reply } => {
+                    state.last_child = split.child.0.into();
+                    self.machine.history().split(
+                        &split,
+                        state.applied,
+                        &state.swapped,
+                        self.machine.number(),
+                    );
+                    reply.send(state.chunks(0));
+                }
                 Event::Failed { .. } | Event::Lost { .. } | Event::Leadership { .. } => {}
             }
         }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use placement::Slot;
+
 use super::history::History;
 use super::host::{Host, Serving};
 use super::network::Network;
@@ -15,6 +17,8 @@ const FAULTS: u64 = 20_000;
 /// The time in which a cluster without faults must serve at every member.
 const RECOVERY: u64 = 60_000;
 const MAX_HOSTS: usize = 6;
+/// Further splits make a run slower and show nothing new.
+const MAX_GROUPS: usize = 4;
 /// Every fourth seed has a standby there.
 const SECOND_SITE: &str = "far";
 
@@ -27,10 +31,11 @@ pub struct World {
     hosts: Vec<Host>,
     /// The hosts whose removal was asked for.
     removed: BTreeSet<usize>,
+    splits_groups: bool,
 }
 
 impl World {
-    pub fn new(seed: u64) -> World {
+    pub fn new(seed: u64, splits_groups: bool) -> World {
         let mut random = SeededRandom::new(seed);
         let (founders, groups) = ([3, 3, 5][random.position(3)], 1 + u32::from(random.one_in(4)));
         let first = founders + usize::from(seed % 4 == 3);
@@ -39,8 +44,16 @@ impl World {
             |host| DeclaredMember { name: name(host), grpc: Network::address(host), site: site(host) };
         let declared = Declared { members: (0..first).map(member).collect(), groups };
         let (network, history) = (Network::new(random.below(u64::MAX)), History::default());
-        let mut world =
-            World { now: 0, random, network, history, declared, hosts: Vec::new(), removed: BTreeSet::new() };
+        let mut world = World {
+            now: 0,
+            random,
+            network,
+            history,
+            declared,
+            hosts: Vec::new(),
+            removed: BTreeSet::new(),
+            splits_groups,
+        };
         (0..first).for_each(|_| world.add_host());
         world
     }
@@ -56,6 +69,10 @@ impl World {
         let longest_pause = self.random.between(1_500..6_000);
         while self.now < end {
             if self.now >= next_fault {
+                // The next fault comes in the middle of the split.
+                if self.splits_groups && self.random.one_in(3) {
+                    self.split()?;
+                }
                 let fault = self.fault();
                 println!("{:6} {fault}", self.now);
                 // Faults come in bursts, between which the cluster can recover.
@@ -78,8 +95,9 @@ impl World {
         let recovery = self.now - end;
         let acknowledged = self.check_data()?;
         Ok(format!(
-            "{} hosts, {acknowledged} swaps acknowledged, all served after {recovery} ms",
-            self.hosts.len()
+            "{} hosts, {} splits, {acknowledged} swaps acknowledged, all served after {recovery} ms",
+            self.hosts.len(),
+            self.history.splits()
         ))
     }
 
@@ -167,6 +185,25 @@ impl World {
         format!("host {host} {what}, for {length} ms")
     }
 
+    /// An operator asks any host to split any group. Runs on for a part of the time that a split takes.
+    fn split(&mut self) -> Result<(), String> {
+        let host = self.random.position(self.hosts.len());
+        let Some(Serving { splits, directory, .. }) = self.hosts[host].serving(self.now) else {
+            return Ok(());
+        };
+        let slots = directory.borrow().slots.clone();
+        let groups = Vec::from_iter(slots.groups());
+        let split = slots.halve(groups[self.random.position(groups.len())], Slot::new(0).expect("a slot"));
+        let Some(split) = split.filter(|_| groups.len() < MAX_GROUPS) else { return Ok(()) };
+        println!("{:6} host {host} is asked to split group {}", self.now, split.parent);
+        self.hosts[host].enter(|| tokio::spawn(async move { splits.begin(split).await }));
+        let until = self.now + self.random.below(900);
+        while self.now < until {
+            self.step()?;
+        }
+        Ok(())
+    }
+
     /// An operator changes the members through the host `at`.
     fn change_members(&mut self, host: usize, at: usize, until: u64) -> String {
         // Newcomers find the cluster through a founder, so the first host stays.
@@ -214,7 +251,8 @@ impl World {
                 .filter(|node| !node.members.is_standby())
                 .map(|node| node.groups[0].node())
                 .collect();
-            nodes.iter().flat_map(|node| &node.groups).all(|group| group.voters().iter().eq(&ids))
+            nodes.iter().all(Serving::has_all_groups)
+                && nodes.iter().flat_map(|node| &node.groups).all(|group| group.voters().iter().eq(&ids))
         })
     }
 
@@ -253,8 +291,9 @@ impl World {
                 if self.now > deadline {
                     return Err(format!("host {host} does not serve"));
                 }
-                let votes =
-                    self.hosts[host].serving(self.now).is_some_and(|node| node.members.votes_here().is_ok());
+                let votes = self.hosts[host]
+                    .serving(self.now)
+                    .is_some_and(|node| node.has_all_groups() && node.members.votes_here().is_ok());
                 if votes && (swaps.is_empty() || self.now.is_multiple_of(1_000)) {
                     swaps = self.swap_at(host);
                 }
@@ -269,7 +308,7 @@ impl World {
         let deadline = self.now + RECOVERY;
         let orders = loop {
             let orders = |host: usize| {
-                let replicas = self.hosts[host].serving(self.now)?.replicas;
+                let replicas = self.hosts[host].serving(self.now).filter(Serving::has_all_groups)?.replicas;
                 Some(
                     replicas
                         .iter()

@@ -119,6 +119,7 @@ pub async fn record_events(group: Group, mut events: GroupEvents, ledger: Arc<Le
                 let state = page.state.clone();
                 reply.send(Box::new(state.into_iter().filter(|text| text != DELETED).map(Bytes::from)));
             }
+            Event::Split { .. } => unreachable!("the simulation splits groups, and these tests do not"),
             Event::Leadership { leader, .. } => page.leader = leader,
         }
         drop(page);

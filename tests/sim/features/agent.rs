@@ -1,9 +1,10 @@
 //! All calls into the presence agent and its shard.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{GroupId, NodeId, PresentityKey, SlotTable, rendezvous};
+use placement::{GroupId, NodeId, PresentityKey, SlotTable, Split, rendezvous};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState};
@@ -19,7 +20,6 @@ use crate::names::{DISPATCHER, SECRET};
 /// The agent of one group at one node.
 pub struct Replica {
     agent: Agent,
-    groups: usize,
 }
 
 #[expect(clippy::large_enum_variant, reason = "the large variant is the usual one")]
@@ -30,6 +30,8 @@ pub enum Call {
     Failed(Ticket),
     Lost(Ticket),
     Level(u32),
+    /// Only performs the outputs.
+    Nothing,
     /// At a leader with its term, and for how many ms each other node has not answered.
     Timeout(Option<(u64, Vec<(usize, u64)>)>),
 }
@@ -40,7 +42,7 @@ pub struct Outputs {
     /// For the agents of other groups.
     pub passed: Vec<(usize, Input)>,
     now: Now,
-    groups: usize,
+    groups: BTreeSet<GroupId>,
 }
 
 /// The state of a group after its committed entries, from which the invariants read what is stored.
@@ -60,7 +62,7 @@ pub fn node_id(node: usize) -> NodeId {
     NodeId(node as u64 + 1)
 }
 
-fn group_id(group: usize) -> GroupId {
+pub fn group_id(group: usize) -> GroupId {
     GroupId(group as u32 + 1)
 }
 
@@ -76,7 +78,6 @@ impl Replica {
         level: u32,
         now: Now,
     ) -> Replica {
-        let groups = slots.groups().len();
         let settings = Settings {
             feature_code: "*48".into(),
             trust_asserted_identity: true,
@@ -97,7 +98,7 @@ impl Replica {
         };
         let mut agent = Agent::new(config, now);
         agent.handle_dispatchers([(DISPATCHER.parse().expect("an address"), LINK)].into(), now);
-        Replica { agent, groups }
+        Replica { agent }
     }
 
     pub fn call(&mut self, call: Call, now: Now) -> Outputs {
@@ -108,6 +109,7 @@ impl Replica {
             Call::Restore(snapshot) => agent.restore(snapshot.chunks.to_vec(), snapshot.index, now),
             Call::Failed(ticket) => agent.handle_failed(ticket, now),
             Call::Lost(ticket) => agent.handle_lost(ticket, now),
+            Call::Nothing => {}
             Call::Level(level) => agent.set_level(level),
             Call::Timeout(None) => agent.handle_timeout(now, None),
             Call::Timeout(Some((term, silences))) => {
@@ -121,9 +123,25 @@ impl Replica {
                 agent.handle_timeout(now, Some(Leading { term, silences: &silences, withdrawn: &[] }));
             }
         }
-        let mut outputs = Outputs { outputs: Vec::new(), passed: Vec::new(), now, groups: self.groups };
+        let mut outputs =
+            Outputs { outputs: Vec::new(), passed: Vec::new(), now, groups: agent.slots().groups() };
         agent.drive(&mut outputs);
         outputs
+    }
+
+    pub fn set_slots(&mut self, slots: &SlotTable, now: Now) {
+        if self.agent.slots() != slots {
+            self.agent.set_slots(slots, now);
+        }
+    }
+
+    /// Returns the first state of the new group.
+    pub fn split(&mut self, split: &Split, now: Now) -> Vec<Bytes> {
+        self.agent.split(split, now).chunks().collect()
+    }
+
+    pub fn await_opening(&mut self, now: Now) {
+        self.agent.await_opening(now);
     }
 
     /// Returns the time on the node's monotonic clock, in ms.
@@ -169,7 +187,7 @@ impl Shell for Outputs {
     }
 
     fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
-        (0..self.groups).map(group_id)
+        self.groups.iter().copied()
     }
 
     fn pass(&mut self, group: GroupId, input: Input) {
@@ -178,6 +196,14 @@ impl Shell for Outputs {
 }
 
 impl Committed {
+    pub fn restored(chunks: Vec<Bytes>, index: u64) -> Committed {
+        Committed(Shard::restore(chunks, index).expect("a shard has written it"))
+    }
+
+    pub fn split(&mut self, split: &Split, index: u64) -> Vec<Bytes> {
+        self.0.split(split, index).chunks().collect()
+    }
+
     /// Applies one command of an entry. Returns whether the command came after its deadline.
     pub fn apply(&mut self, entry: &Entry, offset: usize) -> bool {
         if offset == 0 {

@@ -122,9 +122,10 @@ impl World {
                 self.check_read(caller, reason.as_bytes(), Seen::NoteInRefusal);
             }
             (ApiReply::Unknown, ..) => self.attempt_broke(id, request),
-            (ApiReply::Unavailable(_) | ApiReply::Refused(CommandRefusal::Late), ..) => {
-                self.attempt(id, request)
-            }
+            (
+                ApiReply::Unavailable(_) | ApiReply::Refused(CommandRefusal::Late | CommandRefusal::Moved),
+                ..,
+            ) => self.attempt(id, request),
             _ => self.give_up(id, request),
         }
     }

@@ -1,5 +1,7 @@
 //! Counts the situations that runs reached: a test run that never reaches a fault shows nothing about it.
 
+use crate::world::Options;
+
 macro_rules! seen {
     ($($name:ident => $text:literal,)*) => {
         /// A situation that the runs must cover.
@@ -63,6 +65,9 @@ seen! {
     MessageDeferred => "kept messages that an absent phone did not take",
     Reported => "reports to a connector",
     Erased => "people erased",
+    // In runs with splits.
+    Split => "groups split",
+    PassedOn => "requests passed on to the new group of a split",
     // From here on in runs beside a PBX.
     PbxRepeatedCSeq => "NOTIFYs with a repeated CSeq after a restart of the PBX",
     PbxForgot => "restarts of the PBX without its dialogs",
@@ -99,10 +104,15 @@ impl Coverage {
         }
     }
 
-    /// Returns the situations that runs with or without a PBX must reach, and have not.
-    pub fn missing(&self, has_pbx: bool) -> Vec<&'static str> {
-        let first = Seen::PbxRepeatedCSeq as usize;
-        let lines = if has_pbx { first..NAMES.len() } else { 0..first };
+    /// Returns the situations that runs with these options must reach, and have not.
+    pub fn missing(&self, options: Options) -> Vec<&'static str> {
+        let [of_splits, of_pbx] = [Seen::Split, Seen::PbxRepeatedCSeq].map(|first| first as usize);
+        let lines = match options {
+            Options { splits_groups: true, has_pbx: true, .. } => of_splits..of_splits + 1,
+            Options { splits_groups: true, .. } => of_splits..of_pbx,
+            Options { has_pbx: true, .. } => of_pbx..NAMES.len(),
+            _ => 0..of_splits,
+        };
         lines.filter(|line| self.0[*line] == 0).map(|line| NAMES[line]).collect()
     }
 }

@@ -1,5 +1,5 @@
 //! A deterministic simulation of the features: rules, lists, statuses, forwards, calendars, messages and connectors, through the
-//! API and through SIP, on three managers with one or three groups. Other runs have lamps beside a PBX (`beside.rs`).
+//! API and through SIP, on three managers with one or three groups, which some runs split (`splits.rs`). Other runs have lamps beside a PBX (`beside.rs`).
 //!
 //! The agents are the product's. The log is the model of the simulation in `..`, which also has the real dispatcher; here the
 //! dispatcher, the HTTP role and billing are models. The seed determines the whole run: `SIM_SEED=7` runs seed 7, `SIM_TRACE=1`
@@ -26,6 +26,7 @@ mod phones;
 #[path = "../rng.rs"]
 mod rng;
 mod rules;
+mod splits;
 mod users;
 mod world;
 
@@ -43,6 +44,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Enough seeds for every line of the coverage table to be counted at least once.
 const SEEDS: u64 = 60;
 const SEEDS_BESIDE_PBX: u64 = 12;
+const SEEDS_WITH_SPLITS: u64 = 12;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
@@ -52,6 +54,29 @@ fn every_seed_keeps_the_invariants() {
 #[test]
 fn every_seed_beside_a_pbx_keeps_the_invariants() {
     check_seeds(SEEDS_BESIDE_PBX, Options { has_pbx: true, ..Options::default() }, "every_seed_beside");
+}
+
+#[test]
+fn every_seed_with_splits_keeps_the_invariants() {
+    check_seeds(
+        SEEDS_WITH_SPLITS,
+        Options { splits_groups: true, ..Options::default() },
+        "every_seed_with_splits",
+    );
+}
+
+#[test]
+fn every_seed_that_splits_beside_a_pbx_keeps_the_invariants() {
+    let options = Options { has_pbx: true, splits_groups: true, ..Options::default() };
+
+    check_seeds(SEEDS_WITH_SPLITS / 4, options, "every_seed_that_splits");
+}
+
+#[test]
+fn a_leader_that_lags_behind_a_split_reports_no_older_state_than_the_new_group() {
+    let options = Options { splits_groups: true, ..Options::default() };
+
+    assert!(world::run(118, options).violation.is_none());
 }
 
 #[test]
@@ -95,7 +120,7 @@ fn check_seeds(usual: u64, options: Options, test: &str) {
          sim-features {test} -- --nocapture",
         broken[0]
     );
-    let missing = seen.missing(options.has_pbx);
+    let missing = seen.missing(options);
     assert!(count < usual || missing.is_empty(), "no seed covered: {missing:?}");
 }
 

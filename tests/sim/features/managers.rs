@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use calendar::Meeting;
+use placement::SlotTable;
 use presence::time::Timestamp;
 use presence_agent::api::ApiRequest;
 use presence_agent::driver::Input;
@@ -46,6 +47,8 @@ pub struct Node {
     skew: u64,
     /// By group.
     pub drivers: Vec<Driver>,
+    /// By which it routes; `None` before its first start.
+    pub slots: Option<SlotTable>,
     /// What arrived while the node was paused.
     inbox: Vec<(Place, Work)>,
     /// Until then the commands that this node sends to a leader hang in their connections.
@@ -55,10 +58,12 @@ pub struct Node {
 pub struct Driver {
     pub replica: Replica,
     /// The earliest timer among the events.
-    timer_at: u64,
+    pub timer_at: u64,
     /// Until then committed entries are applied slowly.
     pub lags_until: u64,
-    is_applying: bool,
+    pub is_applying: bool,
+    /// The work that waits until this node opens the new group of a split.
+    pub unopened: Option<Vec<Work>>,
     /// The agent has received an answer of billing with a further address.
     pub knows_addresses: bool,
 }
@@ -70,6 +75,8 @@ pub enum Work {
     /// The agent applies the next committed entry.
     Apply,
     Timer,
+    /// The node has written the first state of a new group.
+    Open,
 }
 
 const CONNECTOR: &str = "webhook";
@@ -86,6 +93,30 @@ impl Group {
         let log = Log::new(NODES, NODES, settings, Rng::new(rng.next()));
         Group { log, committed: Committed::default(), level_3_at: None, lost: BTreeSet::new() }
     }
+
+    /// Returns a group that a split has made after entry `index`.
+    pub fn born(log: Log, committed: Committed, index: u64) -> Group {
+        Group { log, committed, level_3_at: Some(index), lost: BTreeSet::new() }
+    }
+}
+
+impl Node {
+    pub fn slots(&self) -> &SlotTable {
+        self.slots.as_ref().expect("the node has started")
+    }
+}
+
+impl Driver {
+    pub fn new(replica: Replica) -> Driver {
+        Driver {
+            replica,
+            timer_at: u64::MAX,
+            lags_until: 0,
+            is_applying: false,
+            unopened: None,
+            knows_addresses: false,
+        }
+    }
 }
 
 impl World {
@@ -94,19 +125,18 @@ impl World {
             return;
         }
         let (incarnation, skew) = (self.nodes[node].incarnation + 1, self.rng.between(0, 300));
-        self.nodes[node] = Node { incarnation, started_at: self.now, skew, ..Node::default() };
+        self.nodes[node] = Node {
+            incarnation,
+            started_at: self.now,
+            skew,
+            slots: Some(self.slots.clone()),
+            ..Node::default()
+        };
         self.network.running[node] = Running::Yes;
         let snapshots: Vec<_> = self.groups.iter_mut().map(|group| group.log.start(node)).collect();
         for group in 0..self.groups.len() {
-            let now = self.clocks(Place { node, group });
-            let replica = Replica::start((node, group), self.slots.clone(), incarnation, self.level, now);
-            self.nodes[node].drivers.push(Driver {
-                replica,
-                timer_at: u64::MAX,
-                lags_until: 0,
-                is_applying: false,
-                knows_addresses: false,
-            });
+            let driver = Driver::new(self.new_replica(Place { node, group }));
+            self.nodes[node].drivers.push(driver);
         }
         for (group, snapshot) in snapshots.into_iter().enumerate() {
             self.call(Place { node, group }, snapshot.map_or(Call::Timeout(None), Call::Restore));
@@ -164,9 +194,11 @@ impl World {
         }
     }
 
-    fn work(&mut self, place: Place, work: Work) {
+    pub fn work(&mut self, place: Place, work: Work) {
         let Place { node, group } = place;
+        let Some(work) = self.unless_unopened(place, work) else { return };
         match work {
+            Work::Open => self.open_group(place),
             Work::Agent(call) => self.call(place, call),
             Work::Log(message) => {
                 let wall = self.wall(node);
@@ -184,7 +216,7 @@ impl World {
         }
     }
 
-    fn call(&mut self, place: Place, mut call: Call) {
+    pub fn call(&mut self, place: Place, mut call: Call) {
         let now = self.clocks(place);
         // The manager converts a deadline from the time of the system group, here that of the run, to the log time of the group.
         let write = match &mut call {
@@ -198,6 +230,8 @@ impl World {
         if let Call::Input(Input::Authorisation(_, answer)) = &call {
             self.driver(place).knows_addresses |= !answer.addresses.is_empty();
         }
+        let slots = self.nodes[place.node].slots().clone();
+        self.replica(place).set_slots(&slots, now);
         let outputs = self.replica(place).call(call, now);
         self.perform(place, outputs, now.monotonic < now.lease);
     }
@@ -223,6 +257,7 @@ impl World {
                 });
                 let (index, term, stamp) = (entry.index, entry.term, Timestamp(entry.stamp));
                 self.call(place, Call::Entry(LogEntry { index, term, stamp, commands: commands.collect() }));
+                self.apply_split(place, index);
                 if self.groups[group].log.wants_snapshot(node) {
                     let chunks = self.replica(place).snapshot();
                     self.groups[group].log.keep_snapshot(node, stamp.0, chunks);
@@ -262,6 +297,7 @@ impl World {
                 }
                 Output::Reply { ticket, reply } => self.after(1, Event::ApiReply(ticket, reply)),
                 Output::Job(output) => self.perform_job(place, output, has_lease),
+                Output::SlotsMoved(slots) => self.slots_moved(node, &slots),
                 Output::Diverged { .. } | Output::Stop(_) | Output::Unreadable(..) => {
                     self.violated(Rule::ReplicasAgree, format!("{place:?}: {output:?}"));
                 }
@@ -269,10 +305,10 @@ impl World {
             }
         }
         for (group, input) in outputs.passed {
-            self.seen.count(if matches!(input, Input::Request { .. }) {
-                Seen::Forwarded
-            } else {
-                Seen::GroupMessage
+            self.seen.count(match input {
+                Input::Request { main: None, .. } => Seen::PassedOn,
+                Input::Request { .. } => Seen::Forwarded,
+                _ => Seen::GroupMessage,
             });
             self.send(Place { node, group }, 1, input);
         }
@@ -372,6 +408,7 @@ impl World {
             }
             self.observe_leavers();
         }
+        self.commit_split(number, entry);
     }
 
     pub fn schedule(&mut self, place: Place, delay: u64, work: Work) {
@@ -392,7 +429,9 @@ impl World {
             monotonic: Instant(self.now - started_at),
             log: Timestamp(log.log_time(node, self.now, wall)),
             unix: wall / 1_000,
-            lease: Instant(log.lease(node).saturating_sub(started_at)),
+            lease: Instant(
+                log.lease(node).min(self.lease_cap(Place { node, group })).saturating_sub(started_at),
+            ),
         }
     }
 }

@@ -67,7 +67,8 @@ fn a_side_effect_without_the_lease_is_found() {
 
 #[test]
 fn a_write_that_is_acknowledged_without_a_majority_is_found() {
-    let options = Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true, has_pbx: false };
+    let options =
+        Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true, ..Options::default() };
     expect_violation("a log that commits without a majority", options, 0);
 }
 

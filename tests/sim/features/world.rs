@@ -23,6 +23,7 @@ use crate::network::Network;
 use crate::pbx::{Pbx, PbxEvent};
 use crate::phones::Phones;
 use crate::rng::Rng;
+use crate::splits::Splits;
 
 /// In ms since the start.
 pub const ACTIONS: Range<u64> = 1_500..36_000;
@@ -47,6 +48,7 @@ pub struct World {
     pub phones: Phones,
     pub pbx: Pbx,
     pub leavers: Leavers,
+    pub splits: Splits,
     pub invariants: Invariants,
     pub options: Options,
     /// By time, and within a millisecond by insertion.
@@ -68,6 +70,7 @@ pub enum Event {
     Fault(Fault),
     Pbx(PbxEvent),
     Leaver(LeaverEvent),
+    Split,
     Inspect,
 }
 
@@ -80,6 +83,7 @@ pub struct Options {
     pub commits_early: bool,
     /// The users only watch the lamps of a PBX; see `beside.rs`.
     pub has_pbx: bool,
+    pub splits_groups: bool,
 }
 
 pub struct Run {
@@ -119,6 +123,7 @@ impl World {
             phones: Phones::default(),
             pbx: Pbx::default(),
             leavers: Leavers::default(),
+            splits: Splits::default(),
             invariants: Invariants::default(),
             options,
             events: BTreeMap::new(),
@@ -132,6 +137,9 @@ impl World {
             world.plan_pbx();
         } else if options.only.is_none_or(|only| only == Rule::ErasedIsGone) {
             world.plan_leavers();
+        }
+        if options.splits_groups {
+            world.plan_splits();
         }
         world.after(1, Event::Heartbeat);
         world.after(ACTIONS.start, Event::Action);
@@ -151,6 +159,7 @@ impl World {
             Event::Heartbeat => self.heartbeat(),
             Event::Fault(fault) => self.apply_fault(fault),
             Event::Leaver(event) => self.at_leaver(event),
+            Event::Split => self.begin_split(),
             Event::Pbx(event) => self.at_pbx(event),
             Event::Inspect if self.options.has_pbx => self.inspect_lamps(),
             Event::Inspect => self.inspect(),

@@ -42,6 +42,11 @@ pub struct Disk {
 }
 
 impl Disk {
+    /// Returns the disk of a group whose log begins after a snapshot.
+    pub fn after(snapshot: Snapshot) -> Disk {
+        Disk { base: (snapshot.index, snapshot.term), snapshot: Some(snapshot), ..Disk::default() }
+    }
+
     pub fn last(&self) -> u64 {
         self.base.0 + self.entries.len() as u64
     }

@@ -35,7 +35,7 @@ pub use pending_proposals::ProposalTimeouts;
 use replica::Replica;
 
 /// How long a lease lasts after the leader last had a majority, in ms.
-const LEASE: u64 = 450;
+pub const LEASE: u64 = 450;
 /// The number of lease grants that a follower keeps; older ones have expired.
 const GRANTS: usize = 6;
 /// The shortest time from the last majority of a leader to the next election, in ms.
@@ -159,6 +159,19 @@ impl Log {
             quorum_at: 0,
             election_delay: 0,
         }
+    }
+
+    /// Returns the log of a group that is split from this one, started at every node. It continues the positions and the time.
+    #[allow(dead_code, reason = "only the simulation of the features splits groups")]
+    pub fn child(&self, snapshot: &Snapshot, now: u64, rng: Rng) -> Log {
+        let mut log = Log::new(self.disks.len(), self.disks.len(), self.settings, rng);
+        (log.committed, log.quorum_at) = (self.committed[..snapshot.index as usize].to_vec(), now);
+        for node in 0..self.disks.len() {
+            log.disks[node] = Disk::after(snapshot.clone());
+            log.start(node);
+            log.replicas[node].clock.observe(self.log_time(node, now, snapshot.stamp), now);
+        }
+        log
     }
 
     pub fn take_outputs(&mut self) -> Vec<Output> {

@@ -19,7 +19,7 @@ use proto::v1::SnapshotHeader;
 use tempfile::TempDir;
 use tokio::sync::Notify;
 
-use super::super::applier::{Applier, as_raft};
+use super::super::applier::{Applier, SplitLink, as_raft};
 use super::super::disk::{Disk, Key, Write};
 use super::super::group_log::GroupLog;
 use super::super::log_writer::LogWriter;
@@ -136,7 +136,8 @@ impl Follower {
         log.attach(snapshots.clone()).await.unwrap();
         let proposals = Arc::new(Proposals::new(GROUP, NodeId(1), 1, &limits));
         let (sender, events) = events::channel(1);
-        let applier = Applier::new(proposals, snapshots.clone(), chunks, clock, sender, &limits);
+        let applier =
+            Applier::new(proposals, snapshots.clone(), chunks, clock, sender, SplitLink::unused(), &limits);
         let config = openraft::Config { enable_elect: false, ..openraft::Config::default() };
         let raft = Raft::new(1, Arc::new(config), SingleNode, log, applier.await.unwrap()).await.unwrap();
         Follower { raft, snapshots, events }

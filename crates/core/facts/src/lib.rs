@@ -168,6 +168,11 @@ impl Fact {
         self.kind().check.is_some()
     }
 
+    /// Returns whether any group may store this document, and not only the group of its key.
+    pub fn is_copied(self, key: &PresentityKey) -> bool {
+        self == Fact::AddressOf || key.is_domain() && self.is_public()
+    }
+
     /// Returns whether a change alters what watchers see, in a group of this level.
     pub fn is_shown_at(self, level: u32) -> bool {
         self.kind().shown_from_level.is_some_and(|from| from <= level)

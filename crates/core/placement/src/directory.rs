@@ -17,10 +17,13 @@
 //!
 //! A member that joins from another site than that of the voters is a standby: it follows every log, never votes and serves nothing. It stays
 //! one for the life of its id, so that renaming a site changes no majority.
+//!
+//! One group is split at a time. The directory announces the split, an entry in the log of the parent performs it, and the table of slots
+//! follows when a majority has the new group. No member is admitted or removed in between, because the new group has the voters of that entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{ClusterId, NodeId, SlotTable};
+use crate::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split};
 
 /// The replicated state. It begins as [`Directory::default`], and every member calls [`Directory::apply`] for each log entry,
 /// in the order of the log. The fields are read-only for all other code.
@@ -43,6 +46,10 @@ pub struct Directory {
     pub barred: BTreeMap<String, u64>,
     /// The members of the second site. Always empty below [`SITE_LEVEL`].
     pub standby: BTreeSet<NodeId>,
+    /// The split that has begun and not ended.
+    pub splitting: Option<Split>,
+    /// For each group that a split has made, the group that had its slots before.
+    pub parents: BTreeMap<GroupId, GroupId>,
 }
 
 /// Why a member leads no group and notifies no watcher.
@@ -117,6 +124,10 @@ pub enum DirectoryChange {
         version: u64,
         level: u32,
     },
+    /// From [`SPLIT_LEVEL`] on.
+    SplitBegun(Split),
+    /// A majority has the state of this new group.
+    SplitEnded(GroupId),
 }
 
 /// The [`Directory::members_version`] on which a change of the members is based. Of two changes with the same one, the
@@ -154,6 +165,16 @@ pub enum ChangeRefused {
     Barred(String),
     #[error("the cluster has two sites, and {0:?} is neither of them: correct `manager.site`")]
     ThirdSite(String),
+    #[error("group {0} is being split; wait until that has ended")]
+    Splitting(GroupId),
+    #[error("the groups changed meanwhile; try again")]
+    OutdatedSplit,
+    #[error("there are {MAX_GROUPS} groups already, and groups are never merged")]
+    TooManyGroups,
+    #[error(
+        "the cluster is at level {0}, at which groups are not split: finish the upgrade (`vedette ctl upgrade finish`)"
+    )]
+    SplitLevel(u32),
 }
 
 pub const MAX_MEMBERS: usize = 64;
@@ -166,6 +187,10 @@ pub const MAX_GONE: usize = 256;
 pub const MEMBER_CHANGE_LEVEL: u32 = 2;
 /// The level from which members have sites.
 pub const SITE_LEVEL: u32 = 3;
+/// The level from which groups are split.
+pub const SPLIT_LEVEL: u32 = 3;
+/// No split makes more groups. Each has its own heartbeats, caches and connections to PBXs.
+pub const MAX_GROUPS: usize = 32;
 
 impl Member {
     /// Removes the fields that the log of a cluster at this level may not contain.
@@ -200,6 +225,8 @@ impl Directory {
             withdrawn: BTreeMap::new(),
             barred: BTreeMap::new(),
             standby: BTreeSet::new(),
+            splitting: None,
+            parents: BTreeMap::new(),
         }
     }
 
@@ -232,14 +259,70 @@ impl Directory {
         self.members.keys().copied().filter(|node| !self.standby.contains(node))
     }
 
+    /// Returns each group that a split has made or is making, with its parent, oldest first.
+    pub fn children(&self) -> impl Iterator<Item = (GroupId, GroupId)> {
+        let ended = self.parents.iter().map(|(child, parent)| (*child, *parent));
+        ended.chain(self.splitting.iter().map(|split| (split.child, split.parent)))
+    }
+
+    /// Returns the slots that a group has given away, each with the group that has it now.
+    pub fn given_by(&self, group: GroupId) -> impl Iterator<Item = (Slot, GroupId)> {
+        let ancestors = |holder| std::iter::successors(self.parents.get(&holder), |of| self.parents.get(of));
+        let holders = Slot::all().zip(self.slots.iter());
+        holders.filter(move |(_, holder)| ancestors(*holder).any(|ancestor| *ancestor == group))
+    }
+
+    /// Returns the directory of a member whose logs are before or after the splits that the directory knows. `has_state`: whether the member
+    /// has the state of a group that a split has made. Otherwise the parent still has these slots there.
+    pub fn with_states(mut self, has_state: impl Fn(GroupId) -> bool) -> Directory {
+        self.end_split();
+        for (child, parent) in self.parents.clone().into_iter().rev().filter(|(child, _)| !has_state(*child))
+        {
+            self.slots = self.slots.without(child, parent);
+            self.parents.remove(&child);
+            self.parents.values_mut().filter(|of| **of == child).for_each(|of| *of = parent);
+        }
+        self
+    }
+
+    /// Returns why this split cannot begin, if so.
+    pub fn check_split(&self, split: &Split) -> Result<(), ChangeRefused> {
+        let has_own_slots = split.slots.iter().all(|slot| self.slots.group_of(*slot) == split.parent);
+        let leaves_some = (1..self.slots.slots_of(split.parent).count()).contains(&split.slots.len());
+        let leaving = self.members.keys().find(|node| self.is_leaving(**node));
+        match (&self.splitting, leaving) {
+            _ if self.level < SPLIT_LEVEL => Err(ChangeRefused::SplitLevel(self.level)),
+            (Some(other), _) => Err(ChangeRefused::Splitting(other.parent)),
+            (_, Some(node)) => Err(ChangeRefused::Leaving(*node)),
+            _ if self.slots.groups().len() >= MAX_GROUPS => Err(ChangeRefused::TooManyGroups),
+            _ if split.child == self.slots.next_group() && has_own_slots && leaves_some => Ok(()),
+            _ => Err(ChangeRefused::OutdatedSplit),
+        }
+    }
+
     /// Applies the change at log position `position`. On error nothing is changed.
     pub fn apply(&mut self, position: u64, change: DirectoryChange) -> Result<(), ChangeRefused> {
-        let before = (self.members.clone(), self.withdrawn.clone(), self.barred.clone());
+        let before = self.clone();
         match change {
             DirectoryChange::Bootstrapped { cluster, slots, members } => {
                 return self.bootstrap(position, cluster, slots, members);
             }
             _ if !self.is_bootstrapped() => return Err(ChangeRefused::NotBootstrapped),
+            DirectoryChange::MemberReplaced { .. }
+            | DirectoryChange::MemberAdded { .. }
+            | DirectoryChange::MemberRemoved { .. }
+                if let Some(split) = &self.splitting =>
+            {
+                return Err(ChangeRefused::Splitting(split.parent));
+            }
+            DirectoryChange::SplitBegun(split) => {
+                self.check_split(&split)?;
+                self.splitting = Some(split);
+            }
+            DirectoryChange::SplitEnded(child) => match &self.splitting {
+                Some(split) if split.child == child => self.end_split(),
+                _ => return Err(ChangeRefused::OutdatedSplit),
+            },
             DirectoryChange::NodeUp { node, member } => self.record_start(node, member)?,
             DirectoryChange::MemberReplaced { seen, old, new, member } => {
                 self.check_version(seen)?;
@@ -285,7 +368,9 @@ impl Directory {
                 return self.raise_level(position, version, level);
             }
         }
-        if before != (self.members.clone(), self.withdrawn.clone(), self.barred.clone()) {
+        if (&before.members, &before.withdrawn, &before.barred, &before.splitting)
+            != (&self.members, &self.withdrawn, &self.barred, &self.splitting)
+        {
             self.version = position;
             self.level = self.level.max(lowest_level(&self.members));
         }
@@ -364,6 +449,13 @@ impl Directory {
         }
         (self.version, self.level) = (position, level);
         Ok(())
+    }
+
+    fn end_split(&mut self) {
+        if let Some(split) = self.splitting.take() {
+            self.slots = self.slots.with_moved(split.moves());
+            self.parents.insert(split.child, split.parent);
+        }
     }
 
     fn check_version(&self, seen: MembersVersion) -> Result<(), ChangeRefused> {

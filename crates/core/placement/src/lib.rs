@@ -18,4 +18,4 @@ pub use directory::Directory;
 pub use hash::hash;
 pub use node_id::{ClusterId, GroupId, NodeId};
 pub use presentity_key::PresentityKey;
-pub use slot::{Slot, SlotTable};
+pub use slot::{Slot, SlotTable, Split};

@@ -56,9 +56,18 @@ impl fmt::Display for Slot {
     }
 }
 
-/// The group of each slot, fixed when the cluster is bootstrapped. Clones share the table.
+/// The group of each slot. Only a [`Split`] changes it. Clones share the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotTable(Arc<[GroupId]>);
+
+/// Slots that leave their group for a new one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Split {
+    pub parent: GroupId,
+    /// Higher than every earlier group.
+    pub child: GroupId,
+    pub slots: Vec<Slot>,
+}
 
 impl SlotTable {
     /// Assigns the slots to the groups 1 to `groups` in turn; 0 is the system group. `groups` is clamped to 1..=1024.
@@ -86,6 +95,45 @@ impl SlotTable {
     /// Returns the groups that hold at least one slot.
     pub fn groups(&self) -> BTreeSet<GroupId> {
         self.iter().collect()
+    }
+
+    pub fn slots_of(&self, group: GroupId) -> impl Iterator<Item = Slot> + '_ {
+        Slot::all().filter(move |slot| self.group_of(*slot) == group)
+    }
+
+    /// Returns the number that the next split gives its new group.
+    pub fn next_group(&self) -> GroupId {
+        GroupId(self.iter().map(|group| group.0).max().unwrap_or(0).saturating_add(1))
+    }
+
+    /// Returns the split that moves every second slot of a group; `None` if the group has fewer than two. The slot `stays` is not moved.
+    pub fn halve(&self, parent: GroupId, stays: Slot) -> Option<Split> {
+        let movable: Vec<_> = self.slots_of(parent).filter(|slot| *slot != stays).collect();
+        let first = usize::from(self.group_of(stays) != parent);
+        let slots: Vec<_> = movable.into_iter().skip(first).step_by(2).collect();
+        (!slots.is_empty()).then(|| Split { parent, child: self.next_group(), slots })
+    }
+
+    /// Returns the table after slots have moved to a new group. A later group has a higher number, so the moves may come in any order.
+    pub fn with_moved(&self, slots: impl IntoIterator<Item = (Slot, GroupId)>) -> SlotTable {
+        let mut groups = self.0.to_vec();
+        for (slot, child) in slots {
+            let group = &mut groups[usize::from(slot.0)];
+            *group = child.max(*group);
+        }
+        SlotTable(groups.into())
+    }
+
+    /// Returns the table in which a group has the slots of its child again.
+    pub(crate) fn without(&self, child: GroupId, parent: GroupId) -> SlotTable {
+        SlotTable(self.iter().map(|group| if group == child { parent } else { group }).collect())
+    }
+}
+
+impl Split {
+    /// Returns each slot with its new group.
+    pub fn moves(&self) -> impl Iterator<Item = (Slot, GroupId)> + '_ {
+        self.slots.iter().map(|slot| (*slot, self.child))
     }
 }
 
@@ -115,6 +163,28 @@ mod tests {
 
         assert_eq!(table.groups(), BTreeSet::from([1, 2, 3].map(GroupId)));
         assert_eq!(SlotTable::of(table.iter()), Some(table));
+    }
+
+    #[test]
+    fn halving_leaves_both_groups_the_same_number_of_slots_until_one_is_left() {
+        let (mut table, stays) = (SlotTable::round_robin(1), Slot(5));
+
+        for size in (0..10).rev().map(|power| 1 << power) {
+            let split = table.halve(GroupId(1), stays).unwrap();
+            table = table.with_moved(split.moves());
+            assert_eq!([GroupId(1), split.child].map(|group| table.slots_of(group).count()), [size, size]);
+        }
+
+        assert_eq!(table.slots_of(GroupId(1)).collect::<Vec<_>>(), [stays]);
+        assert_eq!((table.halve(GroupId(1), stays), table.halve(GroupId(11), stays)), (None, None));
+        assert_eq!(table.halve(GroupId(2), stays).unwrap().slots.len(), 256);
+    }
+
+    #[test]
+    fn an_earlier_split_does_not_undo_a_later_one() {
+        let table = SlotTable::round_robin(1).with_moved([(Slot(7), GroupId(3))]);
+
+        assert_eq!(table.with_moved([(Slot(7), GroupId(2))]), table);
     }
 
     #[test]

@@ -76,6 +76,37 @@ pub enum ApiRequest {
     Counts,
 }
 
+impl ApiRequest {
+    /// Returns the one presentity whose group must get the request. After a split its former group replies with [`CommandRefusal::Moved`].
+    pub fn presentity(&self) -> Option<&PresentityKey> {
+        match self {
+            Self::SetDocument(SetDocument { key, fact, .. }) | Self::Document(key, fact) => {
+                (!fact.is_copied(key)).then_some(key)
+            }
+            Self::SetSource(SetSource { presentity: key, .. })
+            | Self::Show(_, Admission { main: key, .. })
+            | Self::View { presentity: key, .. }
+            | Self::Decide { called: key, .. }
+            | Self::Explain { presentity: key, .. }
+            | Self::Belongings(key)
+            | Self::State(key)
+            | Self::HasState(key)
+            | Self::Sources(key)
+            | Self::Watchers(key)
+            | Self::History(key) => Some(key),
+            Self::ChangeRoster(_)
+            | Self::Admit(..)
+            | Self::Glance(..)
+            | Self::Lists
+            | Self::StoredIn(_)
+            | Self::CatchUp
+            | Self::LogIn(_)
+            | Self::Resolve(_)
+            | Self::Counts => None,
+        }
+    }
+}
+
 /// The user name and password of an account.
 #[derive(Clone)]
 pub struct ProgramCredentials {

@@ -66,6 +66,7 @@ pub trait Shell {
 
 impl Agent {
     pub fn handle(&mut self, input: Input, now: Now) {
+        let Some(input) = self.keep_while_opening(input) else { return };
         match input {
             Input::Request { link, message, main } => self.handle_request_for(link, message, main, now),
             Input::Response(message) => self.handle_response(&message, now),
@@ -103,6 +104,7 @@ impl Agent {
                         Input::Request { link, message: request, main: Some(main) },
                     );
                 }
+                Output::PassOn { slot, request } => shell.pass(self.slots().group_of(slot), *request),
                 Output::Move { from, to } if self.group_of(&from) == self.group_of(&to) => {
                     self.move_within(&from, &to)
                 }

@@ -37,9 +37,10 @@ pub use agent::{
 };
 pub use bound::Bound;
 pub use config::Config;
+pub use features::accounts::SharedAccounts;
 pub use features::calls::feature_code;
 pub use gate::{OwnStatus, Tenant, Tenants};
 pub use notifier::disposition::Disposition;
 pub use notifier::lists::GroupMessage;
-pub use requests::common::{own_mailbox, resource, sender};
+pub use requests::common::{sender, slot_of_request};
 pub use requests::dialog_tags::DialogTags;

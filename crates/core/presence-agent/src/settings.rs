@@ -43,6 +43,8 @@ pub struct Settings {
     pub audit: Option<bool>,
     /// Whether the roster gets its people from the accounts file or billing. `None`: as above.
     pub people_from_accounts: Option<bool>,
+    /// Whether the quota of an account counts its subscriptions in all groups with which the cluster was founded. `None`: as above.
+    pub quotas_across_groups: Option<bool>,
     /// What lights lamps besides calls. Without an entry for its domain a lamp shows calls only.
     pub lamps: Vec<Lamps>,
     /// A SUBSCRIBE to the mailbox with this name means the subscriber's own; empty: none does.
@@ -170,6 +172,7 @@ impl Default for Settings {
             separate_tenants: None,
             audit: None,
             people_from_accounts: None,
+            quotas_across_groups: None,
             lamps: Vec::new(),
             voicemail_code: "*97".into(),
             voicemail_without_subscribe: false,

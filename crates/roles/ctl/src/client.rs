@@ -270,6 +270,11 @@ impl Client {
         self.command(Method::PUT, &["v1", "members", name]).await
     }
 
+    pub async fn split_group(&self, split_from: Option<u32>) -> Result<json::GroupSplit, Failure> {
+        let body = serde_json::json!(json::NewGroup { split_from }).to_string();
+        self.decoded(self.write(Method::POST, &["v1", "groups"], body).await?).await
+    }
+
     pub async fn drain_member(&self, name: &str) -> Result<json::Members, Failure> {
         self.command(Method::POST, &["v1", "members", name, "drain"]).await
     }

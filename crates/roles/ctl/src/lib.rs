@@ -13,6 +13,7 @@ mod calls;
 mod client;
 mod connectors;
 mod failure;
+mod group;
 mod history;
 mod list_file;
 mod member;
@@ -229,6 +230,19 @@ A new manager joins automatically when it is started. A manager can only be remo
         #[command(subcommand)]
         step: Option<member::Step>,
     },
+    /// List the Raft groups that share the users, or split one
+    #[command(after_help = "\
+Examples:
+  vedette ctl group            the size and the leader of each group
+  vedette ctl group split      move half of the largest group to a new one
+  vedette ctl group split 2    the same for group 2
+
+A group uses about one core of each manager, so a split helps when a group is busy and the managers have idle cores. Phones are served
+meanwhile. Groups are never merged.")]
+    Group {
+        #[command(subcommand)]
+        step: Option<group::Step>,
+    },
     /// Show how far the second site is behind, or make it the cluster
     #[command(after_help = "\
 Examples:
@@ -431,6 +445,7 @@ async fn perform(
         Command::Connectors(args) => connectors::run(client, args, as_json, out).await,
         Command::Pbx(args) => pbx::run(client, args, as_json, out).await,
         Command::Explain(args) => policy::explain(client, args, as_json, out).await,
+        Command::Group { step } => group::run(client, step, as_json, out).await,
         Command::Member { step } => member::run(client, step, as_json, out).await,
         Command::Site { step } => site::run(client, step, as_json, out).await,
         Command::Upgrade { step } => upgrade::run(client, step, as_json, out).await,
@@ -576,8 +591,8 @@ mod tests {
 
         for word in [
             "status", "presence", "sources", "watchers", "watch", "history", "publish", "policy", "list",
-            "calls", "explain", "member", "site", "upgrade", "probe", "backup", "auth", "people", "tenant",
-            "token", "calendar", "audit",
+            "calls", "explain", "member", "group", "site", "upgrade", "probe", "backup", "auth", "people",
+            "tenant", "token", "calendar", "audit",
         ] {
             assert!(help.contains(&format!("  {word} ")), "{help}");
         }

@@ -22,6 +22,7 @@ pub fn status(cluster: &ClusterStatus) -> String {
     let summary = [summary(cluster)]
         .into_iter()
         .chain(leaderless(cluster))
+        .chain(crate::group::progress(cluster))
         .chain(failing)
         .collect::<Vec<_>>()
         .join("\n");

@@ -1,4 +1,4 @@
-//! The gRPC service for operators: status, vitals, members, upgrades, backups and promotion.
+//! The gRPC service for operators: status, vitals, members, splits, upgrades, backups and promotion.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,17 +8,17 @@ use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::BoxStream;
 use placement::{GroupId, NodeId};
-use presence_agent::api::{ApiRequest, Counts};
+use presence_agent::api::Counts;
 use proto::v1::admin_server::Admin;
 use proto::v1::{
-    BackupPiece, BackupRequest, ChangeMemberRequest, Diverged, FinishUpgradeRequest, MembersRequest,
-    MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted, StatusRequest, UpgradeRequest,
-    UpgradeStatus, VitalsRequest,
+    BackupPiece, BackupRequest, ChangeMemberRequest, Diverged, FinishUpgradeRequest, GroupStatus,
+    MembersRequest, MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted, SplitGroupRequest,
+    SplitInProgress, StatusRequest, UpgradeRequest, UpgradeStatus, VitalsRequest,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use crate::api_link::{ApiLink, call};
+use crate::api_link::ApiLink;
 use crate::codec;
 
 /// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
@@ -32,13 +32,15 @@ impl ApiLink {
     /// Reads in the log of each group, so that this manager has applied every acknowledged change. Returns the entries of the reads,
     /// or `None` if there is no majority.
     async fn reach_all(&self) -> Result<Option<BTreeMap<GroupId, u64>>, Status> {
-        let groups = &self.api()?.groups;
+        let demux = &self.api()?.demux;
         let reach = async |group| Ok::<_, Status>((group, self.catch_up(group).await?.entry()));
         let deadline = tokio::time::Instant::now() + LEADER_WAIT;
-        let has_leaders = || groups.iter().all(|group| group.status().leader.is_some());
+        let has_leaders = || demux.groups().iter().all(|group| group.status().leader.is_some());
         let until_reached = async {
             loop {
-                match try_join_all(groups.iter().map(|group| reach(group.id()))).await {
+                match try_join_all(demux.ids().into_iter().map(reach)).await {
+                    // A split has made another group meanwhile.
+                    Ok(reached) if reached.len() < demux.ids().len() => {}
                     Err(_) if tokio::time::Instant::now() < deadline || !has_leaders() => {
                         tokio::time::sleep(READ_AGAIN_AFTER).await;
                     }
@@ -88,10 +90,10 @@ impl Admin for ApiLink {
 
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
         let api = self.api()?;
-        let mut groups = vec![codec::group(&api.system, Counts::default())];
-        for group in &api.groups {
-            let counts = call!(self, group.id(), ApiRequest::Counts, Counts(counts));
-            groups.push(codec::group(group, counts));
+        let (mut groups, slots) = (vec![codec::group(&api.system, Counts::default())], api.demux.slots());
+        for (group, counts) in self.counts().await? {
+            let slots = slots.slots_of(group.id()).count() as u32;
+            groups.push(GroupStatus { slots, ..codec::group(&group, counts) });
         }
         let directory = api.directory.borrow().clone();
         let members = directory
@@ -104,6 +106,10 @@ impl Admin for ApiLink {
             name: api.name.clone(),
             is_standby: api.members.is_standby(),
             refuses_requests: !api.demux.serves_all(),
+            splitting: directory
+                .splitting
+                .as_ref()
+                .map(|split| SplitInProgress { group: split.parent.0, child: split.child.0 }),
             uptime: self.started.elapsed().as_secs(),
             groups,
             members: members.collect(),
@@ -155,6 +161,13 @@ impl Admin for ApiLink {
             }
         }
         Ok(Response::new(Promoted {}))
+    }
+
+    async fn split_group(
+        &self,
+        request: Request<SplitGroupRequest>,
+    ) -> Result<Response<SplitInProgress>, Status> {
+        self.split(request.into_inner()).await.map(Response::new)
     }
 
     async fn upgrade(&self, _: Request<UpgradeRequest>) -> Result<Response<UpgradeStatus>, Status> {

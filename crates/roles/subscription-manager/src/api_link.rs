@@ -1,11 +1,10 @@
 //! The gRPC API: presence for the HTTP role, and administration for operators.
 
-use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::{Backups, Group, Members, Upgrade};
+use cluster::{Backups, Group, Members, Splits, Upgrade};
 use facts::Fact;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, future};
@@ -27,7 +26,7 @@ use proto::v1::{
     SetDocumentRequest, SourcesRequest, SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
 };
 use sip::Secret;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 use tokio_stream::wrappers::WatchStream;
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataValue;
@@ -91,8 +90,7 @@ pub struct Api {
     pub limits: LinkLimits,
     pub feature_code: String,
     pub demux: Demux,
-    pub groups: Vec<Group>,
-    pub drivers: HashMap<GroupId, mpsc::Sender<Input>>,
+    pub splits: Splits,
     /// `None` if no record is kept, or if it could not be opened.
     pub record: Option<RecordReader>,
     /// Whether `history.keep_days` is not 0.
@@ -168,8 +166,22 @@ impl ApiLink {
         })
     }
 
-    /// Passes a request to the agent of a group and waits for its reply.
-    pub(crate) async fn call(&self, group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
+    /// Passes a request to the agent of a group and waits for its reply. A request about a presentity follows it after a split.
+    pub(crate) async fn call(&self, mut group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
+        let Some(key) = request.presentity() else { return self.call_at(group, request).await };
+        loop {
+            let reply = self.call_at(group, request.clone()).await?;
+            let next = self.api()?.demux.group_of(key);
+            if reply != ApiReply::Refused(CommandRefusal::Moved) || next == group {
+                return Ok(reply);
+            }
+            group = next;
+            // The caller may have caught up with the former group.
+            done(self.call_at(group, ApiRequest::CatchUp).await?)?;
+        }
+    }
+
+    async fn call_at(&self, group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
         let (api, (reply, answer)) = (self.api()?, oneshot::channel());
         let is_write = matches!(
             request,
@@ -286,22 +298,32 @@ impl ApiLink {
 }
 
 impl Api {
+    /// Returns all groups in turn, also those that a split makes while the caller works on the earlier ones.
+    pub fn each_group(&self) -> impl Iterator<Item = GroupId> {
+        let mut last = GroupId::SYSTEM;
+        std::iter::from_fn(move || {
+            self.demux.ids().into_iter().find(|id| *id > last).inspect(|id| last = *id)
+        })
+    }
+
     /// Converts the deadline of a write to the log time of a group.
     fn write(&self, WriteId { repeat_key, deadline, actor }: WriteId, id: GroupId) -> Write {
-        let group = self.groups.iter().find(|group| group.id() == id);
-        let in_group = |(deadline, group): (u64, &Group)| {
-            deadline.saturating_add(group.log_now()).saturating_sub(self.system.log_now())
-        };
-        Write {
-            repeat_key,
-            actor,
-            deadline: deadline.zip(group).map(|both| Timestamp(in_group(both).max(1))),
-        }
+        // A new group that has not started yet will continue the time of its parent.
+        let parent =
+            || self.directory.borrow().children().find(|(child, _)| *child == id).map(|(_, parent)| parent);
+        let group = self
+            .demux
+            .group(id)
+            .or_else(|| self.demux.group(parent()?))
+            .unwrap_or_else(|| self.system.clone());
+        let in_group =
+            |deadline: u64| deadline.saturating_add(group.log_now()).saturating_sub(self.system.log_now());
+        Write { repeat_key, actor, deadline: deadline.map(|deadline| Timestamp(in_group(deadline).max(1))) }
     }
 
     async fn send(&self, group: GroupId, input: Input) -> Result<(), Status> {
         let stopped = || failure(ApiReply::Unavailable(Cause::NotServing));
-        self.drivers.get(&group).ok_or_else(stopped)?.send(input).await.map_err(|_| stopped())
+        self.demux.driver(group).ok_or_else(stopped)?.inputs.send(input).await.map_err(|_| stopped())
     }
 }
 
@@ -320,7 +342,9 @@ pub fn failure(reply: ApiReply) -> Status {
         status
     };
     match reply {
-        ApiReply::Refused(late @ CommandRefusal::Late) => Status::unavailable(format!("{late}; retry")),
+        ApiReply::Refused(passing @ (CommandRefusal::Late | CommandRefusal::Moved)) => {
+            Status::unavailable(format!("{passing}; retry"))
+        }
         ApiReply::Refused(refusal) => Status::failed_precondition(refusal.to_string()),
         ApiReply::WrongCredentials => Status::unauthenticated("the user name or the password is wrong"),
         ApiReply::TooManyAttempts => with_cause(
@@ -445,7 +469,7 @@ impl Presence for ApiLink {
         // The same document again keeps its position, by which the client names it.
         let stored = self.document(own, key.clone(), fact).await.unwrap_or_default();
         let position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
-        for &group in api.drivers.keys().filter(|group| key.is_domain() && **group != own) {
+        for group in api.each_group().take_while(|_| key.is_domain()).filter(|group| *group != own) {
             let copy = WriteId { actor: None, ..write.clone() };
             let copied = self.change_document(group, &key, fact, copy, |_, _| Ok(document.clone())).await;
             copied.map_err(|_| {

@@ -33,6 +33,7 @@ use tracing::{Level, debug, enabled, info, warn};
 
 use crate::billing_codec;
 use crate::config::LinkLimits;
+use crate::demux::Demux;
 use crate::driver::Input;
 use crate::metrics::{INVALIDATED, INVALIDATIONS_HEARD, LOGINS_REFUSED, QUESTIONS, QUESTIONS_FAILED};
 
@@ -205,7 +206,7 @@ impl AuthLink {
 
     /// Resolves the adapters' names and passes reports of changed accounts to the drivers, forever. All adapters
     /// are followed: each reports a change when it stops answering from old data.
-    pub async fn follow(self, drivers: Vec<mpsc::Sender<Input>>) {
+    pub async fn follow(self, demux: Demux) {
         let mut streams = JoinSet::new();
         let mut followed: Vec<(Arc<Adapter>, AbortHandle)> = Vec::new();
         loop {
@@ -220,7 +221,7 @@ impl AuthLink {
             });
             for adapter in all {
                 if !followed.iter().any(|(known, _)| Arc::ptr_eq(known, &adapter)) {
-                    let stream = self.clone().follow_one(adapter.clone(), drivers.clone());
+                    let stream = self.clone().follow_one(adapter.clone(), demux.clone());
                     followed.push((adapter, streams.spawn(stream)));
                 }
             }
@@ -232,10 +233,10 @@ impl AuthLink {
     /// Follows one adapter. Changes may have been missed before a stream is open, so each stream starts with a
     /// report about all accounts, or with a gap if the interruption was short or another stream was open. Without a
     /// stream, answers stay valid for their cache time.
-    async fn follow_one(self, adapter: Arc<Adapter>, drivers: Vec<mpsc::Sender<Input>>) {
+    async fn follow_one(self, adapter: Arc<Adapter>, demux: Demux) {
         let mut pause = FIRST_PAUSE;
         loop {
-            let (ended, was_open) = self.read_stream(&adapter, &drivers).await;
+            let (ended, was_open) = self.read_stream(&adapter, &demux).await;
             if was_open {
                 pause = FIRST_PAUSE;
             }
@@ -258,11 +259,7 @@ impl AuthLink {
     }
 
     /// Reads one stream. Returns how it ended, and whether it was open.
-    async fn read_stream(
-        &self,
-        adapter: &Adapter,
-        drivers: &[mpsc::Sender<Input>],
-    ) -> (Option<Status>, bool) {
+    async fn read_stream(&self, adapter: &Adapter, demux: &Demux) -> (Option<Status>, bool) {
         let mut client = AuthClient::new(adapter.channel.channel());
         let mut stream = match client.invalidate_accounts(InvalidateAccountsRequest {}).await {
             Ok(response) => response.into_inner(),
@@ -290,9 +287,9 @@ impl AuthLink {
                     Invalidated::Accounts(accounts) => accounts.len() as u64,
                     Invalidated::All | Invalidated::Gap => 1,
                 });
-                for driver in drivers {
+                for driver in demux.drivers() {
                     // A driver that has ended needs no reports. While a queue is full, the adapter waits.
-                    let _ = driver.send(Input::Agent(driver::Input::Invalidated(named.clone()))).await;
+                    let _ = driver.inputs.send(Input::Agent(driver::Input::Invalidated(named.clone()))).await;
                 }
             }
         }
@@ -471,9 +468,10 @@ mod tests {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let server = tonic::transport::Server::builder().add_service(AuthServer::new(Fake::default()));
         let server = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let (sender, mut inputs) = mpsc::channel(8);
+        let demux = Demux::new(placement::SlotTable::round_robin(1), 8, &[], "");
+        let mut inputs = demux.drivers()[0].take_queue().unwrap();
         let link = AuthLink::new(&[url], LinkLimits::default(), &tls::InternalTls::plain()).unwrap();
-        let following = tokio::spawn(link.follow(vec![sender]));
+        let following = tokio::spawn(link.follow(demux));
 
         let mut reports = Vec::new();
         while reports.len() < 4 {

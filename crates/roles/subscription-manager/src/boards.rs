@@ -12,16 +12,17 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use people::Served;
-use placement::PresentityKey;
-use presence_agent::api::{Admission, ApiRequest, BoardReader, Glance};
+use placement::{PresentityKey, Slot};
+use presence_agent::api::{Admission, ApiReply, ApiRequest, BoardReader, Glance};
 use presence_agent::auth::Invalidated;
+use presence_agent::shard::CommandRefusal;
 use proto::v1::{self, SubscriptionState, Tile};
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::api_link::{ApiLink, call};
+use crate::api_link::{ApiLink, call, failure};
 use crate::codec;
 use crate::readers::state_name;
 
@@ -63,6 +64,8 @@ struct Board {
     places: Vec<u32>,
     watches: Vec<Admission>,
     tiles: Vec<Option<Tile>>,
+    /// The version of the roster from which all tiles have their names.
+    named_at: Option<u64>,
     /// The positions in these lists by main address. The reader has an entry too.
     positions: BTreeMap<PresentityKey, Vec<usize>>,
 }
@@ -135,6 +138,7 @@ impl ApiLink {
             inbox: Arc::default(),
             reader: self.board_reader(request.reader).await?,
             tiles: vec![None; places.len()],
+            named_at: None,
             addresses,
             places,
             watches: Vec::new(),
@@ -195,15 +199,18 @@ impl ApiLink {
         reader: &BoardReader,
         watches: &[Admission],
     ) -> Result<Vec<Glance>, Status> {
-        let (api, mut of_group, mut glances) = (self.api()?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        for (position, watch) in watches.iter().enumerate() {
-            of_group.entry(api.demux.group_of(&watch.main)).or_default().push(position);
-        }
-        for (group, positions) in of_group {
-            for part in positions.chunks(MAX_PLACES) {
-                let asked = part.iter().map(|position| watches[*position].clone()).collect();
-                let answers = call!(self, group, ApiRequest::Glance(reader.clone(), asked), Glanced(answers));
-                glances.extend(part.iter().copied().zip(answers));
+        let (api, mut unread, mut glances) = (self.api()?, Vec::from_iter(0..watches.len()), Vec::new());
+        while let Some(first) = unread.first() {
+            let slots = api.demux.slots();
+            let group_of = |position: usize| slots.group_of(Slot::of(&watches[position].main));
+            let group = group_of(*first);
+            let part: Vec<_> =
+                unread.extract_if(.., |position| group_of(*position) == group).take(MAX_PLACES).collect();
+            let asked = part.iter().map(|position| watches[*position].clone()).collect();
+            match self.call(group, ApiRequest::Glance(reader.clone(), asked)).await? {
+                ApiReply::Glanced(answers) => glances.extend(part.into_iter().zip(answers)),
+                ApiReply::Refused(CommandRefusal::Moved) if api.demux.slots() != slots => unread.extend(part),
+                other => return Err(failure(other)),
             }
         }
         glances.sort_by_key(|(position, _)| *position);
@@ -245,6 +252,7 @@ impl Board {
 
     async fn authorise(&mut self) -> Result<(), Status> {
         self.watches = self.link.admissions(&self.reader, &self.addresses).await?;
+        self.named_at = None;
         self.unregister();
         for (position, watch) in self.watches.iter().enumerate() {
             self.positions.entry(watch.main.clone()).or_default().push(position);
@@ -275,7 +283,15 @@ impl Board {
         let watches: Vec<_> = positions.iter().map(|position| self.watches[*position].clone()).collect();
         let (glances, api) = (self.link.glances(&self.reader, &watches).await?, self.link.api()?);
         let (served, mut changed) = (api.roster()?.served, Vec::new());
+        let version = Some(served.roster.version());
+        let has_names = self.named_at == version;
+        if positions.iter().copied().eq(0..self.places.len()) {
+            self.named_at = version;
+        }
         for (position, glance) in positions.into_iter().zip(glances) {
+            if has_names && self.tiles[position].as_ref().is_some_and(|tile| shows(tile, &glance)) {
+                continue;
+            }
             let mut tile = self.tile(&served, position, glance);
             // The history has no calls and no registrations, but the board sees them happen.
             if let Some(last) = self.tiles[position]
@@ -309,6 +325,10 @@ impl Board {
             (glance.status.map_or("", |status| status.name()).to_owned(), glance.since.map_or(0, |at| at.0));
         Tile { owner: main.to_string(), status, notes: glance.notes, since, ..tile }
     }
+}
+
+fn shows(tile: &Tile, glance: &Glance) -> bool {
+    glance.status.is_some_and(|status| status.name() == tile.status) && glance.notes == tile.notes
 }
 
 impl Drop for Board {

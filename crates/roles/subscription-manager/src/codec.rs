@@ -419,6 +419,7 @@ pub fn group(group: &Group, counts: Counts) -> v1::GroupStatus {
         committed: status.committed,
         applied: status.applied,
         snapshot: status.snapshot,
+        slots: 0,
         log_time: group.log_now(),
         complete_until: group.complete_until().unwrap_or(0),
         voters: group.voters().into_iter().map(|node| node.0).collect(),

@@ -87,6 +87,8 @@ pub struct LinkLimits {
     pub tokens: usize,
     /// Boards that are open at one manager. Above: the API answers RESOURCE_EXHAUSTED.
     pub boards: usize,
+    /// A group with more subscriptions is split; 0 splits none.
+    pub group_subscriptions: usize,
     /// The questions of one import to billing at a time. Phones need billing too.
     pub import_questions: usize,
     /// The time for all these questions. After it the import has a warning.
@@ -116,6 +118,7 @@ impl Default for LinkLimits {
             tenants: 10_000,
             tokens: 1_000,
             boards: 10_000,
+            group_subscriptions: 2_000_000,
             import_questions: 16,
             import_asking: Duration::from_secs(10),
         }

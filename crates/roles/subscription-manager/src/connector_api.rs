@@ -34,10 +34,12 @@ impl Connectors for ApiLink {
         let rights = request.into_inner().rights.unwrap_or_default();
         let (api, mut delivered) = (self.api()?, BTreeMap::new());
         // Without a majority the answer has what this manager knows.
-        let _ =
-            tokio::time::timeout(CATCH_UP, join_all(api.drivers.keys().map(|group| self.catch_up(*group))))
-                .await;
-        let groups = api.drivers.keys().map(|group| self.ask(*group, Input::Deliveries));
+        let _ = tokio::time::timeout(
+            CATCH_UP,
+            join_all(api.demux.ids().into_iter().map(|group| self.catch_up(group))),
+        )
+        .await;
+        let groups = api.demux.ids().into_iter().map(|group| self.ask(group, Input::Deliveries));
         for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
             add(delivered.entry(name).or_default(), of_group);
         }

@@ -1,118 +1,178 @@
-//! Selects the group of a message. A manager reads nothing else of a message outside the agent.
+//! The groups of a manager, and which of them gets a message. A manager reads nothing else of a message outside the agent.
+//!
+//! A split adds a group. Its queue exists from the moment at which the parent has applied the split, so inputs wait there for its driver.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
+use cluster::Group;
 use parking_lot::Mutex;
 use placement::directory::Member;
 use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable};
+use sip::Message;
 use sip::remote::SubscriberTag;
-use sip::{Message, Method, OwnRequests};
+use tokio::sync::{mpsc, watch};
 
-/// Shared by the links and the drivers. The drivers set whether their group is served.
+use crate::driver::Input;
+
+/// Shared by the links, the API and the drivers.
 #[derive(Clone)]
-pub struct Demux {
-    table: SlotTable,
-    domains: Arc<[String]>,
-    voicemail_code: Arc<str>,
-    serving: Arc<BTreeMap<GroupId, AtomicBool>>,
+pub struct Demux(Arc<Shared>);
+
+struct Shared {
+    routes: watch::Sender<Routes>,
+    /// The length of each queue.
+    inputs: usize,
+    domains: Vec<String>,
+    voicemail_code: String,
     /// Pairs of nodes with different states.
-    diverged: Arc<Mutex<BTreeSet<[NodeId; 2]>>>,
+    diverged: Mutex<BTreeSet<[NodeId; 2]>>,
+}
+
+/// Has every group of its table.
+#[derive(Clone)]
+pub struct Routes {
+    pub slots: SlotTable,
+    pub groups: BTreeMap<GroupId, Arc<DriverHandle>>,
+}
+
+pub struct DriverHandle {
+    pub inputs: mpsc::Sender<Input>,
+    /// Set by the driver.
+    serves: AtomicBool,
+    /// Until the driver starts.
+    unread: Mutex<Option<mpsc::Receiver<Input>>>,
+    group: OnceLock<Group>,
 }
 
 impl Demux {
-    pub fn new(table: SlotTable, domains: &[String], voicemail_code: &str) -> Demux {
-        let serving = table.groups().into_iter().map(|group| (group, AtomicBool::new(false)));
-        Demux {
-            serving: Arc::new(serving.collect()),
-            table,
+    pub fn new(slots: SlotTable, inputs: usize, domains: &[String], voicemail_code: &str) -> Demux {
+        let groups =
+            slots.groups().into_iter().map(|group| (group, DriverHandle::new(inputs, false))).collect();
+        Demux(Arc::new(Shared {
+            routes: watch::Sender::new(Routes { slots, groups }),
+            inputs,
             domains: domains.into(),
             voicemail_code: voicemail_code.into(),
-            diverged: Arc::default(),
-        }
+            diverged: Mutex::default(),
+        }))
+    }
+
+    /// Returns the groups and their slots, now and after each split.
+    pub fn routes(&self) -> watch::Receiver<Routes> {
+        self.0.routes.subscribe()
+    }
+
+    /// Adds what a split has moved. A new group counts as served, because its requests wait.
+    pub fn set_slots(&self, moved: &SlotTable) {
+        self.0.routes.send_if_modified(|routes| {
+            let slots = routes.slots.with_moved(Slot::all().zip(moved.iter()));
+            for group in slots.groups() {
+                routes.groups.entry(group).or_insert_with(|| DriverHandle::new(self.0.inputs, true));
+            }
+            std::mem::replace(&mut routes.slots, slots) != routes.slots
+        });
+    }
+
+    pub fn slots(&self) -> SlotTable {
+        self.0.routes.borrow().slots.clone()
     }
 
     pub fn group_of(&self, key: &PresentityKey) -> GroupId {
-        self.table.group_of(Slot::of(key))
+        self.0.routes.borrow().slots.group_of(Slot::of(key))
     }
 
-    pub fn set_serving(&self, group: GroupId, serving: bool) {
-        if let Some(flag) = self.serving.get(&group) {
-            flag.store(serving, Ordering::Relaxed);
-        }
+    pub fn ids(&self) -> Vec<GroupId> {
+        self.0.routes.borrow().groups.keys().copied().collect()
+    }
+
+    pub fn driver(&self, group: GroupId) -> Option<Arc<DriverHandle>> {
+        self.0.routes.borrow().groups.get(&group).cloned()
+    }
+
+    pub fn drivers(&self) -> Vec<Arc<DriverHandle>> {
+        self.0.routes.borrow().groups.values().cloned().collect()
+    }
+
+    /// Returns the log of a group whose driver has started.
+    pub fn group(&self, id: GroupId) -> Option<Group> {
+        self.driver(id)?.group.get().cloned()
+    }
+
+    /// Returns the logs of all groups whose drivers have started.
+    pub fn groups(&self) -> Vec<Group> {
+        self.drivers().iter().filter_map(|driver| driver.group.get().cloned()).collect()
     }
 
     pub fn note_diverged(&self, mut nodes: [NodeId; 2]) {
         nodes.sort_unstable();
-        self.diverged.lock().insert(nodes);
+        self.0.diverged.lock().insert(nodes);
     }
 
     /// Returns the pairs whose nodes are both still members.
     pub fn diverged(&self, members: &BTreeMap<NodeId, Member>) -> Vec<[NodeId; 2]> {
-        let mut diverged = self.diverged.lock();
+        let mut diverged = self.0.diverged.lock();
         diverged.retain(|nodes| nodes.iter().all(|node| members.contains_key(node)));
         diverged.iter().copied().collect()
     }
 
     pub fn serves(&self, group: GroupId) -> bool {
-        self.serving.get(&group).is_some_and(|flag| flag.load(Ordering::Relaxed))
+        self.0.routes.borrow().groups.get(&group).is_some_and(|driver| driver.serves())
     }
 
     /// Returns whether every group is served.
     pub fn serves_all(&self) -> bool {
-        self.serving.values().all(|flag| flag.load(Ordering::Relaxed))
+        self.0.routes.borrow().groups.values().all(|driver| driver.serves())
     }
 
-    /// Returns the group of a message. A message without a presentity goes to a group that does not serve, if there
+    /// Returns the driver for a message. A message without a presentity goes to a group that does not serve, if there
     /// is one, so that a ping is refused unless all groups serve.
-    pub fn route(&self, message: &Message) -> Option<GroupId> {
+    pub fn route(&self, message: &Message) -> Option<Arc<DriverHandle>> {
+        let Routes { slots, groups } = &*self.0.routes.borrow();
         // With one group, which is the default, only the agent parses the headers.
-        if self.serving.len() == 1 {
-            return self.any_group();
+        if groups.len() == 1 {
+            return groups.values().next().cloned();
         }
         if !message.is_request() {
-            return group_of_branch(message.branch()?);
+            return groups.get(&group_of_branch(message.branch()?)?).cloned();
         }
-        if let Some(tag) =
-            SubscriberTag::of(message).filter(|tag| self.serving.contains_key(&GroupId(tag.group)))
-        {
-            return Some(GroupId(tag.group));
-        }
-        let resource =
-            || presence_agent::resource(message.request_uri(), &self.domains).map(|key| Slot::of(&key));
-        let own_mailbox = || {
-            presence_agent::own_mailbox(message, message.request_uri(), &self.voicemail_code)
-                .map(|key| Slot::of(&key))
+        let of_slot = || {
+            let slot = presence_agent::slot_of_request(message, &self.0.domains, &self.0.voicemail_code)?;
+            groups.get(&slots.group_of(slot))
         };
-        let slot = match message.method() {
-            Method::Subscribe => slot_of_dialog(message).or_else(own_mailbox).or_else(resource),
-            Method::Publish | Method::Notify => resource(),
-            // A dispatcher asks about a call.
-            Method::Options if OwnRequests::is_signed(message) => slot_of(message.request_uri()),
-            Method::Register => slot_of(message.to().ok()?.uri),
-            // A feature code changes the state of its sender.
-            Method::Message | Method::Invite | Method::Ack | Method::Bye => {
-                let sender = presence_agent::sender(message.from().ok()?.uri, message.to().ok()?.uri);
-                sender.as_ref().map(Slot::of)
-            }
-            _ => None,
+        let any = || {
+            let started = || groups.values().filter(|driver| driver.group.get().is_some());
+            started().find(|driver| !driver.serves()).or_else(|| started().next())
         };
-        slot.map(|slot| self.table.group_of(slot)).or_else(|| self.any_group())
-    }
-
-    fn any_group(&self) -> Option<GroupId> {
-        let idle = self.serving.iter().find(|(_, flag)| !flag.load(Ordering::Relaxed));
-        idle.or_else(|| self.serving.first_key_value()).map(|(group, _)| *group)
+        let of_subscriber = SubscriberTag::of(message).and_then(|tag| groups.get(&GroupId(tag.group)));
+        of_subscriber.or_else(of_slot).or_else(any).cloned()
     }
 }
 
-fn slot_of_dialog(request: &Message) -> Option<Slot> {
-    Slot::from_prefix(request.to().ok()?.tag()?)
-}
+impl DriverHandle {
+    fn new(inputs: usize, serves: bool) -> Arc<DriverHandle> {
+        let (inputs, unread) = mpsc::channel(inputs);
+        let (serves, unread) = (AtomicBool::new(serves), Mutex::new(Some(unread)));
+        Arc::new(DriverHandle { inputs, serves, unread, group: OnceLock::new() })
+    }
 
-fn slot_of(uri: &str) -> Option<Slot> {
-    PresentityKey::of(uri).map(|key| Slot::of(&key))
+    /// Returns the queue to the driver that starts; `None` if one has started before.
+    pub fn take_queue(&self) -> Option<mpsc::Receiver<Input>> {
+        self.unread.lock().take()
+    }
+
+    pub fn set_started(&self, group: &Group) {
+        self.group.get_or_init(|| group.clone());
+    }
+
+    pub fn serves(&self) -> bool {
+        self.serves.load(Ordering::Relaxed)
+    }
+
+    pub fn set_serving(&self, serves: bool) {
+        self.serves.store(serves, Ordering::Relaxed);
+    }
 }
 
 /// Returns the group in a branch made by an agent.

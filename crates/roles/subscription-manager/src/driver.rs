@@ -2,7 +2,7 @@
 
 mod shell;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use cluster::{CaptureReply, Event, Group, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
 use metrics::counter;
-use placement::{Directory, GroupId, PresentityKey, rendezvous};
+use placement::{Directory, PresentityKey, Slot, rendezvous};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState, RosterState};
 use presence_agent::driver::{self, Shell};
@@ -28,7 +28,7 @@ use self::shell::{Clock, ManagerShell};
 use crate::auth_link::AuthLink;
 use crate::boards::Boards;
 use crate::config::Config;
-use crate::demux::Demux;
+use crate::demux::{Demux, Routes};
 use crate::followers::{Followers, TooMany};
 use crate::job_link::{Delivered, JobLink};
 use crate::known_connectors::KnownConnectors;
@@ -45,6 +45,7 @@ pub struct Driver {
     events: GroupEvents,
     inputs: mpsc::Receiver<Input>,
     directory: watch::Receiver<Arc<Directory>>,
+    routes: watch::Receiver<Routes>,
     /// The connected dispatchers.
     reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
     /// The resource that is short, if any.
@@ -58,6 +59,7 @@ pub struct Driver {
 enum Seldom {
     Shutdown,
     Directory,
+    Routes,
     Dispatchers,
     Shortage,
     ShowCounts,
@@ -90,7 +92,6 @@ pub enum Input {
 #[derive(Clone)]
 pub struct Neighbours {
     pub directory: watch::Receiver<Arc<Directory>>,
-    pub drivers: HashMap<GroupId, mpsc::Sender<Input>>,
     pub links: Links,
     pub shortage: watch::Receiver<Option<Bound>>,
     pub auth: Option<AuthLink>,
@@ -110,16 +111,15 @@ const DRAIN: Duration = Duration::from_secs(3);
 const BATCH: usize = 64;
 
 impl Driver {
+    /// Returns `None` if the manager has no queue for this group, or has a driver for it.
     pub fn new(
         config: &Config,
         agent: presence_agent::Config,
         (group, events): (Group, GroupEvents),
-        inputs: mpsc::Receiver<Input>,
         neighbours: Neighbours,
-    ) -> Driver {
+    ) -> Option<Driver> {
         let Neighbours {
             directory,
-            drivers,
             links,
             shortage,
             auth,
@@ -133,14 +133,23 @@ impl Driver {
         let (clock, id) = (Clock::start(), group.id());
         let mut agent = Agent::new(agent, clock.now(&group, 0));
         agent.trace(config.traces.sampling());
+        let (own, mut routes) = (demux.driver(id)?, demux.routes());
+        let (inputs, drivers) = (own.take_queue()?, routes.borrow().groups.clone());
+        own.set_started(&group);
+        // Only the queue of a group that a split has just made counts as served before its driver starts.
+        if own.serves() {
+            agent.await_opening(clock.now(&group, 0));
+        }
+        routes.mark_changed();
         let mut reached = links.reached();
         reached.mark_changed();
         let shell = ManagerShell {
             clock,
             jobs: JobLink::new(group.clone(), connectors),
-            pbxs: PbxLink::new(group.clone(), drivers.len() as u32, pbxs, drivers[&id].clone()),
+            pbxs: PbxLink::new(group.clone(), drivers.len() as u32, pbxs, own.inputs.clone()),
             group,
             drivers,
+            own,
             unsent: BTreeMap::new(),
             links,
             auth,
@@ -154,7 +163,18 @@ impl Driver {
             meters: Meters::registered(),
         };
         let (last_ticket, gauges) = (ApiTicket(0), Gauges::registered(id));
-        Driver { agent, shell, events, inputs, directory, reached, shortage, last_ticket, gauges }
+        Some(Driver {
+            agent,
+            shell,
+            events,
+            inputs,
+            directory,
+            routes,
+            reached,
+            shortage,
+            last_ticket,
+            gauges,
+        })
     }
 
     /// Serves until `shutdown`, then until no request is pending. Ending earlier is a failure. Returns the events,
@@ -173,7 +193,7 @@ impl Driver {
                 self.agent.handle(driver::Input::Job(input), self.now());
             }
             if self.agent.is_stopped() {
-                self.shell.demux.set_serving(group, false);
+                self.shell.own.set_serving(false);
                 bail!("group {group} stopped at this manager; the log has the reason");
             }
             let is_done = || self.agent.is_idle() && self.shell.group.is_erased();
@@ -224,6 +244,7 @@ impl Driver {
         stream::select_all([
             stream::once(shutdown.cancelled_owned()).map(|()| Seldom::Shutdown).boxed(),
             changes(&self.directory, Seldom::Directory),
+            changes(&self.routes, Seldom::Routes),
             changes(&self.reached, Seldom::Dispatchers),
             changes(&self.shortage, Seldom::Shortage),
             stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Seldom::ShowCounts))).boxed(),
@@ -237,6 +258,7 @@ impl Driver {
                 self.shell.group.hurry_erasure();
             }
             Seldom::Directory => self.follow_directory(),
+            Seldom::Routes => self.follow_routes(),
             Seldom::Dispatchers => {
                 let reached = self.reached.borrow().clone();
                 self.agent.handle_dispatchers(reached, self.now());
@@ -257,6 +279,16 @@ impl Driver {
         self.agent
             .set_withdrawn(directory.withdrawn.contains_key(&node) || directory.standby.contains(&node));
         self.agent.set_level(directory.level);
+    }
+
+    /// Passes the groups after a split to the agent.
+    fn follow_routes(&mut self) {
+        if self.routes.has_changed().unwrap_or_default() {
+            let Routes { slots, groups } = self.routes.borrow_and_update().clone();
+            self.shell.pbxs.set_groups(groups.len() as u32);
+            self.shell.drivers = groups;
+            self.agent.set_slots(&slots, self.now());
+        }
     }
 
     fn handle_timeout(&mut self, now: Now) {
@@ -301,6 +333,10 @@ impl Driver {
                 self.restore(chunks, index).await;
             }
             Event::Capture(reply) => self.capture(reply),
+            Event::Split { split, reply } => {
+                reply.send(Box::new(self.agent.split(&split, now).chunks()));
+                self.perform();
+            }
             // The leaders of several groups are different managers.
             Event::Leadership { mine, .. } => self.agent.set_leads(mine && self.shell.drivers.len() == 1),
         }
@@ -320,10 +356,12 @@ impl Driver {
         if !self.agent.is_stopped() {
             // A presentity that came from another group has a position of that group's log.
             self.shell.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
-            self.shell.record.restore(index, deleted);
+            self.shell.record.restore(index, self.agent.born_at(), deleted);
         }
         self.shell.jobs.forget_stored();
         self.shell.pbxs.forget_stored();
+        // Followers of slots that have left end first.
+        self.perform();
         self.update_all_followers();
     }
 
@@ -369,6 +407,8 @@ impl Driver {
     }
 
     fn take_input(&mut self, input: Input, now: Now) {
+        // Another group may have sent the input after its split.
+        self.follow_routes();
         match input {
             Input::Agent(input) => self.agent.handle(input, now),
             Input::Api(request, reply) => {
@@ -376,7 +416,7 @@ impl Driver {
                 self.shell.replies.insert(self.last_ticket, reply);
                 self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
             }
-            Input::Follow(key, program, reply) if self.agent.is_serving() => {
+            Input::Follow(key, program, reply) if self.agent.is_serving() && self.holds(&key) => {
                 let followed = self.shell.followers.add(self.agent.presentity(&key), program);
                 let followed = followed.inspect_err(|_| counter!(FULL, "bound" => "followers").increment(1));
                 drop(reply.send(followed));
@@ -400,6 +440,10 @@ impl Driver {
         }
     }
 
+    fn holds(&self, key: &PresentityKey) -> bool {
+        self.agent.slots().group_of(Slot::of(key)) == self.shell.group.id()
+    }
+
     fn update_all_followers(&mut self) {
         for key in self.shell.followers.keys() {
             let state = self.agent.presentity(&key);
@@ -419,6 +463,6 @@ impl Driver {
         self.shell.send_waiting();
         self.agent.drive(&mut self.shell);
         self.shell.record.flush(self.agent.applied());
-        self.shell.demux.set_serving(self.shell.group.id(), self.agent.is_serving());
+        self.shell.own.set_serving(self.agent.is_serving() || self.agent.is_opening());
     }
 }

@@ -67,7 +67,9 @@ impl KnownConnectors {
         if document.is_empty() {
             return all.remove(name).is_some();
         }
-        if all.get(name).is_some_and(|known| known.document == document) {
+        if let Some(known) = all.get_mut(name).filter(|known| known.document == document) {
+            // A split may have moved it.
+            known.group = group;
             return false;
         }
         let stored = StoredConnector::read(&document);

@@ -95,6 +95,10 @@ impl KnownPbxs {
         domain: &str,
         document: Bytes,
     ) -> bool {
+        // A split may have moved it.
+        if let Some((own, _)) = all.get_mut(domain).and_then(|known| known.stored.as_mut()) {
+            *own = group;
+        }
         if all
             .get(domain)
             .is_some_and(|known| known.stored.as_ref().is_none_or(|(_, stored)| *stored == document))

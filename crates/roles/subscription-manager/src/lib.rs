@@ -39,6 +39,7 @@ mod roster_link;
 mod shortage;
 mod sip_link;
 mod spans;
+mod splits;
 mod stand_in;
 mod supplier;
 #[cfg(test)]

@@ -3,14 +3,14 @@
 //! It answers other managers as soon as it runs. Dispatchers and API clients are served once it is a member of a
 //! cluster and has read its log.
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
 use cluster::{DiskSpace, Group, GroupEvents, Members, Node, RECORD, Startup};
 use history::Recorder;
-use placement::{Directory, rendezvous};
+use placement::rendezvous;
+use presence_agent::SharedAccounts;
 use proto::v1::admin_server::AdminServer;
 use proto::v1::backup_health_server::BackupHealthServer;
 use proto::v1::call_policy_server::CallPolicyServer;
@@ -23,7 +23,7 @@ use proto::v1::readers_server::ReadersServer;
 use proto::v1::record_server::RecordServer;
 use tls::{Incoming, Protocol};
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -171,11 +171,22 @@ impl Manager {
                 let demux = self
                     .demux
                     .get_or_init(|| {
-                        Demux::new(table, &self.config.domains, &self.config.agent.voicemail_code)
+                        Demux::new(
+                            table,
+                            self.config.limits.inputs,
+                            &self.config.domains,
+                            &self.config.agent.voicemail_code,
+                        )
                     })
                     .clone();
-                let active =
-                    ActiveManager { config: self.config, auth: self.auth, api: self.api, demux, node };
+                let active = ActiveManager {
+                    config: self.config,
+                    auth: self.auth,
+                    api: self.api,
+                    demux,
+                    accounts: SharedAccounts::default(),
+                    node,
+                };
                 let sip = self.sip.listen(BACKLOG)?;
                 active.serve(groups, sip, &connections, &shutdown).await
             }
@@ -193,6 +204,7 @@ struct ActiveManager {
     auth: Option<AuthLink>,
     api: ApiLink,
     demux: Demux,
+    accounts: SharedAccounts,
     node: Node,
 }
 
@@ -204,16 +216,10 @@ impl ActiveManager {
         connections: &CancellationToken,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
-        let queues = groups.iter().map(|(group, _)| {
-            let (sender, receiver) = mpsc::channel(self.config.limits.inputs);
-            ((group.id(), sender), receiver)
-        });
-        let (senders, receivers): (HashMap<_, _>, Vec<_>) = queues.unzip();
         let recorder = self.open_record().await;
         let internal_tls = self.config.node.internal_tls.clone();
         let flow_key = self.config.secret.derive("flow");
-        let links =
-            Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone(), senders.clone());
+        let links = Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone());
         let connectors = KnownConnectors::new(self.config.connectors.clone());
         let pbxs = KnownPbxs::new(self.config.pbxs.clone());
         let (collected, work) = watch::channel(Vec::new());
@@ -238,8 +244,7 @@ impl ActiveManager {
             limits: self.config.limits,
             feature_code: self.config.agent.feature_code.clone(),
             demux: self.demux.clone(),
-            groups: groups.iter().map(|(group, _)| group.clone()).collect(),
-            drivers: senders.clone(),
+            splits: self.node.splits(),
             record: record.clone(),
             keeps_record: self.config.record.keep_days > 0,
             connectors: connectors.clone(),
@@ -262,18 +267,13 @@ impl ActiveManager {
             let filler = GapFiller { recorder, members, directory, me: self.node.system().node() };
             tokio::spawn(filler.run())
         });
-        let following =
-            self.auth.clone().map(|auth| tokio::spawn(auth.follow(senders.values().cloned().collect())));
+        let following = self.auth.clone().map(|auth| tokio::spawn(auth.follow(self.demux.clone())));
         let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
         let fresh_ami = self.config.pbxs.tls.clone().map(|tls| tokio::spawn(tls.keep_fresh()));
         let (mut peers, own_domain) =
             (JoinSet::new(), self.config.domains.first().cloned().unwrap_or_default());
         for server in self.config.peers.clone() {
-            peers.spawn(crate::peer_link::keep_located(
-                server,
-                own_domain.clone(),
-                senders.values().cloned().collect(),
-            ));
+            peers.spawn(crate::peer_link::keep_located(server, own_domain.clone(), self.demux.clone()));
         }
         let (sender, shortage) = watch::channel(None);
         tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.config.room, sender));
@@ -282,7 +282,6 @@ impl ActiveManager {
             tokio::spawn(crate::vitals::record(self.api.clone(), data, links.reached(), shortage.clone()));
         let neighbours = Neighbours {
             directory: self.node.directory(),
-            drivers: senders,
             links: links.clone(),
             shortage,
             auth: self.auth.clone(),
@@ -293,19 +292,28 @@ impl ActiveManager {
             rosters,
             boards,
         };
-        let mut drivers = JoinSet::new();
-        for ((group, events), inputs) in groups.into_iter().zip(receivers) {
-            let agent = agent_config(&self.config, &self.node.directory().borrow(), &group);
-            let driver = || Driver::new(&self.config, agent, (group, events), inputs, neighbours.clone());
-            drivers.spawn(self.api.vitals.tally.counting(driver).run(shutdown.clone()));
-        }
+        let limit = self.config.limits.group_subscriptions;
+        let splitting =
+            (limit > 0).then(|| tokio::spawn(crate::splits::split_outgrown(self.api.clone(), limit)));
+        let (mut drivers, mut waiting) = (JoinSet::new(), groups);
+        self.start_drivers(&mut waiting, &mut drivers, &neighbours, shutdown);
         let links = tokio::spawn(links.serve(sip, connections.clone()));
-        let outcome = self.until_drivers_end(drivers, shutdown).await;
+        let outcome = self.until_drivers_end(drivers, waiting, &neighbours, shutdown).await;
         fresh.abort();
-        [supplying, following, filling, adopting, fresh_ami, Some(collecting), Some(sharing), Some(vitals)]
-            .into_iter()
-            .flatten()
-            .for_each(|task| task.abort());
+        [
+            supplying,
+            splitting,
+            following,
+            filling,
+            adopting,
+            fresh_ami,
+            Some(collecting),
+            Some(sharing),
+            Some(vitals),
+        ]
+        .into_iter()
+        .flatten()
+        .for_each(|task| task.abort());
         // The other managers still need this node's vote, so the links stay open until leadership is transferred.
         self.node.transfer_leadership().await;
         connections.cancel();
@@ -315,26 +323,77 @@ impl ActiveManager {
         outcome
     }
 
-    /// Waits for all drivers. Returns the first failure, which also stops the others.
+    /// Starts the drivers of the groups that have slots here. A group that a split has made waits until its parent has applied the split.
+    fn start_drivers(
+        &self,
+        waiting: &mut Vec<(Group, GroupEvents)>,
+        drivers: &mut JoinSet<anyhow::Result<GroupEvents>>,
+        neighbours: &Neighbours,
+        shutdown: &CancellationToken,
+    ) {
+        for (group, events) in waiting.extract_if(.., |(group, _)| self.demux.driver(group.id()).is_some()) {
+            let agent = self.agent_config(&group);
+            let driver = || Driver::new(&self.config, agent, (group, events), neighbours.clone());
+            if let Some(driver) = self.api.vitals.tally.counting(driver) {
+                drivers.spawn(driver.run(shutdown.clone()));
+            }
+        }
+    }
+
+    /// Waits for all drivers, and starts those of new groups. Returns the first failure, which also stops the others.
     async fn until_drivers_end(
         &self,
         mut drivers: JoinSet<anyhow::Result<GroupEvents>>,
+        mut waiting: Vec<(Group, GroupEvents)>,
+        neighbours: &Neighbours,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
-        let mut ended = std::pin::pin!(self.node.ended());
+        let (mut ended, mut routes) = (std::pin::pin!(self.node.ended()), self.demux.routes());
         let mut outcome = Ok(());
         loop {
+            self.start_drivers(&mut waiting, &mut drivers, neighbours, shutdown);
             let failed = tokio::select! {
                 reason = &mut ended, if outcome.is_ok() => Err(anyhow::Error::msg(reason)),
+                group = self.node.next_group() => {
+                    waiting.push(group);
+                    Ok(())
+                }
+                _ = routes.changed() => Ok(()),
                 driver = drivers.join_next() => match driver {
                     Some(driver) => driver.map_err(anyhow::Error::from).flatten().map(drain_events),
-                    None => return outcome,
+                    None => break,
                 },
             };
             if failed.is_err() {
                 shutdown.cancel();
                 outcome = outcome.and(failed);
             }
+        }
+        waiting.into_iter().for_each(|(_, events)| drain_events(events));
+        outcome
+    }
+
+    fn agent_config(&self, group: &Group) -> presence_agent::Config {
+        let (config, directory) = (&self.config, self.node.directory().borrow().clone());
+        presence_agent::Config {
+            cluster: directory.cluster,
+            level: directory.level,
+            slots: self.demux.slots(),
+            accounts: self.accounts.clone(),
+            node: group.node(),
+            rank: rendezvous::rank_of(&config.node.name),
+            group: group.id(),
+            incarnation: group.incarnation(),
+            domains: config.domains.clone(),
+            tenants: config.tenants.clone(),
+            peers: config.peers.iter().map(|server| server.peer.clone()).collect(),
+            secret: config.secret.clone(),
+            open: matches!(config.auth, Auth::Open),
+            has_accounts: matches!(config.auth, Auth::Directory),
+            served: people::Served::default(),
+            sent_by: config.node.sip.clone(),
+            settings: config.agent.clone(),
+            limits: config.agent_limits,
         }
     }
 
@@ -380,28 +439,6 @@ async fn serve_grpc(
             served.context("the gRPC server failed")?;
             anyhow::bail!("the gRPC server ended")
         }
-    }
-}
-
-fn agent_config(config: &Config, directory: &Directory, group: &Group) -> presence_agent::Config {
-    presence_agent::Config {
-        cluster: directory.cluster,
-        level: directory.level,
-        slots: directory.slots.clone(),
-        node: group.node(),
-        rank: rendezvous::rank_of(&config.node.name),
-        group: group.id(),
-        incarnation: group.incarnation(),
-        domains: config.domains.clone(),
-        tenants: config.tenants.clone(),
-        peers: config.peers.iter().map(|server| server.peer.clone()).collect(),
-        secret: config.secret.clone(),
-        open: matches!(config.auth, Auth::Open),
-        has_accounts: matches!(config.auth, Auth::Directory),
-        served: people::Served::default(),
-        sent_by: config.node.sip.clone(),
-        settings: config.agent.clone(),
-        limits: config.agent_limits,
     }
 }
 

@@ -36,8 +36,10 @@ impl Pbxs for ApiLink {
         let (api, rights) = (self.api()?, rights.unwrap_or_default());
         let only = (!domain.is_empty()).then(|| opened(&rights, &domain)).transpose()?;
         // Without a majority the answer has what this manager knows.
-        let _ = timeout(CATCH_UP, join_all(api.drivers.keys().map(|group| self.catch_up(*group)))).await;
-        let groups = join_all(api.drivers.keys().map(|group| self.ask(*group, Input::PbxHealth))).await;
+        let _ =
+            timeout(CATCH_UP, join_all(api.demux.ids().into_iter().map(|group| self.catch_up(group)))).await;
+        let groups =
+            join_all(api.demux.ids().into_iter().map(|group| self.ask(group, Input::PbxHealth))).await;
         let groups: Vec<_> = groups.into_iter().flatten().collect();
         let is_listed = |(domain, known): &(String, KnownPbx)| {
             only.as_ref().is_none_or(|only| only == domain)
@@ -49,7 +51,7 @@ impl Pbxs for ApiLink {
             .into_iter()
             .filter(is_listed)
             .map(|(domain, known)| listed(domain, &known, &groups, has_level(api)));
-        Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.drivers.len() as u32 }))
+        Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32 }))
     }
 
     async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {

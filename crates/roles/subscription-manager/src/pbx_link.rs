@@ -94,6 +94,11 @@ impl PbxLink {
         }
     }
 
+    /// Takes the number of groups after a split. The new share applies from the next change of a PBX or of the leader.
+    pub fn set_groups(&mut self, groups: u32) {
+        self.groups = groups;
+    }
+
     /// Performs an output of the agent if it concerns a PBX.
     pub fn perform(&mut self, output: &JobOutput, agent: &mut Agent) {
         match output {

@@ -9,9 +9,9 @@ use presence_agent::jobs::{Remote, RemoteHealth};
 use sip::Transport;
 use sip::remote::RemoteServer;
 use tokio::net::lookup_host;
-use tokio::sync::mpsc;
 use tracing::{info, warn};
 
+use crate::demux::Demux;
 use crate::driver::Input;
 use crate::metrics::{PEER_SUBSCRIPTIONS, PEER_UP};
 
@@ -29,24 +29,27 @@ const LOOK_UP_EVERY: Duration = Duration::from_secs(30);
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(3);
 const MAX_ADDRESSES: usize = 16;
 
-/// Passes the addresses of a peer to the drivers whenever they change. The last addresses stay while the DNS fails. Never returns.
-pub async fn keep_located(server: PeerServer, own_domain: String, drivers: Vec<mpsc::Sender<Input>>) {
+/// Passes the addresses of a peer to the drivers whenever the addresses or the groups change. The last addresses stay while the DNS fails. Never returns.
+pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux) {
     let PeerServer { peer, port, per_second } = server;
     let mut remote = Remote { from: format!("sip:vedette@{own_domain}"), per_second, ..Remote::default() };
-    let mut is_sent = false;
+    let (mut is_sent, mut routes) = (false, demux.routes());
     loop {
         let mut found: Vec<_> = lookup_host((&*peer.host, port)).await.into_iter().flatten().collect();
         found.sort_unstable();
         let server = |address| RemoteServer { transport: Transport::Tls, address, host: peer.host.clone() };
         let servers: Vec<_> = found.into_iter().take(MAX_ADDRESSES).map(server).collect();
-        if !std::mem::replace(&mut is_sent, true) || !servers.is_empty() && servers != remote.servers {
-            remote.servers = servers;
-            for driver in &drivers {
-                let _ =
-                    driver.send(Input::Agent(driver::Input::Peer(peer.name.clone(), remote.clone()))).await;
+        if !servers.is_empty() && servers != remote.servers {
+            (remote.servers, is_sent) = (servers, false);
+        }
+        if !std::mem::replace(&mut is_sent, true) {
+            for driver in demux.drivers() {
+                let input = driver::Input::Peer(peer.name.clone(), remote.clone());
+                let _ = driver.inputs.send(Input::Agent(input)).await;
             }
         }
-        tokio::time::sleep(if remote.servers.is_empty() { LOOK_UP_AGAIN } else { LOOK_UP_EVERY }).await;
+        let pause = if remote.servers.is_empty() { LOOK_UP_AGAIN } else { LOOK_UP_EVERY };
+        is_sent = tokio::time::timeout(pause, routes.changed()).await.is_err();
     }
 }
 

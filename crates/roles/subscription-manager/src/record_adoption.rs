@@ -39,7 +39,7 @@ async fn adopt_all(link: &ApiLink, record: &RecordReader) -> Result<(), Status> 
         return Ok(());
     }
     let failed = |error: io::Error| Status::internal(error.to_string());
-    for group in link.api()?.groups.iter().map(|group| group.id()) {
+    for group in link.api()?.demux.ids() {
         while link.catch_up(group).await.is_err() {
             tokio::time::sleep(CATCH_UP_AFTER).await;
         }
@@ -51,6 +51,7 @@ async fn adopt_all(link: &ApiLink, record: &RecordReader) -> Result<(), Status> 
 }
 
 fn adopt(recorder: &Recorder, group: GroupId, snapshot: ShardSnapshot) -> io::Result<()> {
+    let origin = snapshot.origins(group);
     let histories: Vec<_> = History::all_in(snapshot).collect();
     let entries =
         histories.iter().flat_map(|(key, history)| history.changes().iter().map(move |at| (key, at)));
@@ -59,5 +60,5 @@ fn adopt(recorder: &Recorder, group: GroupId, snapshot: ShardSnapshot) -> io::Re
         (history::day_of(entry.at.0), key.as_str(), entry.at, entry.position)
     });
     recorder.sync();
-    recorder.add_missing(entries.into_iter().map(|(key, entry)| change(key, entry, group.0)))
+    recorder.add_missing(entries.into_iter().map(|(key, entry)| change(key, entry, origin(entry.position).0)))
 }

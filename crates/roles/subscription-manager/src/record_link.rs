@@ -61,6 +61,8 @@ impl ApiLink {
             incomplete = record.with(|recorder| !recorder.store().gaps().is_empty()).await?;
         }
         changes.retain(|change| change.position > after.0);
+        // The record has the changes from before a split under the former group.
+        changes.iter_mut().for_each(|change| change.group = group.0);
         changes.sort_unstable();
         changes.dedup();
         let skipped = changes.len().saturating_sub(limit);
@@ -79,8 +81,7 @@ impl Record for ApiLink {
         let record = self.record()?;
         let place = record.reserve()?;
         let is_adopted = record.is_adopted().await;
-        let groups: Vec<_> = self.api()?.drivers.keys().copied().collect();
-        for group in groups {
+        for group in self.api()?.demux.ids() {
             self.ask(group, Input::ReportRecord).await?;
         }
         let incomplete = record.with(|recorder| {

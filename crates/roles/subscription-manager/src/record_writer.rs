@@ -52,7 +52,11 @@ impl RecordWriter {
 
     /// Continues after a snapshot as of an entry. If the record ends before, it has a gap. `deleted` has the deleted
     /// histories of the snapshot.
-    pub fn restore(&mut self, entry: u64, deleted: Vec<(PresentityKey, Position)>) {
+    /// The log of the group begins above `born_at`.
+    pub fn restore(&mut self, entry: u64, born_at: u64, deleted: Vec<(PresentityKey, Position)>) {
+        if self.next.after < Position::last_of(born_at).0 && born_at > 0 {
+            self.report(born_at);
+        }
         let deleted = deleted.into_iter().map(|(key, position)| (key.as_str().into(), position.0));
         self.next.after = Position::last_of(entry).0;
         self.next.deleted.extend(deleted);

@@ -30,7 +30,7 @@ pub struct GroupConverter {
 impl GroupConverter {
     /// Returns the state of the group in the new cluster. Blocks.
     pub fn convert(&mut self, lost: LostGroup, start: &GroupStart<'_>) -> anyhow::Result<SnapshotChunks> {
-        let LostGroup { id, index, chunks, entries } = lost;
+        let LostGroup { id, index, chunks, entries, given } = lost;
         let mut shard = if chunks.is_empty() { Shard::default() } else { Shard::restore(chunks, index)? };
         let mut changes = Vec::new();
         for entry in entries {
@@ -41,6 +41,7 @@ impl GroupConverter {
                 }
             }
         }
+        shard.forget_slots(given);
         if let Some(folder) = start.record {
             let deleted = shard.deleted_histories().into_iter().map(|(key, at)| (key.as_str().into(), at.0));
             let upto = Position::last_of(start.index).0;

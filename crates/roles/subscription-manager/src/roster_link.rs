@@ -61,7 +61,7 @@ impl Api {
 
     /// Returns the log time of the roster in milliseconds, by which passes end.
     pub fn roster_time(&self) -> u64 {
-        self.groups.iter().find(|group| group.id() == self.home()).unwrap_or(&self.system).log_now()
+        self.demux.group(self.home()).as_ref().unwrap_or(&self.system).log_now()
     }
 
     /// Returns the list of a department or a tenant as a stored list; empty if the address has none.

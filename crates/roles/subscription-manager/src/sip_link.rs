@@ -13,7 +13,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
-use placement::GroupId;
 use presence_agent::{LinkId, driver};
 use sip::{Frame, Framed, Limits, Message, Secret, StreamFramer, Uri, Via};
 use tls::{InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
@@ -44,7 +43,6 @@ struct Shared {
     internal_tls: InternalTls,
     flow_key: Secret,
     demux: Demux,
-    drivers: HashMap<GroupId, mpsc::Sender<Input>>,
     requests: Requests,
 }
 
@@ -128,27 +126,11 @@ struct Outgoing {
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Links {
-    pub fn new(
-        limits: LinkLimits,
-        internal_tls: InternalTls,
-        flow_key: Secret,
-        demux: Demux,
-        drivers: HashMap<GroupId, mpsc::Sender<Input>>,
-    ) -> Links {
+    pub fn new(limits: LinkLimits, internal_tls: InternalTls, flow_key: Secret, demux: Demux) -> Links {
         let (table, next) = (Mutex::default(), AtomicU64::new(1));
         let requests = Requests::registered();
         let reached = watch::Sender::default();
-        Links(Arc::new(Shared {
-            table,
-            reached,
-            next,
-            limits,
-            internal_tls,
-            flow_key,
-            demux,
-            drivers,
-            requests,
-        }))
+        Links(Arc::new(Shared { table, reached, next, limits, internal_tls, flow_key, demux, requests }))
     }
 
     /// Returns the dispatchers that are connected and send pings: their internal addresses and connections.
@@ -325,7 +307,7 @@ impl Links {
         let Ok(message) = framed.parse(&LIMITS) else {
             return counter!(NOT_SIP).increment(1);
         };
-        let Some(driver) = self.0.demux.route(&message).and_then(|group| self.0.drivers.get(&group)) else {
+        let Some(driver) = self.0.demux.route(&message) else {
             return;
         };
         let input = if message.is_request() {
@@ -336,9 +318,9 @@ impl Links {
             Input::Agent(driver::Input::Response(message))
         };
         // While the queue is full nothing is read, so the dispatcher uses the next manager.
-        if let Err(TrySendError::Full(input)) = driver.try_send(input) {
+        if let Err(TrySendError::Full(input)) = driver.inputs.try_send(input) {
             counter!(FULL, "bound" => "inputs").increment(1);
-            let _ = driver.send(input).await;
+            let _ = driver.inputs.send(input).await;
         }
     }
 
@@ -439,12 +421,8 @@ mod tests {
     }
 
     fn links(limits: LinkLimits, flow_key: &Secret) -> Links {
-        let table = SlotTable::round_robin(1);
-        let (driver, inputs) = mpsc::channel(8);
-        // The inputs stay in the queue.
-        std::mem::forget(inputs);
-        let drivers = table.groups().into_iter().map(|group| (group, driver.clone())).collect();
-        Links::new(limits, InternalTls::plain(), flow_key.clone(), Demux::new(table, &[], ""), drivers)
+        let demux = Demux::new(SlotTable::round_robin(1), 8, &[], "");
+        Links::new(limits, InternalTls::plain(), flow_key.clone(), demux)
     }
 
     #[tokio::test]

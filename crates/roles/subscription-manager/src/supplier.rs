@@ -40,7 +40,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
             // Billing names a holder again with its next answer.
             let _ = supply(&link, holders, false).await;
         }
-        if !api.groups.iter().any(|group| group.id() == api.home() && group.leading().is_some()) {
+        if api.demux.group(api.home()).is_none_or(|home| home.leading().is_none()) {
             health.send_replace(None);
             due = Instant::now();
             continue;

@@ -153,7 +153,8 @@ impl Condition {
 fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) -> Conditions {
     let directory = api.directory.borrow().clone();
     let mut all: Conditions = api
-        .groups
+        .demux
+        .groups()
         .iter()
         .filter(|_| !api.members.is_standby())
         .map(|group| of_group(group, &directory))

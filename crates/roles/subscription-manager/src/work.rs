@@ -54,7 +54,7 @@ pub fn now() -> u64 {
 }
 
 async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
-    let groups = join_all(api.drivers.keys().map(|group| link.ask(*group, Input::Deliveries))).await;
+    let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::Deliveries))).await;
     let running = groups.into_iter().flatten().flatten().map(|(name, delivered)| (name, delivered.health));
     let stopped = api
         .connectors
@@ -69,7 +69,7 @@ async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
 }
 
 async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
-    let groups = join_all(api.drivers.keys().map(|group| link.ask(*group, Input::PbxHealth))).await;
+    let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::PbxHealth))).await;
     let groups: Vec<_> = groups.into_iter().flatten().collect();
     let of_domain = api.pbxs.all().into_iter().map(|(domain, known)| {
         let mut health = known.checked.err().map(failing).unwrap_or_default();
@@ -81,7 +81,8 @@ async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
 }
 
 async fn calendars(link: &ApiLink, api: &Api) -> Vec<Work> {
-    let groups = join_all(api.drivers.keys().map(|group| link.ask(*group, Input::CalendarsHealth))).await;
+    let groups =
+        join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::CalendarsHealth))).await;
     let with_urls = groups.into_iter().flatten().filter(|group| group.by_url > 0);
     let of_group = with_urls.map(|group| Work {
         is_of_tenant: true,

@@ -67,6 +67,30 @@ impl Service {
         })
     }
 
+    /// Begins to split a group; without one, the largest.
+    pub async fn split_group(
+        &self,
+        caller: &Caller,
+        group: Option<u32>,
+    ) -> Result<v1::SplitInProgress, ApiError> {
+        self.count(RequestKind::Write, caller)?;
+        self.access.may_manage(caller)?;
+        const HINT: &str = "`vedette ctl group` shows the groups";
+        if group == Some(0) {
+            return Err(ApiError::bad_request("group 0 is the system group, which has no slots", HINT));
+        }
+        // With the number of the new group, a repeat at another manager is no second split.
+        let nodes = self.managers.status().await.into_iter().filter_map(|(_, status)| status.ok());
+        let highest = nodes.flat_map(|node| node.groups).map(|group| group.group).max().unwrap_or(0);
+        let request = v1::SplitGroupRequest { group: group.unwrap_or(0), child: highest + 1 };
+        let ask = async |manager: ManagerClients| manager.admin().split_group(request).await;
+        self.managers.operate(ask).await.map_err(|status| match status.code() {
+            Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), HINT),
+            Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), HINT),
+            _ => status.into(),
+        })
+    }
+
     /// Raises the cluster's level to the highest one that every member supports.
     pub async fn finish_upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
         self.count(RequestKind::Write, caller)?;

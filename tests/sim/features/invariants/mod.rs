@@ -74,7 +74,7 @@ pub struct Violation {
 }
 
 /// The values that something had, each with the time in ms at which it began.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Timeline<T>(Vec<(u64, T)>);
 
 impl World {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use facts::Fact;
-use placement::PresentityKey;
+use placement::{PresentityKey, Slot, Split};
 use presence::position::Position;
 use presence_agent::feature_code;
 
@@ -76,6 +76,7 @@ pub struct Write {
 }
 
 /// What the committed state has in a register.
+#[derive(Clone)]
 struct Contents {
     key: PresentityKey,
     group: usize,
@@ -113,6 +114,19 @@ impl Register {
 }
 
 impl Writes {
+    /// Reads the moved registers in the new group from now on. That group begins with the parent's rules of the domain.
+    pub fn follow_split(&mut self, split: &Split) {
+        let [parent, child] = [split.parent, split.child].map(|group| group.0 as usize - 1);
+        let of_users =
+            self.registers.iter_mut().filter(|(register, _)| !matches!(register, Register::DomainRules(_)));
+        for (_, contents) in of_users.filter(|(_, contents)| split.slots.contains(&Slot::of(&contents.key))) {
+            contents.group = child;
+        }
+        if let Some(rules) = self.registers.get(&Register::DomainRules(parent)).cloned() {
+            self.registers.insert(Register::DomainRules(child), Contents { group: child, ..rules });
+        }
+    }
+
     /// A removal has no marker. It is recognised only if it follows an acknowledged value, and no other removal is in doubt.
     pub fn may_remove(&self, register: Register) -> bool {
         let is_in_doubt = |write: &Write| {

@@ -271,6 +271,63 @@ fn members_of_a_second_site_are_standbys_and_a_third_site_is_refused() {
     );
 }
 
+#[test]
+fn slots_move_when_a_split_ends_and_no_member_joins_before() {
+    let mut directory = splittable();
+    let split = halve(&directory, 1);
+    let seen = MembersVersion(directory.members_version);
+    let joins = DirectoryChange::MemberAdded { seen, node: NodeId(4), member: member("d") };
+
+    directory.apply(20, DirectoryChange::SplitBegun(split.clone())).unwrap();
+
+    assert_eq!((directory.version, directory.slots.groups().len()), (20, 1));
+    for refused in [joins.clone(), DirectoryChange::SplitBegun(split.clone())] {
+        assert_eq!(directory.apply(21, refused), Err(ChangeRefused::Splitting(GroupId(1))));
+    }
+    directory.apply(22, DirectoryChange::SplitEnded(split.child)).unwrap();
+    assert_eq!(directory.slots.slots_of(split.child).collect::<Vec<_>>(), split.slots);
+    for repeated in [DirectoryChange::SplitBegun(split.clone()), DirectoryChange::SplitEnded(split.child)] {
+        assert_eq!(directory.apply(23, repeated), Err(ChangeRefused::OutdatedSplit));
+    }
+    assert_eq!(directory.apply(24, joins), Ok(()));
+}
+
+#[test]
+fn a_split_needs_its_level_and_room_for_a_group() {
+    let (older, mut full) = (raised(&[(1, "a")]), splittable());
+    full.slots = SlotTable::round_robin(MAX_GROUPS as u32);
+
+    assert_eq!(older.check_split(&halve(&older, 1)), Err(ChangeRefused::SplitLevel(2)));
+    assert_eq!(full.check_split(&halve(&full, 1)), Err(ChangeRefused::TooManyGroups));
+}
+
+#[test]
+fn the_slots_of_a_group_that_a_member_lacks_are_with_its_parent_there() {
+    let mut directory = splittable();
+    directory.apply(20, DirectoryChange::SplitBegun(halve(&directory, 1))).unwrap();
+    directory.apply(21, DirectoryChange::SplitEnded(GroupId(2))).unwrap();
+    directory.apply(22, DirectoryChange::SplitBegun(halve(&directory, 2))).unwrap();
+    let sizes = |has: &[u32]| {
+        let known = directory.clone().with_states(|group| has.contains(&group.0));
+        (
+            [1, 2, 3].map(|group| known.slots.slots_of(GroupId(group)).count()),
+            known.given_by(GroupId(1)).count(),
+        )
+    };
+
+    assert_eq!(sizes(&[]), ([1_024, 0, 0], 0));
+    assert_eq!(sizes(&[2]), ([512, 512, 0], 512));
+    assert_eq!(sizes(&[2, 3]), ([512, 256, 256], 512));
+}
+
+fn splittable() -> Directory {
+    Directory { level: SPLIT_LEVEL, ..bootstrapped(&[(1, "a"), (2, "b"), (3, "c")]) }
+}
+
+fn halve(directory: &Directory, group: u32) -> Split {
+    directory.slots.halve(GroupId(group), Slot::new(0).unwrap()).unwrap()
+}
+
 fn bootstrapped(members: &[(u64, &str)]) -> Directory {
     let mut directory = Directory::default();
     directory.apply(10, bootstrap(members)).unwrap();

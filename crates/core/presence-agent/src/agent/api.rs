@@ -31,6 +31,7 @@ impl Agent {
         let reply = match request {
             ApiRequest::Counts => ApiReply::Counts(self.counts()),
             _ if !self.is_serving() => self.unavailable(),
+            _ if self.has_moved_api(&request) => super::splits::MOVED,
             ApiRequest::SetSource(change) => return self.set_source(ticket, change, now),
             ApiRequest::SetDocument(change) => return self.set_document(ticket, change, now),
             ApiRequest::ChangeRoster(change) => return self.change_roster(ticket, change, now),

@@ -44,8 +44,6 @@ pub(super) struct Authoriser {
     cache: AuthorisationCache,
     /// Until then billing is not asked for the owners of addresses, because it did not answer.
     silent_until: Instant,
-    /// An answer of billing had a further address.
-    pub has_met_addresses: bool,
 }
 
 /// How long the copies of addresses count after billing did not answer.
@@ -60,7 +58,6 @@ impl Authoriser {
             wrong_passwords: RateLimiter::new(limits.wrong_passwords, limits.requesting_accounts),
             cache: AuthorisationCache::new(limits.verdicts),
             silent_until: Instant(0),
-            has_met_addresses: false,
         }
     }
 
@@ -242,7 +239,9 @@ impl Agent {
             .presentity
             .as_ref()
             .is_some_and(|main| main.as_str() != question.subject.presentity);
-        self.authoriser.has_met_addresses |= is_further || !authorisation.addresses.is_empty();
+        if is_further || !authorisation.addresses.is_empty() {
+            self.config.accounts.note_address();
+        }
         // The account changed after the request was sent, so this answer may be outdated.
         let instead = peers::question_for_billing(&self.config, &question);
         let asked = instead.as_ref().unwrap_or(&question);
@@ -268,6 +267,7 @@ impl Agent {
         authorisation: &Authorisation,
         now: Now,
     ) {
+        let Some(purpose) = self.unless_moved(purpose, question) else { return };
         let of_peer = peers::answer(&self.config, question, authorisation);
         let authorisation = of_peer.as_ref().unwrap_or(authorisation);
         let denial = self.denial_of_outsider(question, authorisation);

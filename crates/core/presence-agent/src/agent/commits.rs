@@ -37,6 +37,7 @@ impl Agent {
             };
             let traced = self.outbox.tracing.request_of(&kind);
             let applied = self.shard.apply(kind, position, entry.stamp);
+            self.account_counts.follow(&self.config, &self.shard);
             let waiting = ticket.and_then(|ticket| self.outbox.pending.take(ticket));
             let is_own = waiting.is_some();
             if let Some(request) = traced {
@@ -97,6 +98,10 @@ impl Agent {
 
     fn committed(&mut self, waiting: Waiting, outcome: Outcome, position: Position, now: Now) {
         match (waiting, outcome) {
+            // Also after a read, whose answer would come from the state that has left.
+            (Waiting::Commit { client, intent }, _) if self.has_moved_intent(&intent) => {
+                self.pass_on(client, intent.slot())
+            }
             (Waiting::Commit { client, .. }, Outcome::Refused(CommandRefusal::OutdatedId)) => {
                 self.restart_request(client, now)
             }
@@ -123,6 +128,7 @@ impl Agent {
             }
             (Waiting::Api(ticket), _) => self.reply(ticket, ApiReply::Done(position)),
             (Waiting::Upload(ticket, commands), _) => self.propose_parts(ticket, commands),
+            (own, Outcome::Refused(CommandRefusal::Moved)) => self.own_command_ended(own, None, now),
             (own, outcome) => self.own_command_ended(own, Some(outcome), now),
         }
     }

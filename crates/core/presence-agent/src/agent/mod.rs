@@ -27,6 +27,7 @@ pub(crate) mod recent_changes;
 pub(crate) mod reports;
 mod requests;
 mod roster;
+mod splits;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod tracing;
@@ -41,7 +42,7 @@ use bytes::Bytes;
 use facts::Fact;
 use maintenance::Maintenance;
 use pending::Waiting;
-use placement::{GroupId, NodeId, PresentityKey, Slot};
+use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable};
 use presence::position::Position;
 use presence::time::Timestamp;
 use proto::v1;
@@ -55,6 +56,7 @@ use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused};
 use crate::bound::Bound;
 use crate::config::Config;
 use crate::context::{Keys, Outbox};
+use crate::features::accounts::AccountCounts;
 use crate::features::addresses::Addresses;
 use crate::features::calls::decision::Decisions;
 use crate::features::calls::{Calls, dial};
@@ -81,7 +83,10 @@ pub struct Agent {
     authoriser: Authoriser,
     notifier: Notifier,
     maintenance: Maintenance,
+    /// The requests that wait while this group is new.
+    opening: Option<splits::Opening>,
     // The features.
+    account_counts: AccountCounts,
     addresses: Addresses,
     calls: Calls,
     decisions: Decisions,
@@ -99,6 +104,8 @@ struct Status {
     /// When this agent saw the level of the group rise after managers had served at a lower one, or loaded a snapshot: the
     /// level may have risen just before.
     raised_at: Option<Instant>,
+    /// When this agent last saw slots leave its group.
+    split_at: Option<Instant>,
     /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused. The agent has the roster.
     booted: bool,
     /// The node is shutting down: new requests are refused.
@@ -201,6 +208,13 @@ pub enum Output {
         request: Message,
         main: PresentityKey,
     },
+    /// Passes a request, as it arrived, to the agent of the group to which a split has moved this slot.
+    PassOn {
+        slot: Slot,
+        request: Box<crate::driver::Input>,
+    },
+    /// A split has moved slots from this group. Route by this table from now on, and pass it to the other agents of the manager.
+    SlotsMoved(SlotTable),
     Authorise {
         ticket: Ticket,
         question: AuthorisationRequest,
@@ -318,6 +332,8 @@ impl Agent {
             authoriser: Authoriser::new(&config),
             notifier: Notifier::new(&config),
             maintenance: Maintenance::new(now.monotonic),
+            opening: None,
+            account_counts: AccountCounts::default(),
             addresses: Addresses::default(),
             calls: Calls::new(config.limits.calls),
             decisions: Decisions::default(),
@@ -327,6 +343,7 @@ impl Agent {
             jobs: Jobs::new(&config),
             config,
         };
+        agent.account_counts.begin(&agent.config, &agent.shard);
         agent.propose_boot(0);
         agent
     }
@@ -358,6 +375,7 @@ impl Agent {
         self.jobs.handle_timeout(cx);
         self.run_maintenance(now, leading);
         self.finish_input(now);
+        self.end_opening(now);
     }
 
     /// Handles the response of a phone to a request of this agent.
@@ -425,13 +443,22 @@ impl Agent {
     }
 
     pub(crate) fn group_of(&self, key: &PresentityKey) -> GroupId {
-        self.config.slots.group_of(Slot::of(key))
+        self.slots().group_of(Slot::of(key))
+    }
+
+    pub fn slots(&self) -> &SlotTable {
+        &self.config.slots
     }
 
     /// Takes over a presentity that another group stored under an old name.
     pub(crate) fn import(&mut self, moves: v1::MovePresentity, fingerprint: u64) {
         let from = PresentityKey::restored(&moves.from);
         self.outbox.propose(Waiting::Import(from, fingerprint), Kind::MovePresentity(moves));
+    }
+
+    /// See [`Shard::born_at`].
+    pub fn born_at(&self) -> u64 {
+        self.shard.born_at()
     }
 
     /// Returns the index of the last log entry applied or restored.
@@ -486,9 +513,12 @@ impl Agent {
                 return None;
             }
         };
+        self.account_counts.end(&self.config, &before);
+        self.account_counts.begin(&self.config, &self.shard);
         self.status.applied = index;
         self.status.raised_at = Some(now.monotonic);
         self.jobs.restart(&mut context!(self, now));
+        self.follow_given(now);
         if !(self.status.booted && broken(Mutant::SnapshotUnscanned)) {
             self.follow_boot(now);
             self.finish_input(now);

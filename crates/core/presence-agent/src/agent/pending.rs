@@ -283,6 +283,17 @@ impl Intent {
         }
     }
 
+    /// Returns the slot with the state that the request reads or changes.
+    pub fn slot(&self) -> Slot {
+        let of_dialog = match self {
+            Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::InDialog => {
+                Slot::from_prefix(&subscribe.local_tag)
+            }
+            _ => None,
+        };
+        of_dialog.unwrap_or_else(|| Slot::of(self.presentity()))
+    }
+
     /// Replaces the presentity by its main address.
     pub fn set_presentity(&mut self, client: &ClientRequest, main: PresentityKey, tags: &DialogTags) {
         match self {

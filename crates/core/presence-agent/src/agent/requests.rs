@@ -85,6 +85,9 @@ impl Agent {
             let bytes = responses::plain(&request, "", if is_known || is_last { 200 } else { 481 });
             return self.outbox.push(Output::Respond { link, bytes });
         }
+        if let Some(slot) = self.moved_slot(&request, main_address.as_ref(), now) {
+            return self.pass_request(slot, link, request, main_address);
+        }
         // Not limited: dispatchers send OPTIONS to check whether this manager serves.
         if request.method() == Method::Options {
             let (to_tag, obstacle) = (self.keys.tags.response_tag(repeat), self.declined_reason());
@@ -362,7 +365,12 @@ impl Agent {
             Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::Fetch => Kind::Read(v1::Read {}),
             Intent::Subscribe(subscribe) => {
                 let (repeat_key, level) = (client.repeat_key(), self.shard.level());
-                Kind::Subscribe(subscribe.command(request, repeat_key, self.config.node, level))
+                let mut command = subscribe.command(request, repeat_key, self.config.node, level);
+                if !command.in_dialog && command.max_subscriptions > 0 {
+                    command.counted_elsewhere =
+                        self.account_counts.elsewhere(&self.config, &self.shard, &subscribe.watcher);
+                }
+                Kind::Subscribe(command)
             }
             Intent::Publish(publish) if publish.is_notify => Kind::SetSource(publish.source(&client)),
             // The entity-tag is checked first (RFC 3903 section 6), and only the log has the current one.

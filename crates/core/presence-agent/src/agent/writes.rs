@@ -258,7 +258,8 @@ impl Agent {
         self.authoriser.is_billing_silent(now.monotonic)
             && !key.is_domain()
             && self.shard.presentity(key).is_none()
-            && (self.authoriser.has_met_addresses || self.shard.all_further_addresses().next().is_some())
+            && (self.config.accounts.has_met_addresses()
+                || self.shard.all_further_addresses().next().is_some())
     }
 
     fn repeat_key(&mut self, write: &Write) -> Bytes {

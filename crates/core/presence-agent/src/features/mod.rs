@@ -1,6 +1,7 @@
 //! Features beside the core. Each is a state machine with private state, and gets a [`Context`] instead of
 //! the agent.
 
+pub(crate) mod accounts;
 pub(crate) mod addresses;
 pub(crate) mod audit;
 pub(crate) mod calls;

@@ -53,6 +53,17 @@ impl RosterCopies {
         }
     }
 
+    /// Adds the groups that splits have made. Erasures wait for them too.
+    pub fn add_groups(&mut self, config: &Config, groups: &[GroupId]) {
+        for group in groups {
+            self.erased.insert(*group, 0);
+            if self.has_roster && self.is_home(config) {
+                let roster = Box::new(config.served.roster.clone());
+                self.unsent.insert(*group, RosterMessage::Roster(roster, RosterNews::default()));
+            }
+        }
+    }
+
     /// Takes the progress of a group, and reports that of this group to the group of the roster.
     pub fn set_erased(&mut self, config: &Config, group: GroupId, upto: u64) {
         let Some(known) = self.erased.get_mut(&group).filter(|known| **known < upto) else { return };

@@ -182,6 +182,12 @@ impl Notifier {
         Some(v1::Delivered { node: node.0, upto: upto.0, now_pending, no_longer_pending })
     }
 
+    /// Drops the subscriptions that a split has moved.
+    pub fn disown_given(&mut self, shard: &Shard) {
+        let given = self.deliveries.ids_from(Bounds::Unbounded).filter(|id| shard.has_given(id.slot()));
+        given.collect::<Vec<_>>().into_iter().for_each(|id| self.disown(id));
+    }
+
     /// Drops a subscription and its NOTIFY in flight, whose CSeq may now be used by another owner.
     fn disown(&mut self, id: SubscriptionId) {
         self.lists.disown(id);

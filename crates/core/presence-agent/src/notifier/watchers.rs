@@ -37,6 +37,10 @@ impl ListWatchers {
         self.lists.contains_key(&id)
     }
 
+    pub fn subscriptions(&self) -> impl Iterator<Item = (SubscriptionId, &Arc<Subscription>)> {
+        self.lists.iter().map(|(id, (subscription, _))| (*id, subscription))
+    }
+
     pub fn lists(&self) -> impl Iterator<Item = SubscriptionId> {
         self.lists.keys().copied()
     }

@@ -2,9 +2,9 @@
 
 use std::net::Ipv4Addr;
 
-use placement::PresentityKey;
+use placement::{PresentityKey, Slot};
 use presence::package;
-use sip::{Checked, FlowToken, Message, Name, Scheme, Transport, Uri, Via};
+use sip::{Checked, FlowToken, Message, Method, Name, OwnRequests, Scheme, Transport, Uri, Via};
 
 use crate::config::{Config, Expires};
 use crate::requests::responses::Refusal;
@@ -14,6 +14,27 @@ pub(crate) fn presentity(uri: &str, config: &Config) -> Result<PresentityKey, Re
     let example = config.domains.first().map_or("", String::as_str);
     let key = PresentityKey::read(uri).map_err(|bad| Refusal::BadAddress(bad.in_domain(example)))?;
     config.serves(key.domain()).then_some(key).ok_or(Refusal::UnknownPresentity)
+}
+
+/// Returns the slot whose group handles a request first; `None` if any group can.
+pub fn slot_of_request(request: &Message, domains: &[String], voicemail_code: &str) -> Option<Slot> {
+    let uri = request.request_uri();
+    let key = match request.method() {
+        Method::Subscribe => match request.to().ok().and_then(|to| Slot::from_prefix(to.tag()?)) {
+            Some(of_dialog) => return Some(of_dialog),
+            None => own_mailbox(request, uri, voicemail_code).or_else(|| resource(uri, domains)),
+        },
+        Method::Publish | Method::Notify => resource(uri, domains),
+        // A dispatcher asks about a call.
+        Method::Options if OwnRequests::is_signed(request) => PresentityKey::of(uri),
+        Method::Register => PresentityKey::of(request.to().ok()?.uri),
+        // A feature code changes the state of its sender.
+        Method::Message | Method::Invite | Method::Ack | Method::Bye => {
+            sender(request.from().ok()?.uri, request.to().ok()?.uri)
+        }
+        _ => None,
+    };
+    key.as_ref().map(Slot::of)
 }
 
 /// Returns the presentity of a SUBSCRIBE or PUBLISH with this URI. Keys of phones often name the server's address as their domain,

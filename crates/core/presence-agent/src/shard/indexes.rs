@@ -32,6 +32,8 @@ pub(super) struct Indexes {
     told_of_watchers: Tally<PresentityKey>,
     /// Subscriptions that began, ended, or wait no longer, until the command has been applied.
     changed_watchers: Vec<Subscription>,
+    /// The accounts that have gained or lost a live subscription, until the command has been applied.
+    counted: Vec<(u64, i64)>,
     pub domains: Domains,
     pub addresses: super::documents::Addresses,
     /// The users with messages.
@@ -71,7 +73,9 @@ impl Indexes {
             before.map(|subscription| subscription.owner),
             after.map(|subscription| subscription.owner),
         );
-        self.watchers.replace(id, [before, after], Subscription::is_live);
+        let [lost, gained] = self.watchers.replace(id, [before, after], Subscription::is_live);
+        self.counted
+            .extend(lost.map(|account| (account, -1)).into_iter().chain(gained.map(|account| (account, 1))));
         self.waiting.replace(id, [before, after], Subscription::is_kept_waiting);
         self.ended = self.ended + ended(after) - ended(before);
         self.note_watcher(id, before, after);
@@ -111,6 +115,18 @@ impl Indexes {
 
     pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
         self.waiting.of(watcher)
+    }
+
+    /// Forgets what was noted for the effects of a command, because the records were not changed by one.
+    pub fn forget_changes(&mut self) {
+        self.changed_watchers.clear();
+        self.counted.clear();
+    }
+
+    /// Replaces `counted` by the changes since the last call.
+    pub fn take_counted(&mut self, counted: &mut Vec<(u64, i64)>) {
+        counted.clear();
+        counted.append(&mut self.counted);
     }
 
     pub fn take_changed_watchers(&mut self) -> Vec<Subscription> {
@@ -182,6 +198,10 @@ impl Domains {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
 }
 
 /// Returns the first route of a live subscription.
@@ -227,20 +247,22 @@ impl<K> Default for Tally<K> {
 struct Watchers(BTreeSet<(u64, SubscriptionId)>);
 
 impl Watchers {
-    /// `records`: the subscription before and after a change.
+    /// `records`: the subscription before and after a change. Returns the accounts that have lost and gained it.
     fn replace(
         &mut self,
         id: SubscriptionId,
         records: [Option<&Subscription>; 2],
         counts: fn(&Subscription) -> bool,
-    ) {
+    ) -> [Option<u64>; 2] {
         let [before, after] = records.map(|record| {
             record.filter(|record| counts(record)).map(|record| (account_hash(record.dialog.watcher()), id))
         });
-        if before != after {
-            before.map(|before| self.0.remove(&before));
-            self.0.extend(after);
+        if before == after {
+            return [None; 2];
         }
+        before.map(|before| self.0.remove(&before));
+        self.0.extend(after);
+        [before, after].map(|entry| entry.map(|(account, _)| account))
     }
 
     fn of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
@@ -250,7 +272,7 @@ impl Watchers {
     }
 }
 
-fn account_hash(watcher: &str) -> u64 {
+pub(crate) fn account_hash(watcher: &str) -> u64 {
     placement::hash(watcher.as_bytes())
 }
 
@@ -341,6 +363,16 @@ impl Presentity {
 }
 
 impl Shard {
+    /// Returns the hash of the watcher of each live subscription.
+    pub(crate) fn accounts(&self) -> impl Iterator<Item = u64> {
+        self.indexes.watchers.0.iter().map(|(account, _)| *account)
+    }
+
+    /// Returns how the last command has changed the numbers of live subscriptions, by the hashes of their watchers.
+    pub(crate) fn counted(&self) -> &[(u64, i64)] {
+        &self.counted
+    }
+
     pub fn presentity_count(&self) -> usize {
         self.slots.values().map(|slot| slot.presentities.len()).sum()
     }

@@ -63,6 +63,8 @@ pub enum Capability {
     AmendedSources,
     /// The directory of people, erasures and the audit log.
     People,
+    /// The quota of an account includes its subscriptions in other groups.
+    SharedQuotas,
 }
 
 impl Level {
@@ -121,7 +123,8 @@ impl Capability {
             | Registrations
             | CalendarHealth
             | AmendedSources
-            | People => Level::THIRD,
+            | People
+            | SharedQuotas => Level::THIRD,
         }
     }
 }

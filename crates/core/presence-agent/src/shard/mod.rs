@@ -26,6 +26,7 @@ mod roster;
 mod shared_text;
 mod slots;
 mod snapshot;
+mod split;
 mod stored_documents;
 mod subscription;
 mod subscriptions;
@@ -42,13 +43,14 @@ pub(crate) use documents::{MAX_PART, in_parts};
 use facts::Fact;
 pub use founding::Founding;
 pub use history::{History, HistoryEntry, SourceEvent, SourceEventKind};
+pub(crate) use indexes::account_hash;
 use indexes::{Deadline, Indexes};
 pub use level::{Capability, Level};
 pub(crate) use lists::{IN_EXTENSIONS, MAX_ENTRIES_AS_TEXT, STORED, entry_key};
 pub use name_migration::OldName;
 pub use owners::NodeState;
 use people::{Roster, RosterNews, RosterRefusal};
-use placement::{NodeId, PresentityKey, Slot};
+use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
 use presence::position::Position;
@@ -88,6 +90,12 @@ pub struct Shard {
     uploads: Uploads,
     roster: Roster,
     erased: u64,
+    /// The slots that splits have moved, each with the group that got it from this one.
+    given: BTreeMap<Slot, GroupId>,
+    /// The splits that have led to this group, oldest first.
+    births: Vec<v1::Birth>,
+    /// See [`Shard::counted`].
+    counted: Vec<(u64, i64)>,
     /// The term of the entry whose commands are being applied.
     term: u64,
 }
@@ -139,6 +147,9 @@ pub enum CommandRefusal {
     /// Never a response: the request is identified again and proposed once more.
     #[error("the request was identified before the level of the group rose")]
     OutdatedId,
+    /// Never a response: the request is passed to that group.
+    #[error("a split has moved the presentity to another group")]
+    Moved,
     #[error("the command is malformed: {0}")]
     Malformed(&'static str),
 }
@@ -220,11 +231,13 @@ impl Shard {
         let moment = Moment { at, now: self.stamp };
         let mut applied = self.perform(command, moment);
         applied.effects.extend(self.report_watchers(at));
+        self.indexes.take_counted(&mut self.counted);
         applied
     }
 
     fn perform(&mut self, command: Kind, moment: Moment) -> Applied {
         match command {
+            _ if self.is_for_given_slot(&command) => Applied::refused(CommandRefusal::Moved),
             Kind::Publish(publish) => self.publish(publish, moment),
             Kind::SetSource(source) if self.is_outdated(source.term) => Applied::done(),
             Kind::SetSource(source) => self.set_source(source, moment),
@@ -568,7 +581,8 @@ impl Shard {
         self.indexes.deadlines.tombstones.replace((slot, request.key), before, after);
     }
 
-    fn delivered(&mut self, delivered: v1::Delivered) -> Applied {
+    fn delivered(&mut self, mut delivered: v1::Delivered) -> Applied {
+        delivered.now_pending.retain(|id| !self.has_given(SubscriptionId(*id).slot()));
         self.nodes.entry(NodeId(delivered.node)).or_default().delivered(delivered);
         Applied::done()
     }

@@ -67,8 +67,11 @@ impl Shard {
             effects.extend(self.deactivate(self.subscriptions_of(address).collect(), moment));
             effects.extend(self.clear(key, moment));
         }
-        for address in &erase.addresses {
-            effects.push(self.delete_history(&PresentityKey::restored(address), moment));
+        for key in erase.addresses.iter().map(|address| PresentityKey::restored(address)) {
+            // The group that got the slot erases too.
+            if !self.has_given(Slot::of(&key)) {
+                effects.push(self.delete_history(&key, moment));
+            }
         }
         Applied { outcome: Outcome::Done, effects }
     }

@@ -146,6 +146,12 @@ impl Slots {
         Arc::make_mut(self.0[usize::from(slot.number())].get_or_insert_default())
     }
 
+    /// Exchanges the state of a slot with that in other slots.
+    pub fn swap(&mut self, other: &mut Slots, slot: Slot) {
+        let at = usize::from(slot.number());
+        std::mem::swap(&mut self.0[at], &mut other.0[at]);
+    }
+
     /// Returns the slots with a state in order, releasing each after use.
     pub fn into_states(self) -> impl Iterator<Item = (Slot, Arc<SlotState>)> {
         let numbered = (0..).map_while(Slot::new).zip(self.0);

@@ -30,9 +30,11 @@ const CHUNK: usize = 256 * 1024;
 
 /// A copy-on-write snapshot: cheap to take. Encoding it is costly and done on another thread.
 pub struct ShardSnapshot {
-    header: v1::ShardHeader,
-    slots: Slots,
-    roster: people::Roster,
+    pub(super) header: v1::ShardHeader,
+    pub(super) slots: Slots,
+    pub(super) roster: people::Roster,
+    /// Every subscription is written with its next epoch.
+    pub(super) raises_epochs: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -55,7 +57,12 @@ pub enum BadSnapshot {
 
 impl Shard {
     pub fn snapshot(&self) -> ShardSnapshot {
-        ShardSnapshot { header: self.header(), slots: self.slots.clone(), roster: self.roster.clone() }
+        ShardSnapshot {
+            header: self.header(),
+            slots: self.slots.clone(),
+            roster: self.roster.clone(),
+            raises_epochs: false,
+        }
     }
 
     pub(super) fn header(&self) -> v1::ShardHeader {
@@ -74,6 +81,8 @@ impl Shard {
             is_strict: self.is_strict,
             uploads: self.uploads.records(),
             erased: self.erased,
+            given: self.given_records(),
+            births: self.births.clone(),
         }
     }
 
@@ -105,6 +114,8 @@ impl Shard {
         self.level = Level::new(header.level);
         self.is_strict = header.is_strict;
         self.erased = header.erased;
+        self.restore_given(header.given);
+        self.births = header.births;
         self.uploads = Uploads::restored(header.uploads);
         self.checksums = Checksums::restored(header.checksums);
         for node in header.nodes {
@@ -138,7 +149,7 @@ impl Shard {
             state.subscriptions.insert(id, subscription);
         }
         // These are the state, not changes of it.
-        self.indexes.take_changed_watchers();
+        self.indexes.forget_changes();
         for record in part.presentities {
             let key = PresentityKey::restored(&record.key);
             restore_presentity(state.presentity_mut(&key), record);
@@ -151,12 +162,18 @@ impl ShardSnapshot {
     /// Encodes the snapshot, one slot at a time as the iterator advances. Encoded at once it would need as much
     /// memory as the state.
     pub fn chunks(self) -> impl Iterator<Item = Bytes> + Send {
-        let level = Level::new(self.header.level);
+        let (level, raises_epochs) = (Level::new(self.header.level), self.raises_epochs);
         let header = std::iter::once_with(|| encoded(Kind::Header(self.header)));
         // Listing the parts reads all people, so it waits for the thread that encodes.
         let roster = std::iter::once(self.roster).flat_map(people::Roster::into_parts);
         header.chain(roster.map(|part| encoded(Kind::Roster(part)))).chain(self.slots.into_states().flat_map(
-            move |(slot, state)| {
+            move |(slot, mut state)| {
+                if raises_epochs {
+                    Arc::make_mut(&mut state)
+                        .subscriptions
+                        .values_mut()
+                        .for_each(|each| Arc::make_mut(each).epoch += 1);
+                }
                 let mut chunks = Vec::new();
                 write_slot(slot, &state, level, &mut chunks);
                 chunks

@@ -31,11 +31,15 @@ impl Shard {
         let Some(id) = SubscriptionId::of(dialog.local_tag()) else {
             return Applied::refused(CommandRefusal::Malformed("local tag without a slot"));
         };
+        if self.has_given(id.slot()) {
+            return Applied::refused(CommandRefusal::Moved);
+        }
         let mut dialog = dialog.sharing(&mut self.shared_text);
         dialog.numbers.request = dialog.numbers.request.applied(moment.now);
         let max = subscribe.max_subscriptions as usize;
+        let room = max.saturating_sub(subscribe.counted_elsewhere as usize);
         let has_all =
-            !subscribe.in_dialog && max > 0 && self.indexes.has_subscriptions(dialog.watcher(), max);
+            !subscribe.in_dialog && max > 0 && self.indexes.has_subscriptions(dialog.watcher(), room);
         let asked = dialog.numbers.request;
         let has_outdated_id = self.has_outdated_id(&asked);
         let state = self.slots.get_mut(id.slot());

@@ -3,6 +3,7 @@ mod founding;
 mod levels;
 mod name_migration;
 mod owners;
+mod split;
 
 use super::*;
 

@@ -270,6 +270,7 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
         applied: 41,
         snapshot: 10,
         voters: vec![1, 2, 3],
+        slots: 1_024,
         counts,
         standby: None,
     };
@@ -286,6 +287,7 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
         uptime: 3_725,
         members,
         groups,
+        splitting: None,
         is_standby: false,
     };
     let address = format!("127.0.0.1:710{}", node % 10);

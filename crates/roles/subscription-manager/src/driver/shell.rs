@@ -1,13 +1,14 @@
 //! The surroundings of an agent at a manager: where each of its outputs goes.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use cluster::Group;
 use facts::Fact;
 use metrics::counter;
-use placement::{GroupId, PresentityKey};
+use placement::{GroupId, PresentityKey, Slot};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, RosterState};
 use presence_agent::auth::{Authorisation, AuthorisationRequest};
@@ -15,13 +16,13 @@ use presence_agent::driver::{self, Shell};
 use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
 use sip::Instant;
 use tls::LogLimit;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
 use super::Input;
 use crate::auth_link::{self, AuthLink};
 use crate::boards::Boards;
-use crate::demux::Demux;
+use crate::demux::{Demux, DriverHandle};
 use crate::followers::Followers;
 use crate::job_link::JobLink;
 use crate::metrics::{
@@ -37,7 +38,8 @@ pub struct ManagerShell {
     pub clock: Clock,
     pub group: Group,
     /// The drivers of all groups.
-    pub drivers: HashMap<GroupId, mpsc::Sender<Input>>,
+    pub drivers: BTreeMap<GroupId, Arc<DriverHandle>>,
+    pub own: Arc<DriverHandle>,
     /// Inputs for other groups whose queues were full, in order. The dispatchers limit the requests without a response.
     pub unsent: BTreeMap<GroupId, VecDeque<driver::Input>>,
     pub links: Links,
@@ -79,7 +81,7 @@ impl Shell for ManagerShell {
         source: String,
     ) -> Option<Authorisation> {
         let Some(auth) = &self.auth else { return Some(Authorisation::allowed()) };
-        auth.ask(ticket, question, source, self.drivers[&self.group.id()].clone());
+        auth.ask(ticket, question, source, self.own.inputs.clone());
         None
     }
 
@@ -104,6 +106,17 @@ impl Shell for ManagerShell {
             Output::Changed(key) if key.renamed().is_some() && !agent.holds(&key) => {
                 self.followers.end(&key);
             }
+            Output::SlotsMoved(slots) => {
+                self.demux.set_slots(&slots);
+                self.drivers.clone_from(&self.demux.routes().borrow().groups);
+                // The clients repeat their requests, which then reach the new group.
+                let moved = self
+                    .followers
+                    .keys()
+                    .into_iter()
+                    .filter(|key| slots.group_of(Slot::of(key)) != self.group.id());
+                moved.for_each(|key| self.followers.end(&key));
+            }
             Output::Roster(state) => drop(self.rosters.send_replace(Some(*state))),
             Output::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
             Output::Changed(key) => {
@@ -119,7 +132,7 @@ impl Shell for ManagerShell {
             }
             Output::Job(output) => {
                 self.pbxs.perform(&output, agent);
-                self.jobs.perform(output, agent, &self.drivers[&self.group.id()]);
+                self.jobs.perform(output, agent, &self.own.inputs);
             }
             Output::PeerHealth { peer, health, is_news } => {
                 crate::peer_link::show(self.group.id(), &peer, &health, is_news)
@@ -144,6 +157,7 @@ impl Shell for ManagerShell {
             Output::Authorise { .. }
             | Output::Propose { .. }
             | Output::Forward { .. }
+            | Output::PassOn { .. }
             | Output::Move { .. }
             | Output::Imported { .. } => {}
         }
@@ -166,7 +180,9 @@ impl ManagerShell {
     /// Sends the inputs for other groups as far as their queues have room.
     pub fn send_waiting(&mut self) {
         self.unsent.retain(|group, inputs| {
-            let Some(driver) = self.drivers.get(group).filter(|driver| !driver.is_closed()) else {
+            let Some(driver) =
+                self.drivers.get(group).map(|driver| &driver.inputs).filter(|driver| !driver.is_closed())
+            else {
                 return false;
             };
             while let Ok(room) = driver.try_reserve()

@@ -23,10 +23,10 @@ const PIECE: usize = 1_000;
 pub async fn read(link: &ApiLink, request: AuditRequest) -> Result<Pieces<AuditPiece>, Status> {
     let (api, record) = (link.api()?, link.record()?);
     let place = record.reserve()?;
-    for group in api.drivers.keys() {
+    for group in api.demux.ids() {
         // The client may just have made a change at another manager.
-        link.catch_up(*group).await?;
-        link.ask(*group, Input::ReportRecord).await?;
+        link.catch_up(group).await?;
+        link.ask(group, Input::ReportRecord).await?;
     }
     let state = api.roster()?;
     let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited };

@@ -100,6 +100,7 @@ keys! {
     tenants: usize => links.tenants;
     tokens: usize => links.tokens;
     boards: usize => links.boards;
+    group_subscriptions: usize => links.group_subscriptions;
     import_questions: usize => links.import_questions, not_zero;
     import_asking_ms: Milliseconds => links.import_asking, not_zero;
     pbxs: usize => pbx.stored;

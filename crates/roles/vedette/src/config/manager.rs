@@ -36,7 +36,7 @@ pub struct Manager {
     pub members: Vec<Member>,
     /// The name of its site, if `members` has no entry for it. A manager of the second site is a standby.
     pub site: Option<String>,
-    /// The number of Raft groups that share the presentities, fixed when the cluster is created.
+    /// The number of Raft groups with which the cluster is created.
     pub groups: u32,
     /// "open", "directory", or the URLs of auth-adapters.
     pub auth: Vec<String>,

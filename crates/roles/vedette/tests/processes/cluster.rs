@@ -102,7 +102,11 @@ impl Cluster {
 
     /// Starts a cluster with TLS and two auth-adapters, `auth-1` and `auth-2`.
     pub fn start_over_tls() -> Cluster {
-        Cluster::start_with(Some(Authority::new()), 1, "")
+        Cluster::start_over_tls_with("")
+    }
+
+    pub fn start_over_tls_with(also: &str) -> Cluster {
+        Cluster::start_with(Some(Authority::new()), 1, also)
     }
 
     fn start_with(authority: Option<Authority>, groups: u32, also: &str) -> Cluster {
@@ -252,10 +256,18 @@ impl Cluster {
 
     /// Waits until all managers have the same entries in each group.
     pub fn until_all_have_the_log(&self) {
+        self.until_equal("last_log");
+    }
+
+    pub fn until_all_have_applied(&self) {
+        self.until_equal("applied");
+    }
+
+    fn until_equal(&self, position: &str) {
         self.find("equal logs", |status| {
             let ends = |manager: &Value| {
                 let groups = manager["groups"].as_array().into_iter().flatten();
-                groups.map(|group| group["last_log"].as_u64()).collect::<Vec<_>>()
+                groups.map(|group| group[position].as_u64()).collect::<Vec<_>>()
             };
             let ends: Vec<_> = managers(status).map(ends).collect();
             (ends.len() == self.ports.managers.len() && ends.iter().all(|of_one| *of_one == ends[0]))
@@ -439,7 +451,8 @@ impl Cluster {
         let accounts = self.folder.path().join("accounts.toml");
         let account =
             |name| format!("[[account]]\nuri = \"sip:{name}@vedette.test\"\npassword = \"{name}pw\"\n");
-        std::fs::write(&accounts, ["alice", "bob"].map(account).concat()).expect("the folder takes files");
+        std::fs::write(&accounts, ["alice", "bob", "carol", "dave", "erin"].map(account).concat())
+            .expect("the folder takes files");
         format!("{COMMON}[auth]\nlisten = \"{listen}\"\naccounts = {accounts:?}\n")
     }
 

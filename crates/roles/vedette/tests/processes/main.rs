@@ -18,5 +18,6 @@ mod ports;
 mod roles;
 mod secrecy;
 mod sites;
+mod splits;
 mod survivor;
 mod traces;

@@ -1,4 +1,4 @@
-//! The operator's view of the cluster: its state, its members, upgrades, backups and the promotion of a site.
+//! The operator's view of the cluster: its state, its members and groups, upgrades, backups and the promotion of a site.
 
 use axum::Json;
 use axum::body::Body;
@@ -44,6 +44,16 @@ pub async fn drain_member(service: Shared, caller: Caller, name: Segments<String
 
 pub async fn remove_member(service: Shared, caller: Caller, name: Segments<String>) -> Reply<json::Members> {
     change_member(&service, &caller, &name.0, MemberChange::Remove).await
+}
+
+pub async fn split_group(
+    service: Shared,
+    caller: Caller,
+    sent: Sent,
+) -> Result<(StatusCode, Json<json::GroupSplit>), ApiError> {
+    service.access.may_manage(&caller)?;
+    let new = body::<json::NewGroup>(sent, r#"send {} or {"split_from": 1}"#)?;
+    Ok((StatusCode::ACCEPTED, Json(service.split_group(&caller, new.split_from).await?.into())))
 }
 
 pub async fn upgrade(service: Shared, caller: Caller) -> Reply<json::UpgradeStatus> {

@@ -251,6 +251,12 @@ fn of_cluster() -> Vec<Route> {
             It hands over what it leads and serves, and is out of the cluster some seconds later; until it is added it does not join \
             again. Refused with 409 unless a majority of the others answers. Needs the operator's token.")
             .segment("name", name).returns::<types::Members>("The members after the decision: this one is leaving."),
+        Route::new("POST /v1/groups splitGroup", cluster::split_group, "Split a group\n\
+            Half of its slots move to a new group within seconds, while both serve; `GET /v1/status` shows the progress. Each request \
+            adds a group, and groups are never merged. Refused with 409 during another split, a change of the members or an upgrade. \
+            Needs the operator's token.")
+            .takes::<types::NewGroup>(json!({ "split_from": 1 }))
+            .returns_with::<types::GroupSplit>(202, "The split has begun."),
         Route::new("POST /v1/site/promotion promoteSite", cluster::promote, "Make the second site the cluster\n\
             The standby with the most founds a new cluster, and the other managers join it. Refused with 409 while a majority of the \
             serving site answers. Needs the operator's token.")

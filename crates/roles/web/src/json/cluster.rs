@@ -53,6 +53,27 @@ pub struct NodeStatus {
     pub is_standby: bool,
     pub members: Vec<Member>,
     pub groups: Vec<GroupStatus>,
+    /// Absent unless a group is being split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub splitting: Option<GroupSplit>,
+}
+
+/// `POST /v1/groups`
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewGroup {
+    /// The group that gives half of its slots. Without it, the one with the most subscriptions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split_from: Option<u32>,
+}
+
+/// A split that has begun.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct GroupSplit {
+    pub group: u32,
+    /// The new group.
+    pub child: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
@@ -92,6 +113,9 @@ pub struct GroupStatus {
     #[serde(default)]
     #[schema(required)]
     pub voters: Vec<u64>,
+    /// Its number of the 1,024 slots; 0 for the system group, and from a manager of an older release.
+    #[serde(default)]
+    pub slots: u32,
     pub counts: GroupCounts,
     /// Only at a standby that has a copy of the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -204,6 +228,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             directory,
             diverged,
             is_standby,
+            splitting,
             work: _,
             backs_up_record: _,
             issuers: _,
@@ -220,10 +245,12 @@ impl From<v1::NodeStatus> for NodeStatus {
             is_standby,
             members: members.into_iter().map(Into::into).collect(),
             groups: groups.into_iter().map(Into::into).collect(),
+            splitting: splitting.map(Into::into),
         }
     }
 }
 
+from_message!(SplitInProgress => GroupSplit { group, child });
 from_message!(Diverged => Diverged { one, other });
 from_message!(Member => Member { node, name, grpc, sip, site, is_standby });
 
@@ -250,6 +277,7 @@ impl From<v1::GroupStatus> for GroupStatus {
             applied: status.applied,
             snapshot: status.snapshot,
             voters: status.voters,
+            slots: status.slots,
             counts: status.counts.unwrap_or_default().into(),
         }
     }

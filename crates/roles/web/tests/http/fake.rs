@@ -607,6 +607,18 @@ impl Admin for Fake {
         }
     }
 
+    async fn split_group(
+        &self,
+        request: Request<proto::v1::SplitGroupRequest>,
+    ) -> Result<Response<proto::v1::SplitInProgress>, Status> {
+        match request.into_inner() {
+            proto::v1::SplitGroupRequest { group: 0 | 1, child } => {
+                Ok(Response::new(proto::v1::SplitInProgress { group: 1, child }))
+            }
+            _ => Err(Status::not_found("there is no such group")),
+        }
+    }
+
     async fn promote(
         &self,
         _: Request<proto::v1::PromoteRequest>,

@@ -40,3 +40,14 @@ async fn impossible_changes_are_refused_with_the_reason_and_only_the_operator_ma
     assert!(unknown.1["hint"].as_str().unwrap().contains("/v1/members"), "{}", unknown.1);
     assert_eq!(not_allowed.0, StatusCode::FORBIDDEN);
 }
+
+#[tokio::test]
+async fn a_split_names_the_next_group_and_is_refused_for_a_group_without_slots() {
+    let (_manager, api) = Api::with_manager().await;
+    let split = async |body: Value| api.ask(Method::POST, "/v1/groups", TOKEN, &body).await;
+
+    assert_eq!(split(json!({})).await, (StatusCode::ACCEPTED, json!({ "group": 1, "child": 2 })));
+    assert_eq!(split(json!({ "split_from": 0 })).await.0, StatusCode::BAD_REQUEST);
+    assert_eq!(split(json!({ "split_from": 7 })).await.0, StatusCode::NOT_FOUND);
+    assert_eq!(split(json!({ "group": 1 })).await.0, StatusCode::BAD_REQUEST);
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use call_rules::{Call, CallRules, Decision, Target};
 use facts::Fact;
-use placement::PresentityKey;
+use placement::{PresentityKey, Slot};
 use presence::package;
 use presence::position::Position;
 use presence::status::Status;
@@ -25,7 +25,7 @@ use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
 use crate::features::{addresses, host_time};
 use crate::gate::Reader;
-use crate::shard::Shard;
+use crate::shard::{CommandRefusal, Shard};
 
 /// The questions about calls that wait for billing, by their deadlines.
 #[derive(Debug, Default)]
@@ -80,14 +80,18 @@ impl Decisions {
     /// Handles billing's answer about the called address or, once that is resolved, about the caller.
     pub fn handle_answer(&mut self, cx: &mut Context<'_>, id: QuestionId, answer: &Authorisation) {
         let Some(mut question) = self.waiting.remove(&id) else { return };
-        if question.is_resolved {
-            return question.answer(cx, answer);
+        let was_resolved = std::mem::replace(&mut question.is_resolved, true);
+        if !was_resolved {
+            question.called = addresses::resolve(cx, &question.called, answer);
         }
-        (question.called, question.is_resolved) = (addresses::resolve(cx, &question.called, answer), true);
         match question.asker {
+            Asker::Api(ticket) if cx.shard.has_given(Slot::of(&question.called)) => {
+                cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
+            }
             Asker::Dispatcher { link, request, .. } if !cx.config.holds(&question.called) => {
                 cx.outbox.push(Output::Forward { link, request, main: question.called });
             }
+            _ if was_resolved => question.answer(cx, answer),
             _ => self.proceed(cx, id, question),
         }
     }

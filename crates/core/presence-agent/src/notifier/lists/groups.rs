@@ -49,7 +49,7 @@ pub(super) struct Question {
 struct Answer {
     id: SubscriptionId,
     generation: u64,
-    /// `None`: the group has not started yet.
+    /// `None`: the group has not started yet, or a split has moved the presentity.
     states: Vec<(Place, Option<WatchState>)>,
 }
 
@@ -120,6 +120,29 @@ impl Lists {
         self.groups.unsent.remove(&group).unwrap_or_default()
     }
 
+    pub fn knows_all_groups(&self) -> bool {
+        self.groups.have_started()
+    }
+
+    /// Adds the groups that splits have made, and asks again about all watches, which may have moved. A new group gets the lists of this group
+    /// if `has_scanned`, and what this agent knows of the new group's own lists, to correct that.
+    pub fn add_groups(&mut self, config: &Config, new: &[GroupId], has_scanned: bool) {
+        for &group in new {
+            let is_meant = |slot| [group, config.group].contains(&config.slots.group_of(slot));
+            let stored = self.stored.iter().filter(|(key, _)| is_meant(Slot::of(key)));
+            let subscriptions = self.watchers.subscriptions().filter(|(id, _)| is_meant(id.slot()));
+            let message = GroupMessage {
+                all_changed: has_scanned.then_some(config.group),
+                stored: stored.map(|(key, stored)| (key.clone(), Some(stored.clone()))).collect(),
+                subscriptions: subscriptions.map(|(id, record)| (id, Some(record.clone()))).collect(),
+                ..GroupMessage::default()
+            };
+            self.groups.all.push(group);
+            self.groups.unsent.insert(group, message);
+        }
+        self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
+    }
+
     pub fn handle_group_message(&mut self, cx: &mut Context<'_>, message: GroupMessage) {
         // The changes in the message may be newer than its answers.
         message.answers.into_iter().for_each(|answer| self.handle_answer(answer));
@@ -127,9 +150,17 @@ impl Lists {
         for id in message.watchers.iter().flat_map(|watcher| cx.shard.subscriptions_of(watcher.as_str())) {
             self.mark_all(id);
         }
-        self.set_stored(cx, message.stored);
+        // A report about this group is answered with its state. Before the Boot, `scan` does that.
+        let has_booted = cx.shard.has_booted(cx.config.node, cx.config.incarnation);
+        let (own, stored): (BTreeMap<_, _>, _) =
+            message.stored.into_iter().partition(|(key, _)| has_booted && cx.config.holds(key));
+        self.set_stored(cx, stored);
+        own.keys().for_each(|key| self.handle_stored(cx, key));
         for (id, subscription) in message.subscriptions {
-            self.set_subscription(cx, id, subscription);
+            match has_booted && cx.config.slots.group_of(id.slot()) == cx.config.group {
+                true => self.share_subscription(cx, id),
+                false => self.set_subscription(cx, id, subscription),
+            }
         }
         if let Some(group) = message.all_changed {
             self.groups.starting.remove(&group);
@@ -181,7 +212,7 @@ impl Lists {
             let state = |(place, main, billing): (_, PresentityKey, _)| {
                 (
                     place,
-                    has_booted
+                    (has_booted && !cx.shard.has_given(Slot::of(&main)))
                         .then(|| watch::state(cx, &subscription.dialog, &addresses, main.as_str(), billing)),
                 )
             };

@@ -74,6 +74,10 @@ impl StoredLists {
             || self.0.get(watcher).is_some_and(is_own)
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = (&PresentityKey, &Arc<Stored>)> {
+        self.0.iter()
+    }
+
     pub fn keys(&self) -> impl Iterator<Item = &PresentityKey> {
         self.0.keys()
     }

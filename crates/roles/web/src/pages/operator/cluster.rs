@@ -46,6 +46,8 @@ pub(super) struct Group {
     pub name: String,
     pub leader: String,
     term: u64,
+    /// Its slots and subscriptions, and a split in progress; empty for the system group.
+    size: String,
     replicas: Vec<Replica>,
 }
 
@@ -146,12 +148,21 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
     for node in nodes {
         node.groups.iter().for_each(|group| groups.entry(group.group).or_default().push((node, group)));
     }
+    let splitting = nodes.iter().max_by_key(|node| node.directory).and_then(|node| node.splitting);
     let groups = groups.into_iter().map(|(number, copies)| {
         let committed = copies.iter().map(|(_, group)| group.committed).max().unwrap_or_default();
         let newest = copies.iter().max_by_key(|(_, group)| (group.term, group.leader != 0));
         let leader = newest.map_or(0, |(_, group)| group.leader);
         let name = nodes.iter().find(|node| node.node == leader).map(|node| node.name.clone());
+        let furthest = copies.iter().map(|(_, group)| *group).max_by_key(|group| group.applied);
+        let size = furthest.filter(|group| group.slots > 0).map_or_else(String::new, |group| {
+            let subscriptions = group.counts.map_or(0, |counts| counts.subscriptions);
+            let split = splitting.filter(|split| split.group == number);
+            let split = split.map(|split| format!("; half of it is moving to group {}", split.child));
+            format!("{} slots, {subscriptions} subscriptions{}", group.slots, split.unwrap_or_default())
+        });
         Group {
+            size,
             name: if number == 0 { "System group".to_owned() } else { format!("Group {number}") },
             leader: if leader == 0 { String::new() } else { name.unwrap_or_else(|| leader.to_string()) },
             term: newest.map_or(0, |(_, group)| group.term),

@@ -1,0 +1,245 @@
+//! The groups that run on this node, and how one is started: at the start of the node, or later after a split.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use placement::{Directory, GroupId};
+use proto::v1::{AppendRequest, SnapshotHeader};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use crate::calls::Calls;
+use crate::config::NodeConfig;
+use crate::events::{self, GroupEvents, SnapshotChunks};
+use crate::groups::Group;
+use crate::leadership::leader_state::LeaderState;
+use crate::leadership::log_clock::SharedClock;
+use crate::membership::local_node::LocalNode;
+use crate::membership::reconfiguration::GroupMembers;
+use crate::membership::startup::{StartError, blocking};
+use crate::peers::Peers;
+use crate::propose::Proposals;
+use crate::propose::forwarder::{Forwarder, ProposalClient};
+use crate::propose::leader_queue::{LeaderQueue, Proposer};
+use crate::raft::applier::{Applier, NewChild, SplitLink};
+use crate::raft::group::RaftGroup;
+use crate::raft::group_log::GroupLog;
+use crate::raft::log_files::NextStart;
+use crate::raft::network::Network;
+use crate::snapshots::{self, Snapshots};
+use crate::store::Store;
+
+/// Includes the system group. Clones share the groups, and none is ever removed.
+#[derive(Clone, Default)]
+pub struct OpenGroups(Arc<RwLock<BTreeMap<GroupId, (RaftGroup, LeaderQueue)>>>);
+
+/// Owns the storage and the tasks of the node.
+pub struct GroupStarter {
+    pub groups: OpenGroups,
+    pub tasks: JoinSet<()>,
+    pub peers: Peers,
+    config: NodeConfig,
+    local: LocalNode,
+    store: Store,
+    forward: ProposalClient,
+    appends: Calls<AppendRequest>,
+    splits: SplitLink,
+}
+
+impl OpenGroups {
+    pub fn get(&self, id: GroupId) -> Option<RaftGroup> {
+        self.0.read().get(&id).map(|(group, _)| group.clone())
+    }
+
+    pub fn with_queue(&self, id: GroupId) -> Option<(RaftGroup, LeaderQueue)> {
+        self.0.read().get(&id).cloned()
+    }
+
+    pub fn all(&self) -> Vec<RaftGroup> {
+        self.0.read().values().map(|(group, _)| group.clone()).collect()
+    }
+
+    /// Returns the members of every group of the directory. A group that is not open here has none.
+    pub fn members(&self, directory: &Directory) -> Vec<GroupMembers> {
+        let ids = presence_groups(directory).into_iter().chain([GroupId::SYSTEM]);
+        ids.map(|id| self.get(id).map(|group| group.members()).unwrap_or_default()).collect()
+    }
+
+    /// Returns [`RaftGroup::certain_members`] of every group of the directory but the system group.
+    pub fn certain_members(&self, directory: &Directory) -> Vec<Option<GroupMembers>> {
+        presence_groups(directory).into_iter().map(|id| self.get(id)?.certain_members()).collect()
+    }
+}
+
+impl GroupStarter {
+    /// Opens the storage. The receiver gets the groups that the splits in the logs make.
+    pub async fn open(
+        config: NodeConfig,
+        local: LocalNode,
+    ) -> Result<(GroupStarter, mpsc::UnboundedReceiver<NewChild>), StartError> {
+        let data = config.data.clone();
+        let store = blocking(move || Store::open(&data)).await?;
+        let (peers, (children, made)) = (Peers::new(local.clone()), mpsc::unbounded_channel());
+        let starter = GroupStarter {
+            groups: OpenGroups::default(),
+            tasks: JoinSet::new(),
+            forward: ProposalClient::new(local.header(), peers.clone()),
+            appends: Calls::new(peers.clone(), config.timings.append_wait()),
+            splits: SplitLink { children, directory: local.watch_directory() },
+            peers,
+            config,
+            local,
+            store,
+        };
+        Ok((starter, made))
+    }
+
+    /// Returns the groups to start with the node. A group that a split has made waits for its parent if the disk has nothing of it.
+    pub fn stored_groups(&self) -> Vec<GroupId> {
+        let directory = self.local.directory();
+        let is_child = |id: &GroupId| directory.children().any(|(child, _)| child == *id);
+        presence_groups(&directory).into_iter().filter(|id| !is_child(id) || self.has_snapshot(*id)).collect()
+    }
+
+    pub fn has_snapshot(&self, group: GroupId) -> bool {
+        snapshots::path_of(&self.store.snapshots, group).exists()
+    }
+
+    /// Starts a group from what the disk has. `log_now`: the log time of its parent, if this node knows it.
+    pub async fn start(
+        &mut self,
+        id: GroupId,
+        log_now: Option<u64>,
+    ) -> Result<(Group, GroupEvents), StartError> {
+        let NodeConfig { limits, timings, .. } = &self.config;
+        let header = self.local.header();
+        let clock = SharedClock::default();
+        log_now.into_iter().for_each(|now| clock.follow_leader(now));
+        let proposals = Arc::new(Proposals::new(id, header.node, header.incarnation, limits));
+        let (sender, events) = events::channel(limits.events);
+
+        let (log, snapshots, chunks) = self.recover(id, &clock).await?;
+        let applier = Applier::new(
+            proposals.clone(),
+            snapshots.clone(),
+            chunks,
+            clock.clone(),
+            sender.clone(),
+            self.splits.clone(),
+            limits,
+        );
+        let not_started = |reason| StartError::Group { group: id, reason };
+        let applier = applier.await.map_err(|error| not_started(error.to_string()))?;
+        let leader_state = Arc::new(LeaderState::new(header.node, id, timings));
+        if log.vote().is_none() && log.purged().is_some() {
+            leader_state.await_parent();
+        }
+        let (peers, appends, progress) = (self.peers.clone(), self.appends.clone(), applier.progress());
+        let network = Network {
+            group: id,
+            header,
+            peers,
+            appends,
+            clock: clock.clone(),
+            leader_state,
+            log,
+            progress,
+            proposals: proposals.clone(),
+            append_wait: timings.append_wait(),
+        };
+        let raft = RaftGroup::start(network, applier, snapshots, timings, limits, &mut self.tasks);
+        let raft = raft.await.map_err(not_started)?;
+
+        let (queue, items) =
+            LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));
+        let (forward, watch) = (self.forward.clone(), raft.leadership());
+        let forwarder = Forwarder::new(proposals.clone(), queue.clone(), forward, sender, watch, limits);
+        self.tasks.spawn(forwarder.run());
+        let proposer = Proposer {
+            raft: raft.clone(),
+            proposals: proposals.clone(),
+            clock: clock.clone(),
+            limits: limits.clone(),
+            items,
+            watch: raft.leadership(),
+        };
+        self.tasks.spawn(proposer.run());
+        self.groups.0.write().insert(id, (raft.clone(), queue));
+        self.bootstrap(&raft).await.map_err(not_started)?;
+        Ok((Group::new(proposals, raft, clock), events))
+    }
+
+    /// Writes the first snapshot of a group that has not been started.
+    pub async fn write_first_snapshot(
+        &self,
+        header: SnapshotHeader,
+        chunks: SnapshotChunks,
+    ) -> Result<(), StartError> {
+        let folder = self.store.snapshots.clone();
+        blocking(move || {
+            Ok(Snapshots::open(&folder, GroupId(header.group))?.0.write(header, chunks).map(drop)?)
+        })
+        .await
+    }
+
+    /// Stops the groups and the tasks, and closes the storage.
+    pub async fn stop(mut self) {
+        for group in self.groups.all() {
+            group.shutdown().await;
+        }
+        self.tasks.shutdown().await;
+        self.store.close(next_start(&self.local)).await;
+    }
+
+    /// Reads the group's log and snapshot from the disk. The log must not begin after the end of the snapshot.
+    async fn recover(
+        &self,
+        group: GroupId,
+        clock: &SharedClock,
+    ) -> Result<(GroupLog, Arc<Snapshots>, Vec<bytes::Bytes>), StartError> {
+        let (disk, writer, clock) = (self.store.disk.clone(), self.store.writer.clone(), clock.clone());
+        let mark = self.store.marks.get(&group).copied().unwrap_or_default();
+        let (logs, folder) = (self.store.folder.clone(), self.store.snapshots.clone());
+        let recover = move || {
+            let log = GroupLog::open(group, disk, writer, clock, mark)
+                .map_err(|error| StartError::Log { path: logs.clone(), error })?;
+            let (snapshots, chunks) = Snapshots::open(&folder, group)?;
+            let purged = log.purged().map_or(0, |id| id.index);
+            let snapshot = snapshots.current().map_or(0, |snapshot| snapshot.index());
+            match purged > snapshot {
+                true => Err(StartError::Apart { group, purged, snapshot, path: folder }),
+                false => Ok((log, Arc::new(snapshots), chunks)),
+            }
+        };
+        let (log, snapshots, chunks) = blocking(recover).await?;
+        let attached = log.attach(snapshots.clone()).await;
+        attached.map_err(|error| StartError::Storage { path: self.store.folder.clone(), error })?;
+        Ok((log, snapshots, chunks))
+    }
+
+    /// Gives a new group its first voters. Every founder does this with the same voters, which Raft allows.
+    async fn bootstrap(&self, raft: &RaftGroup) -> Result<(), String> {
+        let directory = self.local.directory();
+        match directory.is_bootstrapped() {
+            true => Ok(()),
+            false => raft.initialise(directory.members.keys().copied()).await,
+        }
+    }
+}
+
+/// Includes the group that a split is making.
+fn presence_groups(directory: &Directory) -> BTreeSet<GroupId> {
+    directory.slots.iter().chain(directory.splitting.iter().map(|split| split.child)).collect()
+}
+
+/// Until an upgrade from level 1 is finished, the cluster can go back to it.
+fn next_start(local: &LocalNode) -> NextStart {
+    match local.directory().level {
+        ..FINISHED => NextStart::MayBeLevel1,
+        _ => NextStart::AtLeastLevel2,
+    }
+}
+
+/// The level from which the entries stay in segments.
+const FINISHED: u32 = 2;

@@ -1,0 +1,170 @@
+//! Splits a group while it serves.
+//!
+//! 1. The directory announces the split.
+//! 2. The leader of the parent writes it into the parent's log. Each member makes the first snapshot of the child from its own state at that
+//!    entry, and starts the child with the members of the parent. So no state travels, and the child's positions continue those of the parent.
+//!    The child waits one lease before its first election, so no node still acts on these slots for the parent.
+//! 3. When the child has committed an entry, a majority has its state, and the directory ends the split.
+//!
+//! Each step follows from the logs, so any node continues after a failure. A member that gets a snapshot of the parent instead of the entry
+//! starts the child with an empty log. That is safe: it has never voted or acknowledged anything there.
+
+use std::time::Duration;
+
+use placement::directory::{ChangeRefused, DirectoryChange};
+use placement::{Directory, GroupId, Split};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use tracing::info;
+
+use crate::directory::{self, ChangeOutcome, ChangeRequest};
+use crate::events::GroupEvents;
+use crate::groups::Group;
+use crate::membership::local_node::LocalNode;
+use crate::membership::startup::StartError;
+use crate::open_groups::{GroupStarter, OpenGroups};
+use crate::raft::applier::NewChild;
+use crate::raft::member_sync::{self, MemberSync};
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// For the commit of a change. The HTTP request waits 5 s in all.
+const COMMIT_WAIT: Duration = Duration::from_millis(1500);
+
+/// Splits the groups of the cluster.
+#[derive(Clone)]
+pub struct Splits {
+    pub(crate) local: LocalNode,
+    pub(crate) requests: mpsc::Sender<ChangeRequest>,
+    pub(crate) groups: OpenGroups,
+}
+
+/// Why a split has not begun.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotSplit {
+    #[error(transparent)]
+    Refused(#[from] ChangeRefused),
+    #[error("managers are joining or leaving; wait until `vedette ctl member list` shows none of that")]
+    MembersChange,
+    #[error("no majority of the managers committed the split in time; try again")]
+    NotCommitted,
+}
+
+/// Opens the groups that splits have made.
+pub struct Children {
+    pub made: mpsc::UnboundedReceiver<NewChild>,
+    pub guide: MemberSync,
+    /// To the consumer.
+    pub opened: mpsc::UnboundedSender<(Group, GroupEvents)>,
+}
+
+pub enum Child {
+    /// This node has applied the split.
+    Made(Box<NewChild>),
+    /// This node has a snapshot of the parent from after the split.
+    Missed(GroupId),
+}
+
+impl Splits {
+    /// Commits the split to the directory. The split ends some seconds later.
+    pub async fn begin(&self, split: Split) -> Result<(), NotSplit> {
+        let directory = self.local.directory();
+        let is_leaving = directory.members.keys().any(|node| directory.is_leaving(*node));
+        let is_steady = || self.groups.members(&directory).iter().all(|group| group.is_steady(&directory));
+        if directory.splitting.is_none() && (is_leaving || !is_steady()) {
+            return Err(NotSplit::MembersChange);
+        }
+        // Older builds stop at a change that they do not know.
+        directory.check_split(&split)?;
+        let (group, child) = (split.parent, split.child);
+        match directory::commit(&self.requests, DirectoryChange::SplitBegun(split), COMMIT_WAIT).await {
+            ChangeOutcome::Committed(outcome) => outcome?,
+            ChangeOutcome::Unknown => return Err(NotSplit::NotCommitted),
+        }
+        info!(%group, %child, "A split has begun");
+        // The caller's next request must see it.
+        let mut published = self.local.watch_directory();
+        let _ = timeout(COMMIT_WAIT, published.wait_for(|now| now.version > directory.version)).await;
+        Ok(())
+    }
+
+    /// Takes the next step of a split in the groups that this node leads. Never returns.
+    pub(crate) async fn perform(self) {
+        loop {
+            sleep(LOOK_EVERY).await;
+            let directory = self.local.directory();
+            self.erase_moved_state(&directory);
+            let Some(split) = &directory.splitting else { continue };
+            let parent = self.groups.with_queue(split.parent);
+            if let Some((_, queue)) =
+                parent.filter(|(parent, _)| !parent.progress().has_split_off(split.child))
+            {
+                queue.split(split).await;
+            }
+            if self.groups.get(split.child).is_some_and(|child| child.is_leader() && child.has_committed()) {
+                let ended =
+                    directory::commit(&self.requests, DirectoryChange::SplitEnded(split.child), COMMIT_WAIT);
+                if matches!(ended.await, ChangeOutcome::Committed(Ok(()))) {
+                    info!(group = %split.parent, child = %split.child, "A split has ended");
+                }
+            }
+        }
+    }
+
+    /// Removes the moved slots from the files of their former groups, where a later deletion of their data would not reach them.
+    fn erase_moved_state(&self, directory: &Directory) {
+        for parent in directory.parents.values().filter_map(|parent| self.groups.get(*parent)) {
+            parent.erase(parent.progress().split_index());
+        }
+    }
+}
+
+impl Children {
+    /// Waits for a group that is to be opened. Can be cancelled.
+    pub async fn next(&mut self) -> Child {
+        loop {
+            let (directory, groups) = (self.guide.local.directory(), &self.guide.groups);
+            let is_due = |(child, parent): &(GroupId, GroupId)| {
+                groups.get(*child).is_none()
+                    && groups.get(*parent).is_some_and(|parent| parent.progress().has_split_off(*child))
+            };
+            // A parent sends its child before it reports the split, so the channel is read second.
+            let due = directory.children().find(is_due);
+            match (self.made.try_recv(), due) {
+                (Ok(made), _) => return Child::Made(Box::new(made)),
+                (_, Some((child, _))) => return Child::Missed(child),
+                (_, None) => {}
+            }
+            if let Ok(Some(made)) = timeout(LOOK_EVERY, self.made.recv()).await {
+                return Child::Made(Box::new(made));
+            }
+        }
+    }
+
+    pub async fn open(&mut self, child: Child, starter: &mut GroupStarter) -> Result<(), StartError> {
+        let (id, parent) = match child {
+            Child::Missed(id) => (id, None),
+            Child::Made(made) => {
+                let NewChild { id, parent, header, chunks } = *made;
+                let reason = "this node was stopping".to_owned();
+                let chunks = chunks.await.map_err(|_| StartError::Group { group: id, reason })?;
+                let parent = starter.groups.get(parent);
+                parent.iter().for_each(|parent| parent.leader_state().split_performed(id));
+                // After a start the parent may apply the split again.
+                if starter.groups.get(id).is_some() {
+                    return Ok(());
+                }
+                // The copy of the directory may be older than the snapshot.
+                if !starter.has_snapshot(id) {
+                    starter.write_first_snapshot(header, chunks).await?;
+                }
+                (id, parent)
+            }
+        };
+        let (group, events) = starter.start(id, parent.and_then(|parent| parent.clock().synced())).await?;
+        starter.tasks.spawn(member_sync::sync_members(group.raft().clone(), self.guide.clone()));
+        info!(group = %id, "Started the new group of a split");
+        // Without a receiver the node is stopping.
+        let _ = self.opened.send((group, events));
+        Ok(())
+    }
+}

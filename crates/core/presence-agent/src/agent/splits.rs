@@ -1,0 +1,166 @@
+//! A split at the agents of a manager: the parent passes on what has moved, the new group lets requests wait until it can serve them, and
+//! all other groups learn the new table of slots.
+
+use std::time::Duration;
+
+use placement::{PresentityKey, Slot, SlotTable, Split};
+use sip::{Instant, Message};
+
+use super::pending::{AuthorisationPurpose, ClientRequest, Intent};
+use super::{Agent, LinkId, Now, Output, context};
+use crate::api::{ApiReply, ApiRequest};
+use crate::auth::AuthorisationRequest;
+use crate::driver::Input;
+use crate::requests::common::slot_of_request;
+use crate::shard::{CommandRefusal, ShardSnapshot};
+
+/// The requests that wait for the state, the leader and the lists of a new group.
+#[derive(Debug)]
+pub(super) struct Opening {
+    until: Instant,
+    requests: Vec<Input>,
+}
+
+/// The longest wait. A phone repeats its request for 32 s.
+const OPENING: Duration = Duration::from_secs(10);
+/// For so long after a split the queue of the parent may have requests that were routed before the split.
+const QUEUED: Duration = Duration::from_secs(30);
+
+pub(super) const MOVED: ApiReply = ApiReply::Refused(CommandRefusal::Moved);
+
+impl Agent {
+    /// Performs the split that follows the last entry applied. Returns the first state of the new group.
+    pub fn split(&mut self, split: &Split, now: Now) -> ShardSnapshot {
+        self.account_counts.end(&self.config, &self.shard);
+        let child = self.shard.split(split, self.status.applied);
+        self.account_counts.begin(&self.config, &self.shard);
+        // A job would take the missing state of a moved user for a change.
+        self.jobs.restart(&mut context!(self, now));
+        self.follow_given(now);
+        self.finish_input(now);
+        child
+    }
+
+    /// Takes the table of slots after a split of any group. Call it before any input that was made with this table.
+    pub fn set_slots(&mut self, slots: &SlotTable, now: Now) {
+        let slots = self.config.slots.with_moved(Slot::all().zip(slots.iter()));
+        if slots == self.config.slots {
+            return;
+        }
+        let new: Vec<_> = slots.groups().difference(&self.config.slots.groups()).copied().collect();
+        (self.config.slots, self.status.leads) = (slots, false);
+        self.account_counts.begin(&self.config, &self.shard);
+        self.roster_copies.add_groups(&self.config, &new);
+        self.notifier.lists_mut().add_groups(&self.config, &new, self.status.booted);
+        self.finish_input(now);
+    }
+
+    /// Lets requests wait for some seconds instead of refusing them. Call it first for a group that a split has just made: it begins at all
+    /// managers at once, so no other manager could serve them.
+    pub fn await_opening(&mut self, now: Now) {
+        self.opening = Some(Opening { until: now.monotonic + OPENING, requests: Vec::new() });
+    }
+
+    pub fn is_opening(&self) -> bool {
+        self.opening.is_some()
+    }
+
+    /// Keeps a request while the group opens. Returns any other input.
+    pub(crate) fn keep_while_opening(&mut self, input: Input) -> Option<Input> {
+        let has_room = |opening: &&mut Opening| opening.requests.len() < self.config.limits.pending;
+        match (self.opening.as_mut().filter(has_room), input) {
+            (Some(_), counts @ Input::Api(_, ApiRequest::Counts)) => Some(counts),
+            (Some(opening), request @ (Input::Request { .. } | Input::Api(..))) => {
+                opening.requests.push(request);
+                None
+            }
+            (_, input) => Some(input),
+        }
+    }
+
+    pub(super) fn end_opening(&mut self, now: Now) {
+        let can_serve = self.is_serving() && now.has_lease() && self.notifier.lists().knows_all_groups();
+        let is_over =
+            |opening: &mut Opening| can_serve || self.status.draining || now.monotonic >= opening.until;
+        for request in self.opening.take_if(is_over).into_iter().flat_map(|opening| opening.requests) {
+            self.handle(request, now);
+        }
+    }
+
+    /// Handles slots that have left the state, by a split or with a snapshot from after one.
+    pub(super) fn follow_given(&mut self, now: Now) {
+        if self.shard.given().next().is_none() {
+            return;
+        }
+        let slots = self.config.slots.with_moved(self.shard.given());
+        self.status.split_at = Some(now.monotonic);
+        self.outbox.push(Output::SlotsMoved(slots.clone()));
+        self.notifier.disown_given(&self.shard);
+        self.set_slots(&slots, now);
+    }
+
+    /// Returns the slot of a new request if a split has moved it.
+    pub(super) fn moved_slot(
+        &self,
+        request: &Message,
+        main: Option<&PresentityKey>,
+        now: Now,
+    ) -> Option<Slot> {
+        let is_recent = now.monotonic - self.status.split_at? < QUEUED;
+        let routed = || slot_of_request(request, &self.config.domains, &self.config.settings.voicemail_code);
+        main.map(Slot::of).or_else(|| is_recent.then(routed)?).filter(|slot| self.shard.has_given(*slot))
+    }
+
+    pub(super) fn has_moved(&self, key: &PresentityKey) -> bool {
+        self.status.split_at.is_some() && self.shard.has_given(Slot::of(key))
+    }
+
+    pub(super) fn has_moved_intent(&self, intent: &Intent) -> bool {
+        self.status.split_at.is_some() && self.shard.has_given(intent.slot())
+    }
+
+    /// Returns whether a request of the API needs state that a split has moved.
+    pub(super) fn has_moved_api(&self, request: &ApiRequest) -> bool {
+        match request {
+            ApiRequest::Glance(_, watches) => watches.iter().any(|watch| self.has_moved(&watch.main)),
+            request => request.presentity().is_some_and(|key| self.has_moved(key)),
+        }
+    }
+
+    /// Passes on a request whose state has moved while it waited for billing. Returns any other purpose.
+    pub(super) fn unless_moved(
+        &mut self,
+        purpose: AuthorisationPurpose,
+        question: &AuthorisationRequest,
+    ) -> Option<AuthorisationPurpose> {
+        use AuthorisationPurpose::{Explain, Program, Report, Request, View};
+        match purpose {
+            Request { client, intent } | Report { client, intent } if self.has_moved_intent(&intent) => {
+                self.pass_on(client, intent.slot())
+            }
+            Program { ticket, change, .. } if self.has_moved(&change.presentity) => self.reply(ticket, MOVED),
+            View(ticket) | Explain { ticket, .. }
+                if self.shard.has_given(Slot::of_text(&question.subject.presentity)) =>
+            {
+                self.reply(ticket, MOVED)
+            }
+            purpose => return Some(purpose),
+        }
+        None
+    }
+
+    pub(super) fn pass_on(&mut self, client: ClientRequest, slot: Slot) {
+        self.servers.abandon(&client.transaction);
+        self.pass_request(slot, client.link, client.request, client.main_address);
+    }
+
+    pub(super) fn pass_request(
+        &mut self,
+        slot: Slot,
+        link: LinkId,
+        message: Message,
+        main: Option<PresentityKey>,
+    ) {
+        self.outbox.push(Output::PassOn { slot, request: Box::new(Input::Request { link, message, main }) });
+    }
+}
