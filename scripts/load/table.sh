@@ -188,7 +188,7 @@ splits() {
       sleep 4
       time VEDETTE_TOKEN=$(sed -n 's/^TOKEN=//p' "$DIR/cluster") "$BIN" ctl --api "http://$HTTP" group split >/dev/null 2>&1
     ) &
-    REPEAT=1 run fanout -p 1000 -F 2 -c 1000 --rate 200 -d 12 --sockets 64
+    REPEAT=1 run fanout -p 1000 -F 2 --rate 200 -d 12 --sockets 64
     wait $!
     echo "to $groups groups: PUBLISH to NOTIFY takes $(figure publish_to_notify_p50_ms) ms, at most $(figure publish_to_notify_max_ms) ms"
   done
