@@ -62,15 +62,17 @@ fn pack(items: LogItems) -> Content {
     }
 }
 
-/// Returns the commands of an entry, and the splits that follow them.
-pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<(Entry, Vec<Split>), BadEntry> {
+/// Returns the commands of an entry, and the split that follows them.
+pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<(Entry, Option<Split>), BadEntry> {
     let unreadable = |reason| BadEntry { index, reason };
     let entry = LogEntry::decode(bytes).map_err(|error| unreadable(error.into()))?;
     let LogItems { mut items } = unpack(entry.content).map_err(unreadable)?;
     let splits = items.extract_if(.., |item| item.origin == SPLIT_ORIGIN.0).map(split);
-    let splits = splits.collect::<Result<_, _>>().map_err(unreadable)?;
+    // A split begins after the one before has ended, so older ones are repeats.
+    let splits = splits.collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
+    let newest = splits.into_iter().max_by_key(|split| split.child);
     let commands = items.into_iter().map(submitted).collect();
-    Ok((Entry { index, term, stamp: entry.stamp_ms, commands }, splits))
+    Ok((Entry { index, term, stamp: entry.stamp_ms, commands }, newest))
 }
 
 fn split(item: LogItem) -> Result<Split, Reason> {

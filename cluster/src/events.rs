@@ -25,9 +25,10 @@ pub enum Event {
     Restore { index: u64, stamp: u64, chunks: Vec<Bytes> },
     /// Capture the state as of the last entry received, as a copy-on-write image, and reply at once.
     Capture(CaptureReply),
-    /// After the last entry received, some slots belong to a new group: remove their state, refuse later commands for them, and reply at
-    /// once with the first state of that group. [`Node::next_group`](crate::Node::next_group) then returns the group, unless it is open already.
-    Split { split: Split, reply: CaptureReply },
+    /// The next entry, after which some slots belong to a new group. In one step, because the entry can renew the lease: apply it, remove the
+    /// state of these slots, and reply with the first state of that group. Refuse later commands for them.
+    /// [`Node::next_group`](crate::Node::next_group) then returns the group, unless it is open already.
+    Split { entry: Entry, split: Split, reply: CaptureReply },
     /// The leader changed. `mine`: this node leads.
     Leadership { leader: Option<NodeId>, mine: bool },
 }

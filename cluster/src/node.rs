@@ -176,6 +176,8 @@ impl Node {
     /// events.
     pub async fn shutdown(self) {
         self.transfer_leadership().await;
+        // The split of a group that nobody reads would wait for its reply.
+        drop(self.opened);
         // From here on the tasks may end.
         let _ = self.stop.send(());
         // The supervisor does not panic; if it did, the tasks were aborted with it.

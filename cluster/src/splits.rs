@@ -43,7 +43,9 @@ pub struct Splits {
 pub enum NotSplit {
     #[error(transparent)]
     Refused(#[from] ChangeRefused),
-    #[error("managers are joining or leaving; wait until `vedette ctl member list` shows none of that")]
+    #[error(
+        "the members are changing; wait until `vedette ctl member list` shows no manager joining or leaving"
+    )]
     MembersChange,
     #[error("no majority of the managers committed the split in time; try again")]
     NotCommitted,
@@ -140,6 +142,7 @@ impl Children {
         }
     }
 
+    /// Starts the group and sends it to the consumer, unless it is open already.
     pub async fn open(&mut self, child: Child, starter: &mut GroupStarter) -> Result<(), StartError> {
         let (id, parent) = match child {
             Child::Missed(id) => (id, None),

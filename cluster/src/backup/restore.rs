@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use placement::directory::Member;
-use placement::{ClusterId, Directory, GroupId, NodeId, Slot};
+use placement::{ClusterId, Directory, GroupId, NodeId, Slot, Split};
 use proto::v1::{BackupFilePiece, BackupGroup, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
 
 use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
@@ -53,10 +53,10 @@ pub struct LostGroup {
     pub index: u64,
     /// Of the snapshot; empty if the group had none.
     pub chunks: Vec<Bytes>,
-    /// The log after the snapshot.
-    pub entries: Vec<Entry>,
+    /// The log after the snapshot, with the splits whose groups are restored too.
+    pub entries: Vec<(Entry, Option<Split>)>,
     /// The slots that splits have moved, with their groups. The snapshot may be from before a split, and then has their state.
-    pub given: Vec<(Slot, GroupId)>,
+    pub moved: Vec<(Slot, GroupId)>,
 }
 
 /// What the conversion of a group's state needs to know about the new cluster.
@@ -271,7 +271,7 @@ fn write_folder<E: Display>(
         watch(&part);
         if let Some(read) = group.take_if(|_| matches!(part, BackupPart::Group(_) | BackupPart::End)) {
             let moments = if backup.without_majority { moments.since(read.stamp) } else { moments };
-            let last = read.lost.entries.last().map_or(read.lost.index, |entry| entry.index);
+            let last = read.lost.entries.last().map_or(read.lost.index, |(entry, _)| entry.index);
             let start = GroupStart {
                 lost: directory.cluster,
                 cluster,
@@ -290,10 +290,11 @@ fn write_folder<E: Display>(
             (BackupPart::Chunk(chunk), Some(group)) => group.lost.chunks.push(chunk),
             (BackupPart::Entry(next), Some(ReadGroup { lost, stamp })) => {
                 let entry = entry::decode(next.term, next.index, next.data);
-                let (entry, _) = entry
+                let (entry, split) = entry
                     .map_err(|error| NotRestored::State { group: lost.id, reason: error.to_string() })?;
                 *stamp = entry.stamp;
-                lost.entries.push(entry);
+                lost.entries
+                    .push((entry, split.filter(|split| directory.parents.contains_key(&split.child))));
             }
             _ => {}
         }
@@ -353,7 +354,7 @@ impl ReadGroup {
             index: group.index,
             chunks: Vec::new(),
             entries: Vec::new(),
-            given: directory.given_by(GroupId(group.group)).collect(),
+            moved: directory.moved_from(GroupId(group.group)).collect(),
         };
         ReadGroup { lost, stamp: group.stamp_ms }
     }

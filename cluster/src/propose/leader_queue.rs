@@ -264,7 +264,9 @@ mod tests {
             (draw >> 56) as u8
         };
         let mut command = || -> Vec<u8> { (0..COMMAND).map(|_| byte()).collect() };
-        (0..count).map(|ticket| LogItem { origin: 1, incarnation: 1, ticket, command: command().into() }).collect()
+        (0..count)
+            .map(|ticket| LogItem { origin: 1, incarnation: 1, ticket, command: command().into() })
+            .collect()
     }
 
     fn commands_in(gathered: &VecDeque<LogItem>, limits: &Limits) -> usize {

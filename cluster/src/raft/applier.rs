@@ -227,26 +227,22 @@ impl Applier {
 
     async fn forward_entry(&mut self, log_id: LogId, bytes: Bytes) -> Result<(), StorageError> {
         let entry = entry::decode(log_id.leader_id.term, log_id.index, bytes);
-        let (entry, splits) = entry.map_err(|error| StorageIOError::apply(log_id, &error))?;
+        let (entry, split) = entry.map_err(|error| StorageIOError::apply(log_id, &error))?;
         let bytes = entry.commands.iter().map(|submitted| submitted.command.len() as u64);
         self.since_snapshot.bytes += bytes.sum::<u64>();
         self.position.stamp = entry.stamp;
         self.proposals.committed(&entry);
         self.proposals.metrics.entries_applied.increment(1);
-        self.send(Event::Committed(entry)).await?;
-        for split in splits {
-            self.split(log_id.index, split).await?;
+        // A leader repeats a split until it has applied it.
+        match split.filter(|split| split.child.0 > self.position.last_child) {
+            Some(split) => self.split(entry, split).await,
+            None => self.send(Event::Committed(entry)).await,
         }
-        Ok(())
     }
 
-    /// The new group has the members and the time of this one, and its log continues above `index`.
-    async fn split(&mut self, index: u64, split: Split) -> Result<(), StorageError> {
-        let id = split.child;
-        // A leader repeats the split until it has applied it.
-        if id.0 <= self.position.last_child {
-            return Ok(());
-        }
+    /// The new group has the members and the time of this one, and its log continues above the entry.
+    async fn split(&mut self, entry: Entry, split: Split) -> Result<(), StorageError> {
+        let (id, index) = (split.child, entry.index);
         // Term 0 is before the first election, so every leader's entries come after it.
         let last = Some(LogId { index, ..LogId::default() });
         let members = StoredMembership::new(last, self.position.members.membership().clone());
@@ -254,7 +250,7 @@ impl Applier {
             Position { last, members, stamp: self.position.stamp, ..Position::default() }.header(id.0);
         let (reply, chunks) = events::capture();
         (self.position.last_child, self.position.split_index) = (id.0, index);
-        self.send(Event::Split { split, reply }).await?;
+        self.send(Event::Split { entry, split, reply }).await?;
         // Without a receiver the node is stopping.
         let _ = self.splits.children.send(NewChild { id, parent: self.proposals.group, header, chunks });
         self.progress.set_last_split(&self.position);

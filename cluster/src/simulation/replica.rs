@@ -118,7 +118,8 @@ impl Replica {
                     };
                 }
                 Event::Capture(reply) => reply.send(state.chunks(state.last_child)),
-                Event::Split { split, reply } => {
+                Event::Split { entry, split, reply } => {
+                    self.apply(&mut state, &entry);
                     state.last_child = split.child.0.into();
                     self.machine.history().split(
                         &split,

@@ -265,8 +265,8 @@ impl Directory {
         ended.chain(self.splitting.iter().map(|split| (split.child, split.parent)))
     }
 
-    /// Returns the slots that a group has given away, each with the group that has it now.
-    pub fn given_by(&self, group: GroupId) -> impl Iterator<Item = (Slot, GroupId)> {
+    /// Returns the slots that splits have moved from a group, each with the group that has it now.
+    pub fn moved_from(&self, group: GroupId) -> impl Iterator<Item = (Slot, GroupId)> {
         let ancestors = |holder| std::iter::successors(self.parents.get(&holder), |of| self.parents.get(of));
         let holders = Slot::all().zip(self.slots.iter());
         holders.filter(move |(_, holder)| ancestors(*holder).any(|ancestor| *ancestor == group))

@@ -118,7 +118,7 @@ impl Default for LinkLimits {
             tenants: 10_000,
             tokens: 1_000,
             boards: 10_000,
-            group_subscriptions: 2_000_000,
+            group_subscriptions: 1_000_000,
             import_questions: 16,
             import_asking: Duration::from_secs(10),
         }

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use cluster::Group;
 use parking_lot::Mutex;
 use placement::directory::Member;
-use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable};
+use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable, Split};
 use sip::Message;
 use sip::remote::SubscriberTag;
 use tokio::sync::{mpsc, watch};
@@ -64,12 +64,25 @@ impl Demux {
         self.0.routes.subscribe()
     }
 
-    /// Adds what a split has moved. A new group counts as served, because its requests wait.
+    /// Adds the group that this manager is making. It counts as served, because its requests wait.
+    pub fn split(&self, split: &Split) {
+        self.move_slots(split.moves(), |inputs| DriverHandle::new(inputs, true));
+    }
+
+    /// Adds what splits have moved. If a group is new, this manager has missed its split, and the others serve it meanwhile.
     pub fn set_slots(&self, moved: &SlotTable) {
+        self.move_slots(Slot::all().zip(moved.iter()), |inputs| DriverHandle::new(inputs, false));
+    }
+
+    fn move_slots(
+        &self,
+        moves: impl Iterator<Item = (Slot, GroupId)>,
+        new_driver: impl Fn(usize) -> Arc<DriverHandle>,
+    ) {
         self.0.routes.send_if_modified(|routes| {
-            let slots = routes.slots.with_moved(Slot::all().zip(moved.iter()));
+            let slots = routes.slots.with_moved(moves);
             for group in slots.groups() {
-                routes.groups.entry(group).or_insert_with(|| DriverHandle::new(self.0.inputs, true));
+                routes.groups.entry(group).or_insert_with(|| new_driver(self.0.inputs));
             }
             std::mem::replace(&mut routes.slots, slots) != routes.slots
         });

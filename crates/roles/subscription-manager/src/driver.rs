@@ -320,12 +320,7 @@ impl Driver {
     async fn take_event(&mut self, event: Event) {
         let now = self.now();
         match event {
-            Event::Committed(entry) => {
-                let entry = self.entry(entry);
-                self.shell.meters.committed(&entry);
-                let agent = &mut self.agent;
-                self.shell.tracer.timed(entry.index, || agent.handle_entry(entry, now));
-            }
+            Event::Committed(entry) => self.apply(entry, now),
             Event::Failed { ticket } => self.agent.handle_failed(Ticket(ticket), now),
             Event::Lost { ticket } => self.agent.handle_lost(Ticket(ticket), now),
             Event::Restore { index, chunks, .. } => {
@@ -333,13 +328,22 @@ impl Driver {
                 self.restore(chunks, index).await;
             }
             Event::Capture(reply) => self.capture(reply),
-            Event::Split { split, reply } => {
+            Event::Split { entry, split, reply } => {
+                self.apply(entry, now);
+                self.shell.demux.split(&split);
                 reply.send(Box::new(self.agent.split(&split, now).chunks()));
                 self.perform();
             }
             // The leaders of several groups are different managers.
             Event::Leadership { mine, .. } => self.agent.set_leads(mine && self.shell.drivers.len() == 1),
         }
+    }
+
+    fn apply(&mut self, entry: cluster::Entry, now: Now) {
+        let entry = self.entry(entry);
+        self.shell.meters.committed(&entry);
+        let agent = &mut self.agent;
+        self.shell.tracer.timed(entry.index, || agent.handle_entry(entry, now));
     }
 
     /// Replaces the state by a snapshot. It is decoded and searched on another thread, so that the other groups of this manager go on.

@@ -64,6 +64,10 @@ impl KnownConnectors {
     }
 
     fn update(&self, all: &mut BTreeMap<String, Known>, group: GroupId, name: &str, document: Bytes) -> bool {
+        // After a start, a group applies the changes again that were made before a split moved the connector.
+        if all.get(name).is_some_and(|known| known.group > group) {
+            return false;
+        }
         if document.is_empty() {
             return all.remove(name).is_some();
         }
@@ -173,6 +177,19 @@ pub mod tests {
         let followed = known.follow();
         known.set_all(GROUPS[0], all(&["b"]));
         assert!(!followed.has_changed().unwrap(), "a repeat changes nothing");
+    }
+
+    #[test]
+    fn the_former_group_of_a_moved_connector_does_not_change_it() {
+        let (known, [parent, child]) = (known(&[]), GROUPS);
+        known.set(parent, "a", webhook("a", "https://a.test"));
+        known.set_all(child, [("a".to_owned(), webhook("a", "https://a.test"))].into());
+
+        known.set(parent, "a", webhook("a", "https://earlier.test"));
+        known.set(parent, "a", Bytes::new());
+        known.set_all(parent, BTreeMap::new());
+
+        assert_eq!(known.runnable()["a"].document, webhook("a", "https://a.test"));
     }
 
     #[test]

@@ -95,8 +95,11 @@ impl KnownPbxs {
         domain: &str,
         document: Bytes,
     ) -> bool {
-        // A split may have moved it.
+        // A split may have moved it. After a start, its former group applies the changes from before that again.
         if let Some((own, _)) = all.get_mut(domain).and_then(|known| known.stored.as_mut()) {
+            if *own > group {
+                return false;
+            }
             *own = group;
         }
         if all
@@ -180,6 +183,7 @@ mod tests {
         assert!(!known.has_room());
         known.set_all(GroupId(1), BTreeMap::new());
         known.set(GroupId(1), "a.test", Bytes::new());
+        known.set(GroupId(1), "c.test", Bytes::new());
 
         assert_eq!(hosts(), ["file.test", "api.test"]);
         assert!(known.has_room());

@@ -50,9 +50,8 @@ impl RecordWriter {
         self.next.deleted = recorder.apply(part);
     }
 
-    /// Continues after a snapshot as of an entry. If the record ends before, it has a gap. `deleted` has the deleted
-    /// histories of the snapshot.
-    /// The log of the group begins above `born_at`.
+    /// Continues after a snapshot as of an entry. If the record ends before, it has a gap, but not below `born_at`,
+    /// where the log of the group begins. `deleted` has the deleted histories of the snapshot.
     pub fn restore(&mut self, entry: u64, born_at: u64, deleted: Vec<(PresentityKey, Position)>) {
         if self.next.after < Position::last_of(born_at).0 && born_at > 0 {
             self.report(born_at);

@@ -30,18 +30,19 @@ pub struct GroupConverter {
 impl GroupConverter {
     /// Returns the state of the group in the new cluster. Blocks.
     pub fn convert(&mut self, lost: LostGroup, start: &GroupStart<'_>) -> anyhow::Result<SnapshotChunks> {
-        let LostGroup { id, index, chunks, entries, given } = lost;
+        let LostGroup { id, index, chunks, entries, moved } = lost;
         let mut shard = if chunks.is_empty() { Shard::default() } else { Shard::restore(chunks, index)? };
         let mut changes = Vec::new();
-        for entry in entries {
+        for (entry, split) in entries {
             let commands = entry.commands.into_iter().map(|submitted| submitted.command);
             for effect in shard.replay(entry.index, entry.term, Timestamp(entry.stamp), commands)? {
                 if let Effect::Recorded(key, entry) = effect {
                     changes.push(change(&key, &entry, id.0));
                 }
             }
+            split.iter().for_each(|split| shard.forget_slots(split.moves()));
         }
-        shard.forget_slots(given);
+        shard.forget_slots(moved);
         if let Some(folder) = start.record {
             let deleted = shard.deleted_histories().into_iter().map(|(key, at)| (key.as_str().into(), at.0));
             let upto = Position::last_of(start.index).0;

@@ -64,10 +64,11 @@ impl ApiLink {
         }
     }
 
-    /// Returns the group with the most subscriptions, and their number. Among equal groups it is the one with the most slots.
+    /// Returns the group with the most subscriptions of those with several slots, and their number. Among equal groups it is the one with the most slots.
     async fn largest_group(&self) -> Result<(GroupId, usize), Status> {
         let (counts, slots) = (self.counts().await?, self.api()?.demux.slots());
         let groups = counts.iter().rev().map(|(group, counts)| (group.id(), counts.subscriptions));
+        let groups = groups.filter(|(group, _)| slots.slots_of(*group).nth(1).is_some());
         let largest =
             groups.max_by_key(|(group, subscriptions)| (*subscriptions, slots.slots_of(*group).count()));
         largest.ok_or_else(|| Status::unavailable("this manager is starting; retry in a few seconds"))

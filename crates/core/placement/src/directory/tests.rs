@@ -311,7 +311,7 @@ fn the_slots_of_a_group_that_a_member_lacks_are_with_its_parent_there() {
         let known = directory.clone().with_states(|group| has.contains(&group.0));
         (
             [1, 2, 3].map(|group| known.slots.slots_of(GroupId(group)).count()),
-            known.given_by(GroupId(1)).count(),
+            known.moved_from(GroupId(1)).count(),
         )
     };
 

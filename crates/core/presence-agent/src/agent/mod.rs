@@ -489,7 +489,7 @@ impl Agent {
 
     /// Returns whether no request and no delivery of a kept message is pending.
     pub fn is_idle(&self) -> bool {
-        self.outbox.pending.requests() == 0 && self.jobs.is_idle()
+        self.outbox.pending.requests() == 0 && self.jobs.is_idle() && !self.is_opening()
     }
 
     /// Returns whether this agent has stopped; see [`Output::Stop`].
@@ -518,7 +518,7 @@ impl Agent {
         self.status.applied = index;
         self.status.raised_at = Some(now.monotonic);
         self.jobs.restart(&mut context!(self, now));
-        self.follow_given(now);
+        self.follow_moved(now);
         if !(self.status.booted && broken(Mutant::SnapshotUnscanned)) {
             self.follow_boot(now);
             self.finish_input(now);

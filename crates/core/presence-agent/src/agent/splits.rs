@@ -22,7 +22,7 @@ pub(super) struct Opening {
 }
 
 /// The longest wait. A phone repeats its request for 32 s.
-const OPENING: Duration = Duration::from_secs(10);
+const OPENING: Duration = Duration::from_secs(20);
 /// For so long after a split the queue of the parent may have requests that were routed before the split.
 const QUEUED: Duration = Duration::from_secs(30);
 
@@ -36,7 +36,7 @@ impl Agent {
         self.account_counts.begin(&self.config, &self.shard);
         // A job would take the missing state of a moved user for a change.
         self.jobs.restart(&mut context!(self, now));
-        self.follow_given(now);
+        self.follow_moved(now);
         self.finish_input(now);
         child
     }
@@ -88,14 +88,14 @@ impl Agent {
     }
 
     /// Handles slots that have left the state, by a split or with a snapshot from after one.
-    pub(super) fn follow_given(&mut self, now: Now) {
-        if self.shard.given().next().is_none() {
+    pub(super) fn follow_moved(&mut self, now: Now) {
+        if self.shard.moved().next().is_none() {
             return;
         }
-        let slots = self.config.slots.with_moved(self.shard.given());
+        let slots = self.config.slots.with_moved(self.shard.moved());
         self.status.split_at = Some(now.monotonic);
         self.outbox.push(Output::SlotsMoved(slots.clone()));
-        self.notifier.disown_given(&self.shard);
+        self.notifier.disown_moved(&self.shard);
         self.set_slots(&slots, now);
     }
 
@@ -108,22 +108,22 @@ impl Agent {
     ) -> Option<Slot> {
         let is_recent = now.monotonic - self.status.split_at? < QUEUED;
         let routed = || slot_of_request(request, &self.config.domains, &self.config.settings.voicemail_code);
-        main.map(Slot::of).or_else(|| is_recent.then(routed)?).filter(|slot| self.shard.has_given(*slot))
+        main.map(Slot::of).or_else(|| is_recent.then(routed)?).filter(|slot| self.shard.has_moved(*slot))
     }
 
-    pub(super) fn has_moved(&self, key: &PresentityKey) -> bool {
-        self.status.split_at.is_some() && self.shard.has_given(Slot::of(key))
+    pub(super) fn has_moved_key(&self, key: &PresentityKey) -> bool {
+        self.status.split_at.is_some() && self.shard.has_moved(Slot::of(key))
     }
 
     pub(super) fn has_moved_intent(&self, intent: &Intent) -> bool {
-        self.status.split_at.is_some() && self.shard.has_given(intent.slot())
+        self.status.split_at.is_some() && self.shard.has_moved(intent.slot())
     }
 
     /// Returns whether a request of the API needs state that a split has moved.
     pub(super) fn has_moved_api(&self, request: &ApiRequest) -> bool {
         match request {
-            ApiRequest::Glance(_, watches) => watches.iter().any(|watch| self.has_moved(&watch.main)),
-            request => request.presentity().is_some_and(|key| self.has_moved(key)),
+            ApiRequest::Glance(_, watches) => watches.iter().any(|watch| self.has_moved_key(&watch.main)),
+            request => request.presentity().is_some_and(|key| self.has_moved_key(key)),
         }
     }
 
@@ -138,9 +138,11 @@ impl Agent {
             Request { client, intent } | Report { client, intent } if self.has_moved_intent(&intent) => {
                 self.pass_on(client, intent.slot())
             }
-            Program { ticket, change, .. } if self.has_moved(&change.presentity) => self.reply(ticket, MOVED),
+            Program { ticket, change, .. } if self.has_moved_key(&change.presentity) => {
+                self.reply(ticket, MOVED)
+            }
             View(ticket) | Explain { ticket, .. }
-                if self.shard.has_given(Slot::of_text(&question.subject.presentity)) =>
+                if self.shard.has_moved(Slot::of_text(&question.subject.presentity)) =>
             {
                 self.reply(ticket, MOVED)
             }

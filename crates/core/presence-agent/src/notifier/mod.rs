@@ -183,9 +183,9 @@ impl Notifier {
     }
 
     /// Drops the subscriptions that a split has moved.
-    pub fn disown_given(&mut self, shard: &Shard) {
-        let given = self.deliveries.ids_from(Bounds::Unbounded).filter(|id| shard.has_given(id.slot()));
-        given.collect::<Vec<_>>().into_iter().for_each(|id| self.disown(id));
+    pub fn disown_moved(&mut self, shard: &Shard) {
+        let moved = self.deliveries.ids_from(Bounds::Unbounded).filter(|id| shard.has_moved(id.slot()));
+        moved.collect::<Vec<_>>().into_iter().for_each(|id| self.disown(id));
     }
 
     /// Drops a subscription and its NOTIFY in flight, whose CSeq may now be used by another owner.

@@ -91,7 +91,7 @@ pub struct Shard {
     roster: Roster,
     erased: u64,
     /// The slots that splits have moved, each with the group that got it from this one.
-    given: BTreeMap<Slot, GroupId>,
+    moved: BTreeMap<Slot, GroupId>,
     /// The splits that have led to this group, oldest first.
     births: Vec<v1::Birth>,
     /// See [`Shard::counted`].
@@ -237,7 +237,7 @@ impl Shard {
 
     fn perform(&mut self, command: Kind, moment: Moment) -> Applied {
         match command {
-            _ if self.is_for_given_slot(&command) => Applied::refused(CommandRefusal::Moved),
+            _ if self.is_for_moved_slot(&command) => Applied::refused(CommandRefusal::Moved),
             Kind::Publish(publish) => self.publish(publish, moment),
             Kind::SetSource(source) if self.is_outdated(source.term) => Applied::done(),
             Kind::SetSource(source) => self.set_source(source, moment),
@@ -582,7 +582,7 @@ impl Shard {
     }
 
     fn delivered(&mut self, mut delivered: v1::Delivered) -> Applied {
-        delivered.now_pending.retain(|id| !self.has_given(SubscriptionId(*id).slot()));
+        delivered.now_pending.retain(|id| !self.has_moved(SubscriptionId(*id).slot()));
         self.nodes.entry(NodeId(delivered.node)).or_default().delivered(delivered);
         Applied::done()
     }

@@ -69,7 +69,7 @@ impl Shard {
         }
         for key in erase.addresses.iter().map(|address| PresentityKey::restored(address)) {
             // The group that got the slot erases too.
-            if !self.has_given(Slot::of(&key)) {
+            if !self.has_moved(Slot::of(&key)) {
                 effects.push(self.delete_history(&key, moment));
             }
         }

@@ -81,7 +81,7 @@ impl Shard {
             is_strict: self.is_strict,
             uploads: self.uploads.records(),
             erased: self.erased,
-            given: self.given_records(),
+            moved: self.moved_records(),
             births: self.births.clone(),
         }
     }
@@ -114,7 +114,7 @@ impl Shard {
         self.level = Level::new(header.level);
         self.is_strict = header.is_strict;
         self.erased = header.erased;
-        self.restore_given(header.given);
+        self.restore_moved(header.moved);
         self.births = header.births;
         self.uploads = Uploads::restored(header.uploads);
         self.checksums = Checksums::restored(header.checksums);

@@ -19,28 +19,28 @@ impl Shard {
     /// there, because no log has the CSeqs that their owners have used.
     pub fn split(&mut self, split: &Split, index: u64) -> ShardSnapshot {
         let mut header = self.header();
-        let (slots, moved) = (self.give_away(split.moves()), BTreeSet::from_iter(&split.slots));
+        let (slots, moved) = (self.move_out(split.moves()), BTreeSet::from_iter(&split.slots));
         for node in &mut header.nodes {
             node.pending.retain(|id| moved.contains(&SubscriptionId(*id).slot()));
         }
         header.births.push(v1::Birth { parent: split.parent.0, index });
-        (header.checksums, header.uploads, header.given) = Default::default();
+        (header.checksums, header.uploads, header.moved) = Default::default();
         ShardSnapshot { header, slots, roster: people::Roster::default(), raises_epochs: true }
     }
 
     /// Removes the state of slots that other groups have now, unless a split has removed it already.
     pub fn forget_slots(&mut self, moves: impl IntoIterator<Item = (Slot, GroupId)>) {
-        self.give_away(moves);
+        self.move_out(moves);
     }
 
     /// Returns whether a split has moved this slot from this group.
-    pub fn has_given(&self, slot: Slot) -> bool {
-        self.given.contains_key(&slot)
+    pub fn has_moved(&self, slot: Slot) -> bool {
+        self.moved.contains_key(&slot)
     }
 
     /// Returns the slots that splits have moved, each with the group that got it.
-    pub fn given(&self) -> impl Iterator<Item = (Slot, GroupId)> {
-        self.given.iter().map(|(slot, child)| (*slot, *child))
+    pub fn moved(&self) -> impl Iterator<Item = (Slot, GroupId)> {
+        self.moved.iter().map(|(slot, child)| (*slot, *child))
     }
 
     /// Returns the entry above which the log of this group begins; 0 unless a split has made the group.
@@ -53,14 +53,14 @@ impl Shard {
         self.births.first().map(|birth| GroupId(birth.parent))
     }
 
-    /// A command about a subscription finds none in such a slot, so it needs no check unless it creates one.
-    pub(super) fn is_for_given_slot(&self, command: &Kind) -> bool {
+    /// Returns whether a command would write to a moved slot. A command about a subscription finds none there, so it needs no check.
+    pub(super) fn is_for_moved_slot(&self, command: &Kind) -> bool {
         let is_copy = |set: &v1::SetDocument| {
             Fact::of_stored(&set.name)
                 .is_some_and(|fact| fact.is_copied(&PresentityKey::restored(&set.presentity)))
         };
         let key = match command {
-            _ if self.given.is_empty() => return false,
+            _ if self.moved.is_empty() => return false,
             Kind::Publish(publish) => &publish.presentity,
             Kind::SetSource(source) => &source.presentity,
             Kind::Register(register) => &register.aor,
@@ -68,34 +68,34 @@ impl Shard {
             Kind::MovePresentity(moves) => &moves.to,
             _ => return false,
         };
-        self.has_given(Slot::of_text(key))
+        self.has_moved(Slot::of_text(key))
     }
 
-    pub(super) fn given_records(&self) -> Vec<v1::GivenSlots> {
+    pub(super) fn moved_records(&self) -> Vec<v1::MovedSlots> {
         let mut by_child = BTreeMap::<_, Vec<_>>::new();
-        self.given()
+        self.moved()
             .for_each(|(slot, child)| by_child.entry(child.0).or_default().push(slot.number().into()));
-        by_child.into_iter().map(|(child, slots)| v1::GivenSlots { child, slots }).collect()
+        by_child.into_iter().map(|(child, slots)| v1::MovedSlots { child, slots }).collect()
     }
 
-    pub(super) fn restore_given(&mut self, records: Vec<v1::GivenSlots>) {
-        for v1::GivenSlots { child, slots } in records {
+    pub(super) fn restore_moved(&mut self, records: Vec<v1::MovedSlots>) {
+        for v1::MovedSlots { child, slots } in records {
             let slots = slots.into_iter().filter_map(|slot| Slot::new(slot.try_into().ok()?));
-            self.given.extend(slots.map(|slot| (slot, GroupId(child))));
+            self.moved.extend(slots.map(|slot| (slot, GroupId(child))));
         }
     }
 
     /// Returns the removed slots, and in the other slots the copied documents.
-    fn give_away(&mut self, moves: impl IntoIterator<Item = (Slot, GroupId)>) -> Slots {
-        let moves: BTreeMap<_, _> = moves.into_iter().filter(|(slot, _)| !self.has_given(*slot)).collect();
+    fn move_out(&mut self, moves: impl IntoIterator<Item = (Slot, GroupId)>) -> Slots {
+        let moves: BTreeMap<_, _> = moves.into_iter().filter(|(slot, _)| !self.has_moved(*slot)).collect();
         let (copies, mut removed) = (self.copied_documents(), Slots::default());
         for slot in moves.keys() {
             self.remove_from_indexes(*slot);
             self.slots.swap(&mut removed, *slot);
         }
         for (key, name, stored) in copies {
-            let (slot, stays) = (Slot::of(&key), moves.contains_key(&Slot::of(&key)));
-            let lacking = if stays { &mut self.slots } else { &mut removed };
+            let slot = Slot::of(&key);
+            let lacking = if moves.contains_key(&slot) { &mut self.slots } else { &mut removed };
             lacking.get_mut(slot).presentity_mut(&key).documents.restore(
                 name,
                 &stored.document,
@@ -104,7 +104,7 @@ impl Shard {
             self.index_documents(&key);
         }
         self.nodes.values_mut().for_each(|node| node.pending.retain(|id| !moves.contains_key(&id.slot())));
-        self.given.extend(moves);
+        self.moved.extend(moves);
         removed
     }
 

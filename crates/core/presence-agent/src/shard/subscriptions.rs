@@ -31,7 +31,7 @@ impl Shard {
         let Some(id) = SubscriptionId::of(dialog.local_tag()) else {
             return Applied::refused(CommandRefusal::Malformed("local tag without a slot"));
         };
-        if self.has_given(id.slot()) {
+        if self.has_moved(id.slot()) {
             return Applied::refused(CommandRefusal::Moved);
         }
         let mut dialog = dialog.sharing(&mut self.shared_text);

@@ -85,7 +85,7 @@ impl Decisions {
             question.called = addresses::resolve(cx, &question.called, answer);
         }
         match question.asker {
-            Asker::Api(ticket) if cx.shard.has_given(Slot::of(&question.called)) => {
+            Asker::Api(ticket) if cx.shard.has_moved(Slot::of(&question.called)) => {
                 cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
             }
             Asker::Dispatcher { link, request, .. } if !cx.config.holds(&question.called) => {

@@ -212,7 +212,7 @@ impl Lists {
             let state = |(place, main, billing): (_, PresentityKey, _)| {
                 (
                     place,
-                    (has_booted && !cx.shard.has_given(Slot::of(&main)))
+                    (has_booted && !cx.shard.has_moved(Slot::of(&main)))
                         .then(|| watch::state(cx, &subscription.dialog, &addresses, main.as_str(), billing)),
                 )
             };
