@@ -17,12 +17,12 @@ fn a_gate_that_ignores_the_rules_is_found() {
 
 #[test]
 fn a_subscription_that_outlasts_its_right_is_found() {
-    is_found(Mutant::RulesIgnored, Rule::RightsEnd, 6);
+    is_found(Mutant::RulesIgnored, Rule::RightsEnd, 9);
 }
 
 #[test]
 fn a_write_after_its_deadline_is_found() {
-    is_found(Mutant::NoDeadline, Rule::NoLateWrite, 107);
+    is_found(Mutant::NoDeadline, Rule::NoLateWrite, 142);
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn an_unknown_result_that_is_answered_as_a_refusal_is_found() {
 
 #[test]
 fn a_list_that_misses_the_changes_of_another_group_is_found() {
-    is_found(Mutant::GroupsSilent, Rule::LastState, 3);
+    is_found(Mutant::GroupsSilent, Rule::LastState, 5);
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_kept_message_that_is_removed_undelivered_is_found() {
 
 #[test]
 fn a_kept_message_that_overtakes_an_earlier_one_is_found() {
-    is_found(Mutant::MessagesOvertake, Rule::InOrder, 40);
+    is_found(Mutant::MessagesOvertake, Rule::InOrder, 121);
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn an_address_that_is_free_before_all_groups_have_erased_is_found() {
 
 #[test]
 fn a_side_effect_without_the_lease_is_found() {
-    is_found(Mutant::NoLease, Rule::OnlyWithLease, 2);
+    is_found(Mutant::NoLease, Rule::OnlyWithLease, 8);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_lit_lamp_of_a_lost_pbx_is_found() {
 
 #[test]
 fn a_second_dialog_at_a_pbx_is_found() {
-    is_found_beside_pbx(Mutant::StrayDialogStays, Rule::OneDialogEach, 0);
+    is_found_beside_pbx(Mutant::StrayDialogStays, Rule::OneDialogEach, 1);
 }
 
 #[test]

@@ -55,12 +55,16 @@ fn a_manager_that_missed_a_split_gets_both_groups_and_their_backup_is_whole() {
     let mut office = Office::fill(&mut cluster);
 
     assert_eq!(column(&cluster.ctl(&["group", "split", "1"]), "slots"), [512, 512]);
-    until("the parent to drop the entry of the split", || {
+    let of_parent = |position: &str| -> Vec<_> {
         let status = cluster.ctl(&["status"]);
-        let nodes =
-            status["managers"].as_array().into_iter().flatten().map(|manager| &manager["status"]["groups"]);
-        let mut nodes = nodes.filter(|groups| groups.is_array());
-        nodes.all(|groups| groups[1]["snapshot"].as_u64() >= groups[2]["snapshot"].as_u64())
+        let managers = status["managers"].as_array().into_iter().flatten();
+        managers.filter_map(|manager| manager["status"]["groups"][1][position].as_u64()).collect()
+    };
+    let after_split = of_parent("applied").into_iter().max().unwrap() + 1;
+    let mut watcher = Phone::new("bob", cluster.sip());
+    until("the parent to drop the entry of the split", || {
+        USERS.into_iter().for_each(|user| drop(watcher.subscribe(user)));
+        of_parent("snapshot").into_iter().min() > Some(after_split)
     });
     cluster.start_manager(2);
     cluster.until_all_vote();
