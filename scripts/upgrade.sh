@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Upgrades three managers and a dispatcher on this machine to another release, one process at a time, under the load of phones. One
 # manager is downgraded in between. If the newer release has a higher level, the older one must refuse to start after the upgrade is
-# finished. With equal levels there is nothing to finish, and all processes go back. After each step every manager must accept every
-# entity-tag, and every watcher must have the newest state.
+# finished, and a group is split. With equal levels there is nothing to finish, and all processes go back. After each step every manager
+# must accept every entity-tag, and every watcher must have the newest state.
 #
 # Then all managers of a second cluster crash before its upgrade is finished. The older release must have every acknowledged change.
 set -euo pipefail
@@ -50,6 +50,7 @@ end_at_higher_level() {
   may_begin
   older_release_is_refused manager-1
   replace manager-1 "$new"
+  split_group
 }
 
 end_at_same_level() {
@@ -143,6 +144,13 @@ finish_upgrade() {
   say "  finished: ${output%%$'\n'*}"
   sleep "$PAUSE"
   check "the upgrade is finished"
+}
+
+split_group() {
+  local output
+  output=$(ctl group split 2>&1) || fail "the group could not be split: $output"
+  sleep "$PAUSE"
+  check "a group is split"
 }
 
 older_release_is_refused() { # MANAGER

@@ -18,21 +18,26 @@ import signal
 import subprocess
 import sys
 import time
+from functools import partial
+from pathlib import Path
 
 from hosts import Hosts
+from writes import LIMITS, Writes, usage
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 MANAGERS, DISPATCHERS, PHONES, OPERATOR = (1, 2, 3), (4, 5), 6, 7
+SLOTS = 1024
+SPLIT_SECONDS = 1.2  # from the command to the end of a small split
 SECRET, TOKEN = "only for this run, on its own network", "only-for-this-run"
 
 
 class Cluster:
-    def __init__(self, hosts, folder, binary):
+    def __init__(self, hosts, folder, binary, limits):
         self.hosts, self.folder, self.binary, self.processes = hosts, folder, binary, {}
         os.makedirs(folder)
         for host in MANAGERS + DISPATCHERS:
             with open(f"{folder}/{host}.toml", "w") as file:
-                file.write(self.configuration(host))
+                file.write(self.configuration(host) + limits)
             self.start(host)
 
     def configuration(self, host):
@@ -69,14 +74,30 @@ class Cluster:
             self.start(host)
         return ended
 
+    def ctl(self, dispatcher: int, *arguments: str) -> list[str]:
+        api = f"http://{self.hosts.address(dispatcher)}:8080"
+        return self.hosts.command(OPERATOR, "env", f"VEDETTE_TOKEN={TOKEN}", self.binary, "ctl", "--json", "--api", api, *arguments)
+
+    def begin_split(self) -> subprocess.Popen[bytes]:
+        return subprocess.Popen(self.ctl(DISPATCHERS[0], "group", "split"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+    def check_groups(self) -> list[str]:
+        """Prints the number of groups, and returns the violations after splits."""
+        found = json.loads(subprocess.run(self.ctl(DISPATCHERS[0], "group"), capture_output=True, check=True).stdout)
+        groups = found["groups"]
+        print(f"{len(groups)} groups")
+        is_whole = sum(group["slots"] for group in groups) == SLOTS and all(len(group["managers"]) == len(MANAGERS) for group in groups)
+        return [] if is_whole and len(groups) > 1 and not found["splitting"] else [f"the splits have not ended: {json.dumps(found)}"]
+
+    def show_usage(self) -> None:
+        sizes = [usage(self.processes[host].pid, Path(f"{self.folder}/data-{host}")) for host in MANAGERS]
+        print(f"{time.strftime('%T')}      memory/disk of the managers in MiB: {', '.join(sizes)}", flush=True)
+
     def status(self):
         """Returns the status of the managers, from the API of a dispatcher."""
         for dispatcher in DISPATCHERS:
-            api = f"http://{self.hosts.address(dispatcher)}:8080"
-            command = self.hosts.command(OPERATOR, self.binary, "ctl", "--json", "--api", api, "status")
-            environment = dict(os.environ, VEDETTE_TOKEN=TOKEN)
             try:
-                done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=5)
+                done = subprocess.run(self.ctl(dispatcher, "status"), capture_output=True, text=True, timeout=5)
                 managers = json.loads(done.stdout)["managers"]
             except (subprocess.TimeoutExpired, ValueError, KeyError):
                 continue
@@ -185,6 +206,8 @@ def parse():
     arguments.add_argument("--lasts", type=float, nargs=2, default=(2, 15), metavar="S", help="the shortest and the longest fault in seconds")
     arguments.add_argument("--rest", type=float, default=8, help="seconds between two faults")
     arguments.add_argument("--long", type=float, default=0, help="seconds of one long isolation of a dispatcher, in the middle of the run")
+    arguments.add_argument("--splits", type=int, default=0, metavar="N", help="the first N faults each begin during the split of a group")
+    arguments.add_argument("--writes", type=int, default=0, metavar="N", help="N more PUBLISHes a second, by vedette-load beside the binary")
     arguments.add_argument("--users", type=int, default=20)
     arguments.add_argument("--name", default="chaos")
     arguments.add_argument("--subnet", default="10.78.1")
@@ -193,9 +216,9 @@ def parse():
 
 def main(asked):
     hosts = Hosts(asked.name, (*MANAGERS, *DISPATCHERS, PHONES, OPERATOR), asked.subnet)
-    cluster, phones = None, None
+    cluster, phones, writes = None, None, None
     try:
-        cluster = Cluster(hosts, os.path.abspath(asked.folder), os.path.abspath(asked.binary))
+        cluster = Cluster(hosts, os.path.abspath(asked.folder), os.path.abspath(asked.binary), LIMITS if asked.writes else "")
         until = time.monotonic() + 60
         while cluster.leader() is None:
             if time.monotonic() > until:
@@ -205,6 +228,9 @@ def main(asked):
         command = [sys.executable, "-B", f"{HERE}/phones.py", hosts.address(PHONES), *places]
         command += ["--users", asked.users, "--seed", asked.seed]
         phones = subprocess.Popen(hosts.command(PHONES, *command), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        if asked.writes:
+            program = Path(cluster.binary).with_name("vedette-load")
+            writes = Writes(partial(hosts.command, PHONES), program, places, asked.writes, 60 * asked.minutes)
         print(f"seed {asked.seed}: {asked.minutes} minutes", flush=True)
         time.sleep(asked.rest)
         faults, order, count = Faults(cluster, asked.seed), [], 0
@@ -216,22 +242,35 @@ def main(asked):
             kind, lasts = order.pop(), faults.random.uniform(*asked.lasts)
             if now > long_at:
                 kind, lasts, long_at = "dispatcher_cut_off", asked.long, float("inf")
+            split = cluster.begin_split() if count < asked.splits else None
+            if split:
+                time.sleep(faults.random.uniform(0, SPLIT_SECONDS))
             repair = getattr(faults, kind)()
             count += 1
             print(f"{time.strftime('%T')} {count:4} {kind.replace('_', ' ')}, {lasts:.0f} s", flush=True)
             time.sleep(lasts)
             repair()
             time.sleep(asked.rest)
+            if split:
+                split.wait()
             if ended := cluster.ended():
                 print(f"restarted after an exit: hosts {ended}", flush=True)
+            if writes:
+                cluster.show_usage()
         output, _ = phones.communicate("\n", timeout=300)
         *violations, counts = output.splitlines() or sys.exit("the phones failed")
         print(f"{count} faults; {counts}")
+        if writes:
+            violations += writes.violations()
+        if asked.splits:
+            violations += cluster.check_groups()
         print("\n".join(violations) or "no violations")
         return 1 if violations else 0
     finally:
         if phones:
             phones.kill()
+        if writes:
+            writes.process.kill()
         if cluster:
             cluster.stop()
         hosts.remove()

@@ -1,0 +1,43 @@
+"""Many writes beside the faults, for long runs: `vedette-load` changes publications at a fixed rate.
+
+Each PUBLISH names the entity-tag of the last 200, so a lost write is answered 412. A PUBLISH without an answer may have been stored, and
+then the next one gets 412 too.
+"""
+
+import json
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+PUBLICATIONS = 20_000
+# All load comes from one address.
+LIMITS = "[limits]\nrequests_per_second = 0\nrefusals_per_second = 0\n"
+MIB = 1 << 20
+
+
+class Writes:
+    def __init__(self, at_host: Callable[..., list[str]], program: Path, dispatchers: list[str], rate: int, seconds: float) -> None:
+        targets = [f"--target={dispatcher}:5060" for dispatcher in dispatchers]
+        common = [*targets, "--allow-remote", "--sockets", len(targets), "--domain", "chaos.test", "--prefix", "load", "--json", "--leave"]
+        command = at_host(program, *common, "publish", "--presentities", PUBLICATIONS, "--rate", rate, "--duration", seconds)
+        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+
+    def violations(self) -> list[str]:
+        """Waits for the end, and prints the counters."""
+        output, _ = self.process.communicate()
+        if self.process.returncode not in (0, 1):
+            return ["vedette-load has no figures"]
+        report = json.loads(output)
+        losses, figures = report["losses"], report["figures"]
+        print(f"{figures['publish_per_s'] * figures['seconds']:.0f} acknowledged writes; {json.dumps(losses)}")
+        lost = losses.get("refused_publish_412", 0) - losses.get("timeout_publish", 0)
+        return [f"at least {lost} acknowledged writes are lost"] if lost > 0 else []
+
+
+def usage(pid: int, data: Path) -> str:
+    """Returns the memory of a manager, and the size of its log and snapshots. The record grows until its own limit."""
+    status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+    memory = int(status.get("VmRSS", "0").split()[0]) * 1024
+    # Files vanish while they are counted.
+    counted = subprocess.run(["du", "--summarize", "--block-size=1", "--exclude=record", data], capture_output=True, text=True, check=False)
+    return f"{memory // MIB}/{int(counted.stdout.split()[0]) // MIB}"
