@@ -1,6 +1,6 @@
 //! Compiles the .proto files with a compiler written in Rust, so that the build needs no protoc.
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "auth",
     "presence",
     "call_policy",
@@ -17,7 +17,11 @@ const FILES: [&str; 16] = [
     "directory",
     "membership",
     "backup",
+    "groups",
 ];
+
+/// The types within the values that `GroupCall` carries.
+const IN_CALLS: [&str; 3] = ["AuditEntry", "Phone", "SubscriptionState"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = FILES.iter().map(|name| format!("vedette/v1/{name}.proto"));
@@ -26,7 +30,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("cargo:rerun-if-changed={file}");
     }
     let descriptors = protox::compile(&files, ["."])?;
-    tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
+    let with_serde = |builder: tonic_prost_build::Builder, name| {
+        builder
+            .type_attribute(format!(".vedette.v1.{name}"), "#[derive(serde::Serialize, serde::Deserialize)]")
+    };
+    IN_CALLS
+        .into_iter()
+        .fold(tonic_prost_build::configure(), with_serde)
+        .bytes(".")
+        .compile_fds(descriptors)?;
     let mut api = protox::Compiler::new(["."])?;
     api.include_imports(true).include_source_info(true);
     api.open_files(["vedette/v1/presence.proto", "vedette/v1/call_policy.proto"])?;

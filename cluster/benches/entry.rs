@@ -133,6 +133,7 @@ fn begin(
         timings: Timings::default(),
         limits: Limits { leaderless_wait: Duration::from_secs(60), ..Limits::default() },
         levels: Levels::default(),
+        spread: Default::default(),
         site: String::new(),
     };
     let runtime = Runtime::new().expect("threads can be started");

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::host_port;
+use placement::{Slot, host_port};
 
 use crate::membership::secrets::Keys;
 
@@ -35,6 +35,24 @@ pub struct NodeConfig {
     pub timings: Timings,
     pub limits: Limits,
     pub levels: Levels,
+    pub spread: Spread,
+}
+
+/// How groups are spread over the members; see `moves.rs`.
+#[derive(Clone, Debug)]
+pub struct Spread {
+    /// The number of members that hold each group. The cluster takes it from its leader, and keeps it; 0 changes nothing.
+    pub copies: usize,
+    /// Counts without `copies`, in a cluster that this node helps to found.
+    pub initial_copies: usize,
+    /// Members of one zone may fail together. Empty if it has no name.
+    pub zone: String,
+    /// The slot whose group every member holds.
+    pub common: Slot,
+    /// The slots that leave its group at a time.
+    pub piece: usize,
+    /// The copies of a member that is silent for this time are rebuilt elsewhere; `None`: never.
+    pub rebuild_after: Option<Duration>,
 }
 
 /// When the cluster's level rises after an upgrade; see `membership/upgrade.rs`.
@@ -88,6 +106,8 @@ pub enum BadConfig {
     TooMany(usize),
     #[error("invalid name of a site {0:?}: use at most {MAX_NAME} bytes without spaces")]
     BadSite(String),
+    #[error("invalid name of a zone {0:?}: use at most {MAX_NAME} bytes without spaces")]
+    BadZone(String),
     #[error(
         "the members have the sites {0:?}, but a cluster has at most two: give each member the same `site` as its neighbours"
     )]
@@ -134,6 +154,9 @@ impl NodeConfig {
         let others = [Some(&self.sip), Some(&self.grpc), self.advertise.as_ref()];
         if let Some(bad) = others.into_iter().flatten().find(|address| !host_port::is_valid(address)) {
             return Err(BadConfig::BadAddress(bad.clone()));
+        }
+        if !self.spread.zone.is_empty() && !is_name(&self.spread.zone) {
+            return Err(BadConfig::BadZone(self.spread.zone.clone()));
         }
         if sites.len() > 2 {
             return Err(BadConfig::Sites(sites));
@@ -186,7 +209,7 @@ pub struct Timings {
     pub election_max: Duration,
     /// A group whose members are healthy for this time is transferred to its preferred leader.
     pub settle: Duration,
-    /// A leaving member keeps its vote for this time, while others take over what it serves.
+    /// A leaving member keeps its vote for this time, while others take over what it serves. The former holder of one group has half of it.
     pub leave_grace: Duration,
 }
 
@@ -272,6 +295,19 @@ impl Timings {
     }
 }
 
+impl Default for Spread {
+    fn default() -> Self {
+        Spread {
+            copies: 0,
+            initial_copies: 0,
+            zone: String::new(),
+            common: Slot::FIRST,
+            piece: placement::plan::PIECE,
+            rebuild_after: Some(Duration::from_secs(600)),
+        }
+    }
+}
+
 impl Default for Levels {
     fn default() -> Self {
         Levels { supports: LEVEL, raise_after: Some(Duration::from_secs(3600)) }
@@ -348,6 +384,7 @@ mod tests {
             timings: Timings::default(),
             limits: Limits::default(),
             levels: Levels::default(),
+            spread: Default::default(),
             site: String::new(),
         }
     }

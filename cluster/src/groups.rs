@@ -79,7 +79,7 @@ impl Group {
         self.proposals.node
     }
 
-    /// Rises at every start of this node.
+    /// Rises at every start of this node, and when the group returns to it.
     pub fn incarnation(&self) -> u64 {
         self.proposals.incarnation
     }
@@ -105,6 +105,12 @@ impl Group {
     /// Returns whether all erasures are complete.
     pub fn is_erased(&self) -> bool {
         self.raft.is_erased()
+    }
+
+    /// Returns whether the group has moved away from this node. Its events end then, and [`Node::next_group`](crate::Node::next_group)
+    /// returns it anew if it comes back.
+    pub fn has_left(&self) -> bool {
+        self.raft.has_left()
     }
 
     pub fn status(&self) -> GroupStatus {

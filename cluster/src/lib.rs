@@ -22,8 +22,10 @@ mod leadership;
 mod machine;
 mod membership;
 pub mod metrics;
+mod moves;
 mod node;
 mod open_groups;
+mod opener;
 mod peers;
 mod planted;
 mod propose;
@@ -41,8 +43,9 @@ pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
 pub use backup::restore::{Founded, Founder, GroupStart, LostGroup, NotRestored, restore, restore_folder};
 pub use backup::take::{BackupInProgress, BackupOrder, Backups};
 pub use config::{
-    BadConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, Limits, NodeConfig, Timings,
+    BadConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, Limits, NodeConfig, Spread, Timings,
 };
+pub use directory::wire::holders;
 pub use disk_space::{DiskSpace, keep_reserve};
 pub use events::{CaptureReply, Entry, Event, GroupEvents, SnapshotChunks, Submitted};
 pub use groups::{Group, GroupStatus, Leading, QueueFull, Role};

@@ -49,6 +49,10 @@ metric_list! {
         "Messages between managers that were refused because sender or receiver is not the one named, by `reason`.";
     gauge MEMBERS = "vedette_cluster_members"
         "Managers in the cluster directory; with two sites, those of this manager's site.";
+    gauge SLOTS_HELD = "vedette_cluster_slots_held"
+        "The slots, of 1,024, whose groups this manager holds.";
+    gauge GROUPS_MOVING = "vedette_cluster_groups_moving"
+        "Groups whose copies are moving between managers.";
     gauge LEVEL = "vedette_cluster_level"
         "Level of the cluster: the features that every member supports.";
     counter DIRECTORY_REFUSED = "vedette_cluster_directory_changes_refused_total"

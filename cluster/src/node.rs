@@ -17,13 +17,15 @@ use crate::membership::local_node::LocalNode;
 use crate::membership::members::Members;
 use crate::membership::startup::Startup;
 use crate::membership::upgrade::{self, Upgrade};
+use crate::moves::Moves;
 use crate::open_groups::{GroupStarter, OpenGroups};
+use crate::opener::Opener;
 use crate::raft::applier::NewChild;
 use crate::raft::group::RaftGroup;
 use crate::raft::leader_transfer;
 use crate::raft::member_sync::{self, MemberSync};
 use crate::raft::network::{CONNECTION_WINDOW, STREAM_WINDOW};
-use crate::splits::{Children, Splits};
+use crate::splits::Splits;
 use crate::supervisor;
 
 pub use crate::membership::startup::StartError;
@@ -48,6 +50,10 @@ impl Node {
     /// Recovers the logs and snapshots on the disk and starts their groups.
     pub(crate) async fn start(startup: &Startup) -> Result<(Node, Vec<(Group, GroupEvents)>), StartError> {
         let (mut starter, made) = GroupStarter::open(startup.config.clone(), startup.local.clone()).await?;
+        if let Err(error) = starter.remove_leftovers().await {
+            starter.stop().await;
+            return Err(error);
+        }
         let mut handles = Vec::new();
         // The system group is started last: when it commits the bootstrap, a majority has started every other group.
         for group in starter.stored_groups().into_iter().chain([GroupId::SYSTEM]) {
@@ -71,7 +77,9 @@ impl Node {
         (system, events): (Group, GroupEvents),
     ) -> Node {
         let (config, local, groups) = (&startup.config, startup.local.clone(), starter.groups.clone());
-        let (tasks, ended) = (&mut starter.tasks, watch::Sender::new(None));
+        let (peers, ended) = (starter.peers.clone(), watch::Sender::new(None));
+        let backups = Backups::new(peers.clone(), groups.clone(), starter.snapshots_folder().to_owned());
+        let tasks = starter.tasks_of(GroupId::SYSTEM);
         let (keeper, requests) =
             DirectoryKeeper::new(system.clone(), events, local.clone(), config.data.clone());
         let (read, directory_group) = (keeper.read(), system.raft().clone());
@@ -84,32 +92,38 @@ impl Node {
             read: read.clone(),
             leave_grace: config.timings.leave_grace,
         };
-        for raft in groups.all() {
-            tasks.spawn(member_sync::sync_members(raft, guide.clone()));
-        }
         tasks.spawn(leader_transfer::balance_leaders(
             local.identity().id,
             groups.clone(),
             config.timings.settle,
         ));
-        tasks.spawn(supervisor::report_majority(groups.clone(), starter.peers.clone()));
+        tasks.spawn(supervisor::report_majority(groups.clone(), peers));
         let upgrade = Upgrade::new(local.clone(), requests.clone());
         tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()));
         let splits = Splits { local: local.clone(), requests: requests.clone(), groups: groups.clone() };
         tasks.spawn(splits.clone().perform());
-        let backups = Backups::new(local.clone(), groups.clone());
+        let moves = Moves {
+            splits: splits.clone(),
+            system: system.clone(),
+            read: read.clone(),
+            spread: config.spread.clone(),
+        };
+        tasks.spawn(moves.run(config.timings.settle));
         let members = Members::new(local.clone(), requests, groups.clone());
         tasks.spawn(members.clone().remove_departed(directory_group, read));
+        for raft in groups.all() {
+            starter.tasks_of(raft.id()).spawn(member_sync::sync_members(raft, guide.clone()));
+        }
         startup.service.open(groups.clone());
         startup.discovery_service.open(members.clone());
         let ((stop, stopped), (sender, opened)) = (oneshot::channel(), mpsc::unbounded_channel());
-        let children = Children { made, guide, opened: sender };
-        let supervisor = tokio::spawn(supervisor::supervise(starter, children, stopped, ended.clone()));
+        let opener = Opener { made, guide, opened: sender };
+        let supervisor = tokio::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
         let opened = Mutex::new(opened);
         Node { local, system, groups, opened, upgrade, backups, members, splits, stop, supervisor, ended }
     }
 
-    /// Waits for the next group that a split has made, and whose state this node did not have at its start. The caller must read its events.
+    /// Waits for the next group that a split or a move has brought to this node. The caller must read its events.
     pub async fn next_group(&self) -> (Group, GroupEvents) {
         let next = self.opened.lock().await.recv().await;
         match next {

@@ -1,4 +1,4 @@
-//! The groups that run on this node, and how one is started: at the start of the node, or later after a split.
+//! The groups that run on this node, and how one is started and removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use crate::events::{self, GroupEvents, SnapshotChunks};
 use crate::groups::Group;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::log_clock::SharedClock;
+use crate::membership::data_folder;
 use crate::membership::local_node::LocalNode;
 use crate::membership::reconfiguration::GroupMembers;
 use crate::membership::startup::{StartError, blocking};
@@ -30,14 +31,15 @@ use crate::raft::network::Network;
 use crate::snapshots::{self, Snapshots};
 use crate::store::Store;
 
-/// Includes the system group. Clones share the groups, and none is ever removed.
+/// Includes the system group. Clones share the groups.
 #[derive(Clone, Default)]
 pub struct OpenGroups(Arc<RwLock<BTreeMap<GroupId, (RaftGroup, LeaderQueue)>>>);
 
 /// Owns the storage and the tasks of the node.
 pub struct GroupStarter {
     pub groups: OpenGroups,
-    pub tasks: JoinSet<()>,
+    /// The tasks of each group. Those of the system group include the tasks that concern all groups.
+    pub tasks: BTreeMap<GroupId, JoinSet<()>>,
     pub peers: Peers,
     config: NodeConfig,
     local: LocalNode,
@@ -45,6 +47,8 @@ pub struct GroupStarter {
     forward: ProposalClient,
     appends: Calls<AppendRequest>,
     splits: SplitLink,
+    /// The groups that this start of the node has removed.
+    removed: BTreeSet<GroupId>,
 }
 
 impl OpenGroups {
@@ -60,15 +64,22 @@ impl OpenGroups {
         self.0.read().values().map(|(group, _)| group.clone()).collect()
     }
 
-    /// Returns the members of every group of the directory. A group that is not open here has none.
+    /// Returns the groups that this node holds, without those that are moving.
+    pub fn settled(&self, directory: &Directory) -> Vec<RaftGroup> {
+        let is_settled =
+            |group: &RaftGroup| directory.holds(group.node(), group.id()) && !directory.is_moving(group.id());
+        self.all().into_iter().filter(is_settled).collect()
+    }
+
+    /// Returns the members of the groups that every member holds. A group that is not open here has none.
     pub fn members(&self, directory: &Directory) -> Vec<GroupMembers> {
-        let ids = presence_groups(directory).into_iter().chain([GroupId::SYSTEM]);
+        let ids = common_groups(directory).chain([GroupId::SYSTEM]);
         ids.map(|id| self.get(id).map(|group| group.members()).unwrap_or_default()).collect()
     }
 
-    /// Returns [`RaftGroup::certain_members`] of every group of the directory but the system group.
+    /// Returns [`RaftGroup::certain_members`] of these groups, without the system group.
     pub fn certain_members(&self, directory: &Directory) -> Vec<Option<GroupMembers>> {
-        presence_groups(directory).into_iter().map(|id| self.get(id)?.certain_members()).collect()
+        common_groups(directory).map(|id| self.get(id)?.certain_members()).collect()
     }
 }
 
@@ -83,7 +94,8 @@ impl GroupStarter {
         let (peers, (children, made)) = (Peers::new(local.clone()), mpsc::unbounded_channel());
         let starter = GroupStarter {
             groups: OpenGroups::default(),
-            tasks: JoinSet::new(),
+            tasks: BTreeMap::new(),
+            removed: BTreeSet::new(),
             forward: ProposalClient::new(local.header(), peers.clone()),
             appends: Calls::new(peers.clone(), config.timings.append_wait()),
             splits: SplitLink { children, directory: local.watch_directory() },
@@ -99,7 +111,42 @@ impl GroupStarter {
     pub fn stored_groups(&self) -> Vec<GroupId> {
         let directory = self.local.directory();
         let is_child = |id: &GroupId| directory.children().any(|(child, _)| child == *id);
-        presence_groups(&directory).into_iter().filter(|id| !is_child(id) || self.has_snapshot(*id)).collect()
+        let held = presence_groups(&directory)
+            .into_iter()
+            .filter(|id| directory.holds(self.local.identity().id, *id));
+        held.filter(|id| !is_child(id) || self.has_snapshot(*id)).collect()
+    }
+
+    /// Removes what the disk has of groups that have moved away, and completes removals that a crash has interrupted.
+    pub async fn remove_leftovers(&mut self) -> Result<(), StartError> {
+        let directory = self.local.directory();
+        for id in presence_groups(&directory) {
+            let mark = self.store.marks.get(&id).copied().unwrap_or_default();
+            let is_left = !directory.holds(self.local.identity().id, id)
+                && (mark.last.is_some() || self.has_snapshot(id));
+            if is_left || self.store.is_being_removed(id)? {
+                self.store.remove(id).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops a group that has moved away, and removes its files.
+    pub async fn remove(&mut self, id: GroupId) -> Result<(), StartError> {
+        let Some((group, _)) = self.groups.0.write().remove(&id) else { return Ok(()) };
+        self.tasks.remove(&id).unwrap_or_default().shutdown().await;
+        group.leave().await;
+        self.removed.insert(id);
+        self.store.marks.insert(id, group.mark());
+        self.store.remove(id).await
+    }
+
+    pub fn tasks_of(&mut self, group: GroupId) -> &mut JoinSet<()> {
+        self.tasks.entry(group).or_default()
+    }
+
+    pub fn snapshots_folder(&self) -> &std::path::Path {
+        &self.store.snapshots
     }
 
     pub fn has_snapshot(&self, group: GroupId) -> bool {
@@ -116,7 +163,9 @@ impl GroupStarter {
         let header = self.local.header();
         let clock = SharedClock::default();
         log_now.into_iter().for_each(|now| clock.follow_leader(now));
-        let proposals = Arc::new(Proposals::new(id, header.node, header.incarnation, limits));
+        let incarnation =
+            if self.removed.contains(&id) { self.count_start().await? } else { header.incarnation };
+        let proposals = Arc::new(Proposals::new(id, header.node, incarnation, limits));
         let (sender, events) = events::channel(limits.events);
 
         let (log, snapshots, chunks) = self.recover(id, &clock).await?;
@@ -148,14 +197,15 @@ impl GroupStarter {
             proposals: proposals.clone(),
             append_wait: timings.append_wait(),
         };
-        let raft = RaftGroup::start(network, applier, snapshots, timings, limits, &mut self.tasks);
+        let tasks = self.tasks.entry(id).or_default();
+        let raft = RaftGroup::start(network, applier, snapshots, timings, limits, tasks);
         let raft = raft.await.map_err(not_started)?;
 
         let (queue, items) =
             LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));
         let (forward, watch) = (self.forward.clone(), raft.leadership());
         let forwarder = Forwarder::new(proposals.clone(), queue.clone(), forward, sender, watch, limits);
-        self.tasks.spawn(forwarder.run());
+        tasks.spawn(forwarder.run());
         let proposer = Proposer {
             raft: raft.clone(),
             proposals: proposals.clone(),
@@ -164,7 +214,7 @@ impl GroupStarter {
             items,
             watch: raft.leadership(),
         };
-        self.tasks.spawn(proposer.run());
+        tasks.spawn(proposer.run());
         self.groups.0.write().insert(id, (raft.clone(), queue));
         self.bootstrap(&raft).await.map_err(not_started)?;
         Ok((Group::new(proposals, raft, clock), events))
@@ -188,8 +238,23 @@ impl GroupStarter {
         for group in self.groups.all() {
             group.shutdown().await;
         }
-        self.tasks.shutdown().await;
+        for tasks in self.tasks.values_mut() {
+            tasks.shutdown().await;
+        }
         self.store.close(next_start(&self.local)).await;
+    }
+
+    /// Returns a number that no start of this node has had or will have. A group that returns needs one, because its log has the tickets of the
+    /// earlier copy.
+    async fn count_start(&self) -> Result<u64, StartError> {
+        let (data, running) = (self.config.data.clone(), self.local.identity());
+        blocking(move || {
+            let mut identity = data_folder::identity(&data)?.unwrap_or(running);
+            identity.incarnation += 1;
+            identity.save(&data)?;
+            Ok(identity.incarnation)
+        })
+        .await
     }
 
     /// Reads the group's log and snapshot from the disk. The log must not begin after the end of the snapshot.
@@ -229,8 +294,12 @@ impl GroupStarter {
 }
 
 /// Includes the group that a split is making.
-fn presence_groups(directory: &Directory) -> BTreeSet<GroupId> {
+pub fn presence_groups(directory: &Directory) -> BTreeSet<GroupId> {
     directory.slots.iter().chain(directory.splitting.iter().map(|split| split.child)).collect()
+}
+
+fn common_groups(directory: &Directory) -> impl Iterator<Item = GroupId> {
+    presence_groups(directory).into_iter().filter(|group| directory.holders_of(*group).is_none())
 }
 
 /// Until an upgrade from level 1 is finished, the cluster can go back to it.

@@ -12,19 +12,14 @@
 use std::time::Duration;
 
 use placement::directory::{ChangeRefused, DirectoryChange};
-use placement::{Directory, GroupId, Split};
+use placement::{Directory, Split};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use crate::directory::{self, ChangeOutcome, ChangeRequest};
-use crate::events::GroupEvents;
-use crate::groups::Group;
 use crate::membership::local_node::LocalNode;
-use crate::membership::startup::StartError;
-use crate::open_groups::{GroupStarter, OpenGroups};
-use crate::raft::applier::NewChild;
-use crate::raft::member_sync::{self, MemberSync};
+use crate::open_groups::OpenGroups;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// For the commit of a change. The HTTP request waits 5 s in all.
@@ -47,23 +42,10 @@ pub enum NotSplit {
         "the members are changing; wait until `vedette ctl member list` shows no manager joining or leaving"
     )]
     MembersChange,
-    #[error("no majority of the managers committed the split in time; try again")]
+    #[error(
+        "no majority of the managers committed the split in time; it may still happen when a majority answers"
+    )]
     NotCommitted,
-}
-
-/// Opens the groups that splits have made.
-pub struct Children {
-    pub made: mpsc::UnboundedReceiver<NewChild>,
-    pub guide: MemberSync,
-    /// To the consumer.
-    pub opened: mpsc::UnboundedSender<(Group, GroupEvents)>,
-}
-
-pub enum Child {
-    /// This node has applied the split.
-    Made(Box<NewChild>),
-    /// This node has a snapshot of the parent from after the split.
-    Missed(GroupId),
 }
 
 impl Splits {
@@ -117,57 +99,5 @@ impl Splits {
         for parent in directory.parents.values().filter_map(|parent| self.groups.get(*parent)) {
             parent.erase(parent.progress().split_index());
         }
-    }
-}
-
-impl Children {
-    /// Waits for a group that is to be opened. Can be cancelled.
-    pub async fn next(&mut self) -> Child {
-        loop {
-            let (directory, groups) = (self.guide.local.directory(), &self.guide.groups);
-            let is_due = |(child, parent): &(GroupId, GroupId)| {
-                groups.get(*child).is_none()
-                    && groups.get(*parent).is_some_and(|parent| parent.progress().has_split_off(*child))
-            };
-            // A parent sends its child before it reports the split, so the channel is read second.
-            let due = directory.children().find(is_due);
-            match (self.made.try_recv(), due) {
-                (Ok(made), _) => return Child::Made(Box::new(made)),
-                (_, Some((child, _))) => return Child::Missed(child),
-                (_, None) => {}
-            }
-            if let Ok(Some(made)) = timeout(LOOK_EVERY, self.made.recv()).await {
-                return Child::Made(Box::new(made));
-            }
-        }
-    }
-
-    /// Starts the group and sends it to the consumer, unless it is open already.
-    pub async fn open(&mut self, child: Child, starter: &mut GroupStarter) -> Result<(), StartError> {
-        let (id, parent) = match child {
-            Child::Missed(id) => (id, None),
-            Child::Made(made) => {
-                let NewChild { id, parent, header, chunks } = *made;
-                let reason = "this node was stopping".to_owned();
-                let chunks = chunks.await.map_err(|_| StartError::Group { group: id, reason })?;
-                let parent = starter.groups.get(parent);
-                parent.iter().for_each(|parent| parent.leader_state().split_performed(id));
-                // After a start the parent may apply the split again.
-                if starter.groups.get(id).is_some() {
-                    return Ok(());
-                }
-                // The copy of the directory may be older than the snapshot.
-                if !starter.has_snapshot(id) {
-                    starter.write_first_snapshot(header, chunks).await?;
-                }
-                (id, parent)
-            }
-        };
-        let (group, events) = starter.start(id, parent.and_then(|parent| parent.clock().synced())).await?;
-        starter.tasks.spawn(member_sync::sync_members(group.raft().clone(), self.guide.clone()));
-        info!(group = %id, "Started the new group of a split");
-        // Without a receiver the node is stopping.
-        let _ = self.opened.send((group, events));
-        Ok(())
     }
 }

@@ -12,6 +12,7 @@ use crate::node::StartError;
 use crate::raft::disk::Disk;
 use crate::raft::log_files::{LogFiles, NextStart};
 use crate::raft::log_writer::{Job, LogWriter};
+use crate::raft::removal;
 use crate::raft::watermark::{Mark, Watermark};
 
 pub struct Store {
@@ -46,6 +47,19 @@ impl Store {
         let marks = watermark.marks().clone();
         let (writer, thread) = LogWriter::start(disk.clone(), watermark).map_err(failed(&folder))?;
         Ok(Store { folder, snapshots, disk: disk.clone(), writer, marks, files: Some((disk, thread)) })
+    }
+
+    pub fn is_being_removed(&self, group: GroupId) -> Result<bool, StartError> {
+        removal::has_begun(&*self.disk, group)
+            .map_err(|error| StartError::Storage { path: self.folder.clone(), error })
+    }
+
+    /// Removes the log and the snapshot of a group that does not run.
+    pub async fn remove(&mut self, group: GroupId) -> Result<(), StartError> {
+        let mark = self.marks.entry(group).or_default();
+        let removed = removal::remove(&self.disk, &self.writer, &self.snapshots, group, *mark).await;
+        mark.last = None;
+        removed.map_err(|error| StartError::Storage { path: self.folder.clone(), error })
     }
 
     pub async fn close(self, next: NextStart) {

@@ -6,6 +6,7 @@
 //! It also warns an operator when this node cannot reach a majority of the managers; that does not end the node.
 
 use std::collections::BTreeSet;
+use std::task::Poll;
 use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
@@ -20,9 +21,9 @@ use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
 use crate::open_groups::{GroupStarter, OpenGroups};
+use crate::opener::Opener;
 use crate::peers::Peers;
 use crate::raft::group::RaftGroup;
-use crate::splits::Children;
 
 /// Minimum interval between two checks with the other members.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -36,22 +37,22 @@ pub async fn run_directory(keeper: DirectoryKeeper, ended: watch::Sender<Option<
     ended.send_replace(Some(reason));
 }
 
-/// Opens the groups that splits make, and ends the node when its first task ends or panics: without that task the node might lead a
+/// Opens and removes groups, and ends the node when its first task ends or panics: without that task the node might lead a
 /// group and accept no commands. Returns once `stop` is received: from then on the tasks may end.
 pub async fn supervise(
     mut starter: GroupStarter,
-    mut children: Children,
+    mut opener: Opener,
     mut stop: oneshot::Receiver<()>,
     ended: watch::Sender<Option<String>>,
 ) -> GroupStarter {
     let reason = loop {
-        let child = match watch_tasks(&mut starter.tasks, &mut stop, children.next()).await {
+        let change = match watch_tasks(starter.tasks.values_mut().collect(), &mut stop, opener.next()).await {
             Watched::Stop => return starter,
             Watched::Ended(reason) => break reason,
-            Watched::Done(child) => child,
+            Watched::Done(change) => change,
         };
-        if let Err(error) = children.open(child, &mut starter).await {
-            break format!("the new group of a split does not start: {error}");
+        if let Err(error) = opener.perform(change, &mut starter).await {
+            break format!("a group cannot be started or removed: {error}");
         }
     };
     end(&ended, reason);
@@ -69,14 +70,21 @@ enum Watched<T> {
 
 /// Waits for `work`, unless the node stops or a task ends first.
 async fn watch_tasks<T>(
-    tasks: &mut JoinSet<()>,
+    mut tasks: Vec<&mut JoinSet<()>>,
     stop: &mut oneshot::Receiver<()>,
     work: impl Future<Output = T>,
 ) -> Watched<T> {
+    let first_end = std::future::poll_fn(|cx| {
+        let end = tasks.iter_mut().find_map(|tasks| match tasks.poll_join_next(cx) {
+            Poll::Ready(end) => end,
+            Poll::Pending => None,
+        });
+        end.map_or(Poll::Pending, Poll::Ready)
+    });
     tokio::select! {
         biased;
         _ = stop => Watched::Stop,
-        Some(end) = tasks.join_next() => Watched::Ended(match end {
+        end = first_end => Watched::Ended(match end {
             Ok(()) => "a task of this node ended".to_owned(),
             Err(failure) => format!("a task of this node failed: {failure}"),
         }),
@@ -129,8 +137,8 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers) {
     let mut majority = Majority::new(Instant::now());
     loop {
         tokio::time::sleep(LOOK).await;
-        let groups = groups.all();
-        groups.iter().for_each(RaftGroup::show);
+        groups.all().iter().for_each(RaftGroup::show);
+        let groups = groups.settled(&peers.local.directory());
         let is_standby = groups.iter().any(RaftGroup::is_standby);
         let is_led = |group: &RaftGroup| match is_standby {
             true => group.leader_state().last_append().is_some_and(|at| at.elapsed() < FAR_WAIT),
@@ -218,7 +226,7 @@ mod tests {
         tasks.spawn(std::future::pending());
         tasks.spawn(async { panic!("on purpose") });
 
-        let watched = watch_tasks(&mut tasks, &mut stopped, std::future::pending::<()>()).await;
+        let watched = watch_tasks(vec![&mut tasks], &mut stopped, std::future::pending::<()>()).await;
 
         assert!(matches!(&watched, Watched::Ended(reason) if reason.contains("on purpose")), "{watched:?}");
     }
@@ -233,7 +241,7 @@ mod tests {
 
         ["replaced", "a task ended"].into_iter().for_each(|reason| end(&ended, reason.to_owned()));
 
-        assert_eq!(watch_tasks(&mut tasks, &mut stopped, async {}).await, Watched::Stop);
+        assert_eq!(watch_tasks(vec![&mut tasks], &mut stopped, async {}).await, Watched::Stop);
         assert_eq!(ended.borrow().as_deref(), Some("replaced"));
     }
 

@@ -305,7 +305,7 @@ fn an_explanation_includes_the_decision_of_billing() {
         let reply = server.ask(ApiRequest::Explain { watcher, presentity, package, is_owner: false });
 
         let Some(ApiReply::Explained(explained)) = reply else { panic!("{reply:?}") };
-        assert_eq!((explained.decided_by, explained.handling), expected);
+        assert_eq!((&*explained.decided_by, &*explained.handling), expected);
         assert_eq!(String::from_utf8_lossy(&explained.document).contains(NOTE), decision == Billing::Allow);
     }
 }

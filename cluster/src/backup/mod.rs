@@ -7,6 +7,8 @@
 //! different positions; that is harmless, since no group depends on another, except while names move that level 1
 //! stored as they were typed.
 //!
+//! It reads the groups that it does not hold from their holders (`copies`).
+//!
 //! A manager without a majority cannot apply its log, so its backup has the entries after each snapshot too, and the restore
 //! applies them. The data folder of a stopped manager is read as such a backup (`survivor`).
 //!
@@ -36,6 +38,7 @@
 //! The clocks of the machines that take and restore a backup may differ by [`SKEW`].
 
 pub mod contents;
+pub mod copies;
 pub mod format;
 mod founding;
 pub mod restore;

@@ -115,6 +115,11 @@ pub enum NotRestored {
          such as the subfolder `manager-1` of `vedette up`"
     )]
     NoCluster,
+    #[error(
+        "{name} does not hold group {group} (`manager.copies`): start the managers that are left, take a backup with `vedette ctl backup`, \
+         which needs no majority, and restore that"
+    )]
+    NotHeld { group: GroupId, name: String },
     #[error("invalid manager name {0:?}: use 1 to 255 bytes without spaces")]
     BadName(String),
     #[error("cannot write {path}: {error}", path = .path.display())]

@@ -9,14 +9,14 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use placement::GroupId;
+use placement::{Directory, GroupId};
 
 use super::contents::{Contents, GroupContents, RecordFile};
 use super::format::{BackupBegin, is_file_name};
 use super::restore::NotRestored;
 use crate::atomic_file::existing;
 use crate::directory::copy;
-use crate::membership::data_folder::{self, RECORD};
+use crate::membership::data_folder::{self, Identity, RECORD};
 use crate::raft::log_files::LogFiles;
 use crate::raft::tail;
 use crate::raft::watermark::Watermark;
@@ -46,7 +46,15 @@ pub fn lock(folder: &Path) -> Result<Option<File>, NotRestored> {
 pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     let known = copy::read(folder)?.ok_or(NotRestored::NoCluster)?;
     let directory = known.clone().with_states(|group| path_of(&folder.join("snapshots"), group).exists());
-    let name = data_folder::identity(folder)?.ok_or(NotRestored::NoCluster)?.name;
+    let Identity { id, name, .. } = data_folder::identity(folder)?.ok_or(NotRestored::NoCluster)?;
+    if let Some(group) = known
+        .holders
+        .keys()
+        .copied()
+        .find(|group| !known.holds(id, *group) || is_arriving(&known, folder, *group))
+    {
+        return Err(NotRestored::NotHeld { group, name });
+    }
     let log = LogFiles::open_copy(&folder.join("log"), &scratch.join("log")).map_err(NotRestored::Unread)?;
 
     let mut lacks = Vec::from_iter((directory.members.len() > 1).then(|| super::lack_of_majority(&name)));
@@ -85,6 +93,10 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
         }),
         None => Ok(Survivor { name, begin, contents }),
     }
+}
+
+fn is_arriving(directory: &Directory, folder: &Path, group: GroupId) -> bool {
+    directory.is_moving(group) && !path_of(&folder.join("snapshots"), group).exists()
 }
 
 fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, SnapshotError> {

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,17 +14,16 @@ use bytes::Bytes;
 use placement::{Directory, GroupId};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
-use tokio::time::{MissedTickBehavior, timeout};
+use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::contents::{Contents, GroupContents, RecordFile};
+use super::copies;
 use super::format::{BackupBegin, BackupEncoder, BackupPart};
 use crate::machine;
-use crate::membership::local_node::LocalNode;
 use crate::metrics::BACKUPS;
 use crate::open_groups::OpenGroups;
-use crate::raft::group::RaftGroup;
-use crate::snapshots::format::Snapshot;
+use crate::peers::Peers;
 
 /// Pieces that wait for the reader, each about 256 KiB.
 const PIECES: usize = 4;
@@ -31,13 +31,14 @@ const PIECES: usize = 4;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Interval at which an empty part is sent while a snapshot is written.
 const SIGN_EVERY: Duration = Duration::from_secs(5);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Takes backups of this node's groups. Clones share the limit of one backup.
+/// Takes backups. Clones share the limit of one backup.
 #[derive(Clone)]
 pub struct Backups {
-    local: LocalNode,
+    peers: Peers,
     groups: OpenGroups,
+    /// For the snapshots of other nodes.
+    folder: PathBuf,
     place: Arc<Semaphore>,
 }
 
@@ -66,8 +67,8 @@ enum Ended {
 }
 
 impl Backups {
-    pub(crate) fn new(local: LocalNode, groups: OpenGroups) -> Backups {
-        Backups { local, groups, place: Arc::new(Semaphore::new(1)) }
+    pub(crate) fn new(peers: Peers, groups: OpenGroups, folder: PathBuf) -> Backups {
+        Backups { peers, groups, folder, place: Arc::new(Semaphore::new(1)) }
     }
 
     /// Starts a backup, which the receiver gets in pieces. `report` is called at its end, with what the backup may lack or
@@ -116,35 +117,26 @@ impl Backups {
         let BackupOrder { reached, release, mut lacks, open_record } = order;
         let without_majority = reached.is_none();
         if without_majority {
-            lacks.insert(0, super::lack_of_majority(&self.local.identity().name));
+            lacks.insert(0, super::lack_of_majority(&self.peers.local.identity().name));
         }
+        let known = self.peers.local.directory();
         let has_state = |id| match &reached {
             Some(reached) => reached.contains_key(&id),
+            None if known.holders.contains_key(&id) => true,
             None => self.groups.get(id).is_some_and(|group| group.snapshots().current().is_some()),
         };
-        let (directory, taken_at) =
-            (Directory::clone(&self.local.directory()).with_states(has_state), machine::wall());
-        let open: Vec<_> =
-            directory.slots.groups().into_iter().filter_map(|id| self.groups.get(id)).collect();
+        let (directory, taken_at) = (Directory::clone(&known).with_states(has_state), machine::wall());
+        let ids = directory.slots.groups();
         let begin = BackupBegin { directory, taken_at, release, without_majority, lacks: lacks.clone() };
         output.part(BackupPart::Begin(begin)).await?;
 
         let mut groups = Vec::new();
-        for group in &open {
-            groups.push(match &reached {
-                Some(reached) => {
-                    let from = reached.get(&group.id()).copied().unwrap_or_default();
-                    let snapshot = Some(snapshot_since(group, from, output).await?);
-                    GroupContents { id: group.id(), snapshot, entries: Vec::new() }
-                }
-                None => {
-                    let group = group.clone();
-                    blocking(move || snapshot_and_log(&group)).await?
-                }
-            });
+        for id in ids {
+            let reached = reached.as_ref().map(|reached| reached.get(&id).copied().unwrap_or_default());
+            groups.push(output.while_waiting(self.contents(id, reached)).await?.map_err(Ended::Failed)?);
         }
         let contents = Contents { record: blocking(open_record).await?, groups };
-        if let Some(child) = contents.missing_child(&self.local.directory()) {
+        if let Some(child) = contents.missing_child(&self.peers.local.directory()) {
             return Err(Ended::Failed(format!(
                 "a split has made group {child}, and this manager did not have it when the backup began; take the backup again"
             )));
@@ -157,41 +149,16 @@ impl Backups {
             output.part(part).await?;
         }
     }
-}
 
-/// Returns the present snapshot and the log after it. Blocks.
-fn snapshot_and_log(group: &RaftGroup) -> io::Result<GroupContents> {
-    let index = |snapshot: &Option<Snapshot>| snapshot.as_ref().map(Snapshot::index);
-    loop {
-        let snapshot = group.snapshots().current();
-        let entries = group.read_tail(snapshot.as_ref())?.entries;
-        // A newer snapshot may have removed entries while they were read.
-        if index(&snapshot) == index(&group.snapshots().current()) {
-            return Ok(GroupContents { id: group.id(), snapshot, entries });
-        }
-    }
-}
-
-/// Returns a snapshot that contains everything up to `from`; requests a new one if needed.
-async fn snapshot_since(group: &RaftGroup, from: u64, output: &mut Output) -> Result<Snapshot, Ended> {
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut said = Instant::now();
-    group.snapshots().forget_failure();
-    loop {
-        looks.tick().await;
-        if let Some(snapshot) = group.snapshots().current().filter(|snapshot| snapshot.index() >= from) {
-            return Ok(snapshot);
-        }
-        if let Some(reason) = group.snapshots().failure() {
-            return Err(Ended::Failed(reason));
-        }
-        // This has no effect while a snapshot is being written.
-        group.write_snapshot().await.map_err(|stopped| Ended::Failed(stopped.to_string()))?;
-        if said.elapsed() >= SIGN_EVERY {
-            said = Instant::now();
-            let sign = output.encoder.keep_alive();
-            output.send(sign).await?;
+    async fn contents(&self, id: GroupId, reached: Option<u64>) -> Result<GroupContents, String> {
+        let directory = self.peers.local.directory();
+        let own = self.groups.settled(&directory).into_iter().find(|group| group.id() == id);
+        match (directory.holders_of(id), own) {
+            (None, Some(group)) => copies::of_own(&group, reached).await,
+            (Some(_), Some(group)) if reached.is_some() || group.is_standby() => {
+                copies::of_own(&group, reached).await
+            }
+            _ => copies::of_holders(&self.peers, (id, self.groups.get(id)), reached, &self.folder).await,
         }
     }
 }
@@ -203,6 +170,18 @@ struct Output {
 }
 
 impl Output {
+    /// Waits for work, and shows the reader meanwhile that the backup goes on.
+    async fn while_waiting<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Ended> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            if let Ok(done) = timeout(SIGN_EVERY, &mut work).await {
+                return Ok(done);
+            }
+            let sign = self.encoder.keep_alive();
+            self.send(sign).await?;
+        }
+    }
+
     async fn part(&mut self, part: BackupPart) -> Result<(), Ended> {
         let piece = self.encoder.part(part);
         self.send(piece).await

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use placement::directory::{DirectoryChange, Member, MembersVersion, Withdrawal};
+use placement::directory::{DirectoryChange, Holders, Member, MembersVersion, Withdrawal};
 use placement::{ClusterId, Directory, GroupId, NodeId, Slot, SlotTable, Split};
 use prost::Message;
 use proto::v1::{self, directory_change::Kind};
@@ -29,6 +29,28 @@ pub fn state(directory: &Directory) -> v1::DirectoryState {
         slots: slots(&directory.slots),
         members,
         standby,
+        copies: directory.copies as u32,
+        holders: holders(directory),
+    }
+}
+
+pub fn holders(directory: &Directory) -> Vec<v1::GroupHolders> {
+    let of_group = |(group, holders): (&GroupId, &Holders)| v1::GroupHolders {
+        group: group.0,
+        voters: holders.voters.iter().map(|node| node.0).collect(),
+        former: holders.former.iter().map(|node| node.0).collect(),
+        moving_since: holders.moving_since,
+    };
+    directory.holders.iter().map(of_group).collect()
+}
+
+fn read_holders(holders: v1::GroupHolders) -> Result<(GroupId, Holders), BadRecord> {
+    let v1::GroupHolders { group, voters, former, moving_since } = holders;
+    let (voters, former): (Vec<_>, _) =
+        (voters.into_iter().map(NodeId).collect(), former.into_iter().map(NodeId).collect());
+    match voters.is_empty() {
+        true => Err(BadRecord::Part("a holder")),
+        false => Ok((GroupId(group), Holders { voters, former, moving_since })),
     }
 }
 
@@ -63,6 +85,8 @@ pub fn read_record(record: v1::DirectoryRecord) -> Result<Directory, BadRecord> 
         version: state.version,
         members_version: record.members_version,
         level: state.level,
+        copies: state.copies as usize,
+        holders: state.holders.into_iter().map(read_holders).collect::<Result<_, _>>()?,
         slots: read_slots(state.slots)?,
         standby: state.standby.iter().map(|member| NodeId(member.node)).collect(),
         members: read_members([state.members, state.standby].concat()),
@@ -75,13 +99,14 @@ pub fn read_record(record: v1::DirectoryRecord) -> Result<Directory, BadRecord> 
 }
 
 pub fn member(node: NodeId, member: &Member) -> v1::DirectoryMember {
-    let Member { name, grpc, sip, advertise, incarnation, level, secrets, site } = member.clone();
-    v1::DirectoryMember { node: node.0, name, grpc, sip, incarnation, level, advertise, secrets, site }
+    let Member { name, grpc, sip, advertise, incarnation, level, secrets, site, zone } = member.clone();
+    v1::DirectoryMember { node: node.0, name, grpc, sip, incarnation, level, advertise, secrets, site, zone }
 }
 
 pub fn read_member(member: v1::DirectoryMember) -> (NodeId, Member) {
-    let v1::DirectoryMember { node, name, grpc, sip, incarnation, level, advertise, secrets, site } = member;
-    (NodeId(node), Member { name, grpc, sip, advertise, incarnation, level, secrets, site })
+    let v1::DirectoryMember { node, name, grpc, sip, incarnation, level, advertise, secrets, site, zone } =
+        member;
+    (NodeId(node), Member { name, grpc, sip, advertise, incarnation, level, secrets, site, zone })
 }
 
 pub fn split(split: &Split) -> v1::GroupSplit {
@@ -127,6 +152,15 @@ pub fn change(change: &DirectoryChange) -> Bytes {
         DirectoryChange::NameAllowed { name } => Kind::NameAllowed(name.clone()),
         DirectoryChange::SplitBegun(begun) => Kind::SplitBegun(split(begun)),
         DirectoryChange::SplitEnded(child) => Kind::SplitEnded(child.0),
+        DirectoryChange::CopiesSet(copies) => Kind::CopiesSet(*copies as u32),
+        DirectoryChange::GroupPlaced { version, group, voters } => Kind::Placed(v1::GroupPlaced {
+            version: *version,
+            group: group.0,
+            voters: voters.iter().map(|node| node.0).collect(),
+        }),
+        DirectoryChange::MoveSettled { group, moving_since } => {
+            Kind::Settled(v1::MoveSettled { group: group.0, moving_since: *moving_since })
+        }
     };
     v1::DirectoryChange { kind: Some(kind) }.encode_to_vec().into()
 }
@@ -175,6 +209,15 @@ pub fn read_change(bytes: Bytes) -> Result<DirectoryChange, BadRecord> {
         Kind::NameAllowed(name) => DirectoryChange::NameAllowed { name },
         Kind::SplitBegun(begun) => DirectoryChange::SplitBegun(read_split(begun)?),
         Kind::SplitEnded(child) => DirectoryChange::SplitEnded(GroupId(child)),
+        Kind::CopiesSet(copies) => DirectoryChange::CopiesSet(copies as usize),
+        Kind::Placed(v1::GroupPlaced { version, group, voters }) => DirectoryChange::GroupPlaced {
+            version,
+            group: GroupId(group),
+            voters: voters.into_iter().map(NodeId).collect(),
+        },
+        Kind::Settled(v1::MoveSettled { group, moving_since }) => {
+            DirectoryChange::MoveSettled { group: GroupId(group), moving_since }
+        }
     })
 }
 
@@ -270,6 +313,7 @@ mod tests {
 
     fn founders() -> BTreeMap<NodeId, Member> {
         let member = |name: &str| Member {
+            zone: "a".into(),
             name: name.into(),
             grpc: format!("{name}:1"),
             sip: format!("{name}:2"),

@@ -33,7 +33,7 @@ pub struct LeaderBalancer {
 pub struct GroupHealth {
     pub term: u64,
     pub voters: BTreeSet<NodeId>,
-    /// The reachable voters and this node, without those that are drained or leave.
+    /// The reachable voters and this node, without those that are drained or leave. Only the planned leader, if it is among them.
     pub live: BTreeSet<NodeId>,
 }
 

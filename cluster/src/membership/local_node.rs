@@ -32,6 +32,7 @@ struct Shared {
     secrets: Vec<u64>,
     advertise: String,
     site: String,
+    zone: String,
     /// The members in the configuration, by name.
     members: BTreeMap<String, DeclaredMember>,
     detours: BTreeMap<String, String>,
@@ -85,6 +86,7 @@ impl LocalNode {
             secrets: config.secrets.clone(),
             advertise: config.advertise.clone().unwrap_or_default(),
             site: config.site.clone(),
+            zone: config.spread.zone.clone(),
             members: declared.map(|member| (member.name.clone(), member.clone())).collect(),
             detours: config.detours.clone(),
             internal_tls: config.internal_tls.clone(),
@@ -143,7 +145,7 @@ impl LocalNode {
 
     /// Returns this node's entry for the directory.
     pub fn directory_entry(&self) -> Member {
-        let member = self.member();
+        let member = Member { zone: self.0.zone.clone(), ..self.member() };
         let level = member.level;
         member.at_level(level)
     }

@@ -76,8 +76,8 @@ pub enum NotAdmitted {
     Site(u32),
 }
 
-/// Returns the id that a joining node with this name replaces, or `None` if it is an additional member. `groups`: all
-/// groups, as this node knows them.
+/// Returns the id that a joining node with this name replaces, or `None` if it is an additional member. `groups`: those
+/// that every member holds, as this node knows them.
 pub fn member_to_replace(
     directory: &Directory,
     groups: &[GroupMembers],
@@ -170,6 +170,18 @@ fn check_withdrawal(
     let missing: Vec<_> = rest.iter().filter(is_missing).map(|other| directory.name_of(*other)).collect();
     if (rest.len() - missing.len()) * 2 <= voters {
         return Err(NotChanged::NoMajority { name, missing });
+    }
+    // A member that leaves keeps its copies until they have moved.
+    for holders in directory
+        .holders
+        .values()
+        .filter(|holders| wanted == Withdrawal::Drained && holders.voters.contains(&node))
+    {
+        let others = holders.voters.iter().filter(|other| **other != node);
+        let missing: Vec<_> = others.filter(is_missing).map(|other| directory.name_of(*other)).collect();
+        if (holders.voters.len() - 1 - missing.len()) * 2 <= holders.voters.len() {
+            return Err(NotChanged::NoMajority { name, missing });
+        }
     }
     Ok(())
 }

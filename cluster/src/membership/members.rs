@@ -88,7 +88,8 @@ impl Members {
     pub async fn status(&self) -> MembersStatus {
         let (me, directory) = (self.local.identity().id, self.local.directory());
         let answers = self.discovery.ask_members(&self.local).await;
-        let voters: Vec<_> = self.groups.all().into_iter().map(|group| group.members().voters).collect();
+        let common = self.groups.all().into_iter().filter(|group| directory.holders_of(group.id()).is_none());
+        let voters: Vec<_> = common.map(|group| group.members().voters).collect();
         // During a change of voters, a member must be in both sets.
         let votes = |node: &NodeId| voters.iter().flatten().all(|set| set.contains(node));
         let members = directory.members.iter().map(|(node, member)| MemberStatus {
@@ -121,11 +122,18 @@ impl Members {
         self.groups.get(GroupId::SYSTEM).is_some_and(|system| system.is_leader())
     }
 
+    /// Returns the groups of presentities that need the copy of this node.
+    pub fn needed_groups(&self) -> Vec<GroupId> {
+        let (me, directory) = (self.local.identity().id, self.local.directory());
+        let groups = directory.slots.groups().into_iter();
+        groups.filter(|group| directory.needs(me, *group)).collect()
+    }
+
     pub fn is_standby(&self) -> bool {
         self.local.is_standby(self.local.identity().id)
     }
 
-    /// Returns why this node does not vote in every group, or as a standby does not follow it, if so. Sends no requests.
+    /// Returns why this node does not vote in every group that needs it, or as a standby does not follow it, if so. Sends no requests.
     pub fn votes_here(&self) -> Result<(), String> {
         let me = self.local.identity().id;
         if self.is_standby() {
@@ -134,11 +142,13 @@ impl Members {
                 Err(format!("this standby has no copy of group {} yet", group.id()))
             });
         }
-        let votes = |group: &RaftGroup| {
-            let voters = group.members().voters;
-            !voters.is_empty() && voters.iter().all(|set| set.contains(&me))
-        };
-        match self.groups.all().into_iter().find(|group| !votes(group)) {
+        let directory = self.local.directory();
+        match self
+            .groups
+            .all()
+            .into_iter()
+            .find(|group| directory.needs(me, group.id()) && !group.members().votes(me))
+        {
             None => Ok(()),
             Some(_) if self.local.is_leaving() => Err("this manager leaves the cluster".to_owned()),
             Some(group) => Err(format!("this manager does not vote in group {} yet", group.id())),
@@ -174,11 +184,11 @@ impl Members {
         Err(NotChanged::Overtaken)
     }
 
-    /// Leaves the cluster. Returns once another member's directory shows the removal, or after `wait` the reason why
-    /// not.
+    /// Leaves the cluster. Returns once another member's directory shows the removal, or the reason why not: after `wait`,
+    /// which begins again while this node has groups that must move first.
     pub async fn leave(&self, wait: Duration) -> Result<(), String> {
         self.local.start_leaving();
-        let (me, deadline) = (self.local.identity(), Instant::now() + wait);
+        let (me, mut deadline) = (self.local.identity(), Instant::now() + wait);
         let mut reason = "the others do not answer".to_owned();
         while Instant::now() < deadline {
             // After losing its vote this node receives no more log entries, so it has to ask.
@@ -187,7 +197,11 @@ impl Members {
             if directories.into_iter().any(|directory| directory.gone.contains_key(&me.id)) {
                 return Ok(());
             }
-            reason = match self.local.directory().is_leaving(me.id) {
+            let directory = self.local.directory();
+            if directory.is_leaving(me.id) && directory.holds_placed(me.id) {
+                deadline = Instant::now() + wait;
+            }
+            reason = match directory.is_leaving(me.id) {
                 true => "its groups still count its vote".to_owned(),
                 false => match self.change(&me.name, MemberAction::Leave).await {
                     Ok(()) => continue,

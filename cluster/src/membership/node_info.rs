@@ -58,6 +58,8 @@ impl NodeInfo {
             level: self.level,
             secrets: self.secrets.clone(),
             site: self.site.clone(),
+            // The node reports it once it is a member.
+            zone: String::new(),
         }
     }
 }

@@ -4,13 +4,15 @@
 //! stopped. A new member is a learner first and becomes a voter when it has caught up, in place of the member that it
 //! replaces. Only one voter changes at a time, and only if a majority of the new set is reachable.
 //!
-//! A leaving member keeps its vote for `leave_grace`, so that it serves until others have taken over. A standby stays a learner.
+//! A leaving member keeps its vote for `leave_grace`, so that it serves until others have taken over. A former holder of the group does the
+//! same from the moment at which its successors vote. A standby stays a learner.
 //!
 //! Values: the state of the group is an argument, the step is returned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use placement::directory::Holders;
 use placement::{Directory, NodeId};
 use tokio::time::Instant;
 
@@ -54,8 +56,8 @@ pub enum MemberStep {
 }
 
 impl LeaveDeadlines {
-    /// Returns the members that should vote now. A leaving member does until `leave_grace` is over or it becomes
-    /// unreachable.
+    /// Returns the members that should vote now in a group that all hold. A leaving member does until its other groups have moved, and then
+    /// until `leave_grace` is over or it becomes unreachable.
     pub fn wanted_voters(
         &mut self,
         directory: &Directory,
@@ -67,18 +69,51 @@ impl LeaveDeadlines {
             directory.members.keys().copied().filter(|node| directory.is_leaving(*node)).collect();
         self.0.retain(|node, _| leaving.contains(node));
         let mut voters = directory.staying();
-        for node in &leaving {
-            let until = self.0.entry(*node).or_insert(now + leave_grace);
-            if !live.contains(node) {
-                *until = now.min(*until);
-            }
-            if now < *until {
-                voters.insert(*node);
-            }
-        }
-        let standby = directory.standby.difference(&leaving).copied().collect();
-        WantedVoters { voters, leaving, standby }
+        voters.extend(
+            leaving.iter().filter(|node| {
+                directory.holds_placed(**node) || self.lingers(**node, live, leave_grace, now)
+            }),
+        );
+        WantedVoters { voters, leaving, standby: staying_standby(directory) }
     }
+
+    /// Does the same for a group with these holders and these present members.
+    pub fn wanted_holders(
+        &mut self,
+        (directory, holders): (&Directory, &Holders),
+        members: &GroupMembers,
+        live: &BTreeSet<NodeId>,
+        leave_grace: Duration,
+        now: Instant,
+    ) -> WantedVoters {
+        let mut voters: BTreeSet<_> = holders.voters.iter().copied().collect();
+        let have_arrived = voters.iter().all(|node| members.votes(*node));
+        self.0.retain(|node, _| have_arrived && holders.former.contains(node));
+        voters.extend(holders.former.iter().filter(|node| match have_arrived {
+            _ if !members.votes(**node) => false,
+            true => self.lingers(**node, live, leave_grace, now),
+            false => live.contains(node),
+        }));
+        WantedVoters { voters, leaving: BTreeSet::new(), standby: staying_standby(directory) }
+    }
+
+    fn lingers(
+        &mut self,
+        node: NodeId,
+        live: &BTreeSet<NodeId>,
+        leave_grace: Duration,
+        now: Instant,
+    ) -> bool {
+        let until = self.0.entry(node).or_insert(now + leave_grace);
+        if !live.contains(&node) {
+            *until = now.min(*until);
+        }
+        now < *until
+    }
+}
+
+fn staying_standby(directory: &Directory) -> BTreeSet<NodeId> {
+    directory.standby.iter().copied().filter(|node| !directory.is_leaving(*node)).collect()
 }
 
 impl WantedVoters {
@@ -140,9 +175,19 @@ impl GroupMembers {
 
     /// Returns whether exactly the staying members vote and no change is in progress.
     pub fn is_steady(&self, directory: &Directory) -> bool {
+        self.has_only(&directory.staying(), directory)
+    }
+
+    /// Returns whether exactly these members vote and no change is in progress.
+    pub fn has_only(&self, wanted: &BTreeSet<NodeId>, directory: &Directory) -> bool {
         self.committed
             && self.learners.is_subset(&directory.standby)
-            && matches!(&self.voters[..], [voters] if *voters == directory.staying())
+            && matches!(&self.voters[..], [voters] if voters == wanted)
+    }
+
+    /// During a change of voters, a member must be in both sets.
+    pub fn votes(&self, node: NodeId) -> bool {
+        !self.voters.is_empty() && self.voters.iter().all(|set| set.contains(&node))
     }
 
     /// Returns whether the node is neither a voter nor a learner of the group.

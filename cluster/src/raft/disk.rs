@@ -60,6 +60,16 @@ impl Key {
         Key::new(b'v', group, 0)
     }
 
+    /// The last record of an earlier copy of the group.
+    pub fn forgotten(group: GroupId) -> Key {
+        Key::new(b'f', group, 0)
+    }
+
+    /// Exists while the copy of the group is being removed.
+    pub fn removal(group: GroupId) -> Key {
+        Key::new(b'r', group, 0)
+    }
+
     pub fn is_entry(&self) -> bool {
         self.0.starts_with(Key::ENTRY)
     }

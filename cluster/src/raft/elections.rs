@@ -142,8 +142,8 @@ impl RaftGroup {
     /// Answers a pre-vote request of a node whose log ends with `last`.
     pub fn answer_pre_vote(&self, last: Option<LogId>) -> HearsReply {
         self.note_append_in_progress();
-        let reply =
-            HearsReply { leader: self.leader_state().has_leader(), longer_log: self.last_log() > last };
+        let longer_log = self.last_log() > last || !self.0.log.covers_forgotten(last);
+        let reply = HearsReply { leader: self.leader_state().has_leader(), longer_log };
         if reply.leader || reply.longer_log {
             self.0.elections.prevotes_refused.increment(1);
         }
@@ -164,6 +164,9 @@ impl RaftGroup {
 
     /// Starts an election. openraft ignores this if the node leads or does not vote.
     pub async fn start_election(&self) {
+        if !self.0.log.covers_forgotten(self.last_log()) {
+            return;
+        }
         // This and `send_heartbeat` fail only if openraft has ended, which is in the log.
         let _ = self.0.raft.trigger().elect().await;
     }

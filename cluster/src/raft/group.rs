@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +22,7 @@ use super::elections::Elections;
 use super::erasure::Erasure;
 use super::group_log::GroupLog;
 use super::network::Network;
+use super::watermark::Mark;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
 use crate::config::{FAR_WAIT, Limits, Timings};
 use crate::groups::{GroupStatus, Role};
@@ -65,6 +66,8 @@ pub(super) struct Inner {
     pub(super) transferring: AtomicBool,
     /// Held during a leadership transfer.
     pub(super) transfer: tokio::sync::Mutex<()>,
+    /// The group has moved away from this node.
+    has_left: AtomicBool,
     pub(super) erasure: watch::Sender<Erasure>,
 }
 
@@ -121,6 +124,7 @@ impl RaftGroup {
             stopping: AtomicBool::new(false),
             transferring: AtomicBool::new(false),
             transfer: Default::default(),
+            has_left: AtomicBool::new(false),
             erasure: watch::Sender::default(),
         };
         let group = RaftGroup(Arc::new(inner));
@@ -145,6 +149,14 @@ impl RaftGroup {
 
     pub fn id(&self) -> GroupId {
         self.0.network.group
+    }
+
+    pub fn node(&self) -> NodeId {
+        self.0.network.header.node
+    }
+
+    pub fn mark(&self) -> Mark {
+        self.0.log.mark()
     }
 
     /// Returns the entries on the disk that follow the snapshot. Blocks.
@@ -257,6 +269,10 @@ impl RaftGroup {
     }
 
     pub async fn vote(&self, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, Stopped> {
+        if !self.0.log.covers_forgotten(request.last_log_id) {
+            let (vote, last_log_id) = (self.0.log.vote().unwrap_or_default(), self.last_log());
+            return Ok(VoteResponse { vote, vote_granted: false, last_log_id });
+        }
         self.note_append_in_progress();
         self.leader_state().candidate_seen();
         let permit = self.0.votes.clone().acquire_owned().await.map_err(|_| Stopped)?;
@@ -296,6 +312,18 @@ impl RaftGroup {
         let snapshot = RaftSnapshot { meta, snapshot: Box::new(data) };
         let installed = self.0.raft.install_full_snapshot(vote, snapshot).await;
         installed.map(|response| response.vote).map_err(|_| Stopped)
+    }
+
+    /// Stops a group that has moved away. It writes nothing afterwards.
+    pub async fn leave(&self) {
+        self.0.has_left.store(true, Ordering::Relaxed);
+        self.shutdown().await;
+        self.0.snapshots.close();
+        self.0.elections.show(false, 0, 0);
+    }
+
+    pub fn has_left(&self) -> bool {
+        self.0.has_left.load(Ordering::Relaxed)
     }
 
     pub async fn shutdown(&self) {

@@ -41,6 +41,7 @@ struct Shared {
     clock: SharedClock,
     committed: AtomicU64,
     view: Mutex<LogView>,
+    forgotten: Option<LogId>,
     /// The log is purged only up to the current snapshot.
     snapshots: OnceLock<Arc<Snapshots>>,
 }
@@ -56,8 +57,8 @@ impl GroupLog {
     ) -> Result<GroupLog, BadLog> {
         let view = recovery::recover(&*disk, group, &clock, mark)?;
         let (committed, view) = (AtomicU64::new(0), Mutex::new(view));
-        let snapshots = OnceLock::new();
-        Ok(GroupLog(Arc::new(Shared { group, disk, writer, clock, committed, view, snapshots })))
+        let (snapshots, forgotten) = (OnceLock::new(), recovery::forgotten(&*disk, group)?);
+        Ok(GroupLog(Arc::new(Shared { group, disk, writer, clock, committed, view, forgotten, snapshots })))
     }
 
     /// Limits purges to the snapshot on the disk. Completes a purge that the last stop of the node interrupted, or
@@ -84,6 +85,15 @@ impl GroupLog {
     /// Returns the last record, which may not be on the disk yet.
     pub fn last(&self) -> Option<LogId> {
         self.0.view.lock().last
+    }
+
+    /// Returns whether a log that ends with `last` has all that an earlier copy at this node had.
+    pub fn covers_forgotten(&self, last: Option<LogId>) -> bool {
+        last >= self.0.forgotten
+    }
+
+    pub fn mark(&self) -> Mark {
+        self.0.view.lock().mark()
     }
 
     /// Returns the vote on the disk.

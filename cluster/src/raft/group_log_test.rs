@@ -13,7 +13,7 @@ use super::log_files::{LogFiles, NextStart};
 use super::log_writer::{Job, LogWriter};
 use super::recovery::BadLog;
 use super::watermark::{Mark, Watermark};
-use super::{LogId, Payload, RaftEntry, Vote, record, wire};
+use super::{LogId, Payload, RaftEntry, Vote, record, removal, wire};
 use crate::config::MAX_ENTRY_BYTES;
 use crate::entry;
 use crate::leadership::log_clock::SharedClock;
@@ -138,6 +138,28 @@ async fn an_interrupted_purge_is_completed_by_the_next_start() {
 
 /// A leaf of sled's tree has up to 17 values before it is split, here all of the largest size: a command that fills
 /// its entry, and the entry's other fields.
+#[tokio::test]
+async fn a_removed_log_keeps_its_vote_and_its_end_also_if_the_mark_was_behind() {
+    let folder = tempfile::tempdir().unwrap();
+    fill(folder.path(), 0..=50, 100).await;
+    let files = Arc::new(LogFiles::open(&folder.path().join("log")).unwrap());
+    let (writer, thread) = LogWriter::start(files.clone(), Watermark::open(folder.path()).unwrap()).unwrap();
+
+    removal::remove(&(files.clone() as _), &writer, folder.path(), GROUP, Mark::default()).await.unwrap();
+
+    writer.send(Job::Stop).await.unwrap();
+    thread.join().unwrap();
+    files.close(NextStart::AtLeastLevel2);
+    drop((files, writer));
+    let (mut log, disk) = open(folder.path(), Mark::default()).unwrap();
+    assert!(!removal::has_begun(&*disk, GROUP).unwrap());
+    assert_eq!((log.last(), log.read_vote().await.unwrap()), (None, Some(Vote::new(3, 1))));
+    assert_eq!(
+        [None, Some(id(49)), Some(id(50))].map(|last| log.covers_forgotten(last)),
+        [false, false, true]
+    );
+}
+
 #[tokio::test]
 async fn the_first_release_finds_the_largest_values_in_the_synced_file() {
     let folder = tempfile::tempdir().unwrap();

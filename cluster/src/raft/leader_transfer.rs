@@ -87,9 +87,8 @@ impl RaftGroup {
     /// Returns the health of the group, if this node leads it, all reachable members have the whole log, and no
     /// change of members is in progress.
     pub fn health(&self) -> Option<GroupHealth> {
-        let members = self.members();
-        let is_steady =
-            members.committed && members.learners.is_subset(&self.0.network.peers.local.directory().standby);
+        let (members, directory) = (self.members(), self.0.network.peers.local.directory());
+        let is_steady = members.committed && members.learners.is_subset(&directory.standby);
         let ([voters], true) = (&members.voters[..], is_steady) else {
             return None;
         };
@@ -100,6 +99,13 @@ impl RaftGroup {
         let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
         live.insert(self.0.network.header.node);
         live.retain(|node| self.may_lead(*node));
+        if let Some(planned) = directory
+            .holders_of(self.id())
+            .map(|holders| holders.voters[0])
+            .filter(|node| live.contains(node))
+        {
+            live = BTreeSet::from([planned]);
+        }
         is_well.then(|| GroupHealth { term: self.status().term, voters: voters.clone(), live })
     }
 
@@ -183,9 +189,9 @@ impl RaftGroup {
         node == self.0.network.header.node || last_heard.is_some_and(|at| at.elapsed() < PATIENCE)
     }
 
-    /// Returns whether the member may lead; a drained or leaving one may not.
-    fn may_lead(&self, node: NodeId) -> bool {
-        !self.0.network.peers.local.directory().withdrawn.contains_key(&node)
+    /// Returns whether the member may lead; a drained or leaving one may not, nor a former holder.
+    pub(super) fn may_lead(&self, node: NodeId) -> bool {
+        self.0.network.peers.local.directory().withdrawn_from(self.id()).all(|withdrawn| withdrawn != node)
     }
 
     /// The reachable voters with the whole log: a voter without it would not be elected.

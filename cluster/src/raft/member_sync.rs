@@ -50,13 +50,10 @@ impl RaftGroup {
     }
 
     /// Transfers the leadership to the preferred leader among the members that are not withdrawn.
-    async fn hand_over_leadership(&self, directory: &Directory) -> bool {
+    async fn hand_over_leadership(&self) -> bool {
         let members = self.members();
-        let can_lead = |node: NodeId| {
-            members.live.contains(&node)
-                && members.has_caught_up(node)
-                && !directory.withdrawn.contains_key(&node)
-        };
+        let can_lead =
+            |node: NodeId| members.live.contains(&node) && members.has_caught_up(node) && self.may_lead(node);
         match members.voters.last().and_then(|voters| preferred_leader(self.id(), voters, can_lead)) {
             Some(successor) => {
                 if let Some(until) = self.leader_state().no_vote_until() {
@@ -110,14 +107,26 @@ pub async fn sync_members(
         let (directory, members, leads) = (local.directory(), group.members(), group.is_leader());
         // Only a leader knows which members are silent.
         let live = if leads { members.live.clone() } else { directory.members.keys().copied().collect() };
-        let wanted = leave_deadlines.wanted_voters(&directory, &live, leave_grace, Instant::now());
+        let wanted = match directory.holders_of(group.id()) {
+            Some(holders) => leave_deadlines.wanted_holders(
+                (&directory, holders),
+                &members,
+                &live,
+                leave_grace / 2,
+                Instant::now(),
+            ),
+            None => leave_deadlines.wanted_voters(&directory, &live, leave_grace, Instant::now()),
+        };
         // An outdated directory could add a removed voter again.
         if !leads || !directory.is_bootstrapped() || !read.is_current(&system) {
             continue;
         }
-        if directory.withdrawn.contains_key(&me) && Instant::now() >= lead_until {
-            if group.hand_over_leadership(&directory).await {
-                info!(group = name, "Transferred the leadership, since this manager is drained or leaves");
+        if !group.may_lead(me) && Instant::now() >= lead_until {
+            if group.hand_over_leadership().await {
+                info!(
+                    group = name,
+                    "Transferred the leadership, since this manager is drained or gives the group away"
+                );
                 continue;
             }
             lead_until = Instant::now() + AWAY_AGAIN;

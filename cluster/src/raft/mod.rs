@@ -31,6 +31,7 @@ pub mod member_sync;
 pub mod network;
 pub mod record;
 pub mod recovery;
+pub mod removal;
 mod segments;
 pub mod service;
 pub mod tail;

@@ -97,6 +97,11 @@ fn check(
     }
 }
 
+/// Returns the last record of an earlier copy of the group; see `removal`.
+pub fn forgotten(disk: &dyn Disk, group: GroupId) -> Result<Option<LogId>, BadLog> {
+    Ok(read_value(disk, group, Key::forgotten(group), "the end of an earlier copy")?.map(wire::read_log_id))
+}
+
 fn read_value<M: Message + Default>(
     disk: &dyn Disk,
     group: GroupId,

@@ -20,6 +20,7 @@ use super::group::{RaftGroup, Stopped};
 use super::network::{self, MESSAGE_LIMIT};
 use super::wire::{self, Malformed};
 use super::{LogId, SnapshotMeta, TypeConfig, Vote};
+use crate::backup::copies;
 use crate::calls::UNANSWERED;
 use crate::leadership::leader_state::LeaderReport;
 use crate::machine;
@@ -158,6 +159,7 @@ impl Service {
 impl RaftService for Service {
     type AppendStream = Answers<v1::AppendReply>;
     type ProposeStream = Answers<v1::ProposeReply>;
+    type ReadCopyStream = Answers<v1::CopyPiece>;
 
     async fn append(
         &self,
@@ -232,6 +234,16 @@ impl RaftService for Service {
         }
         let vote = group.install(vote, meta, checked).await.map_err(stopped)?;
         Ok(Response::new(v1::SnapshotReply { vote: Some(wire::vote(&vote)) }))
+    }
+
+    async fn read_copy(
+        &self,
+        request: Request<v1::CopyRequest>,
+    ) -> Result<Response<Self::ReadCopyStream>, Status> {
+        let proven = self.proven(&request);
+        let v1::CopyRequest { to, reached } = request.into_inner();
+        let (group, ..) = self.group(to, proven)?;
+        Ok(Response::new(copies::pieces(&group, reached).await.map_err(Status::unavailable)?))
     }
 
     async fn propose(

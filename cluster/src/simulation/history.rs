@@ -28,6 +28,7 @@ struct State {
     leases: BTreeMap<(GroupId, LeaseKind), BTreeMap<usize, u64>>,
     /// For each group that a split has made: its parent, the entry of the split, and the swaps until then.
     births: BTreeMap<GroupId, (GroupId, u64, Vec<u64>)>,
+    removed_copies: usize,
     violation: Option<String>,
 }
 
@@ -117,6 +118,17 @@ impl History {
 
     pub fn hold_lease(&self, group: GroupId, kind: LeaseKind, host: usize, until: u64) {
         self.0.lock().leases.entry((group, kind)).or_default().insert(host, until);
+    }
+
+    pub fn remove_copy(&self, group: GroupId, host: usize) {
+        self.0.lock().removed_copies += 1;
+        [LeaseKind::Leader, LeaseKind::Owner]
+            .into_iter()
+            .for_each(|kind| self.hold_lease(group, kind, host, 0));
+    }
+
+    pub fn removed_copies(&self) -> usize {
+        self.0.lock().removed_copies
     }
 
     pub fn end_leases(&self, host: usize) {

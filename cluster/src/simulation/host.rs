@@ -4,6 +4,7 @@
 //! between two writes; `raft/crash_test` has the crashes within a write.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -79,7 +80,7 @@ pub struct Serving {
     pub members: Members,
     pub splits: Splits,
     pub directory: watch::Receiver<Arc<Directory>>,
-    /// Also the system group, which is never first.
+    /// Also the system group.
     pub groups: Vec<Group>,
     pub replicas: Vec<Replica>,
 }
@@ -141,7 +142,13 @@ impl Host {
                     paused => tokio::time::advance(Duration::from_millis(paused)).await,
                 }
                 sleep(Duration::from_millis(length)).await;
-                let node = machine.0.state.lock().node.clone();
+                let node = machine.0.state.lock().node.as_mut().map(|node| {
+                    node.groups.retain(|group| !group.has_left());
+                    for left in node.replicas.extract_if(.., |replica| replica.group.has_left()) {
+                        machine.0.history.remove_copy(left.group.id(), machine.0.number);
+                    }
+                    node.clone()
+                });
                 node.iter().flat_map(|node| &node.replicas).for_each(Replica::report_leases);
             });
             process.main.is_finished()
@@ -213,10 +220,12 @@ impl Host {
 }
 
 impl Serving {
-    /// Returns whether no split is in progress, and this node has the groups of all earlier ones.
+    /// Returns whether no split or move is in progress, and this node has exactly its groups.
     pub fn has_all_groups(&self) -> bool {
         let directory = self.directory.borrow();
-        directory.splitting.is_none() && directory.slots.groups().len() == self.replicas.len()
+        let own: BTreeSet<_> = self.replicas.iter().map(|replica| replica.group.id()).collect();
+        let is_moving = directory.holders.values().any(|holders| holders.is_moving());
+        directory.splitting.is_none() && !is_moving && own.into_iter().eq(self.members.needed_groups())
     }
 }
 

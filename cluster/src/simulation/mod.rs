@@ -9,7 +9,8 @@
 //! | `replica` | the consumer of a group: a register, and an owner that the leader replaces when it is silent |
 //! | `history` | what clients and owners saw, and the checks |
 //!
-//! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups.
+//! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
+//! and those from 2000 on move them between the hosts.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -41,6 +42,8 @@ const PLANTS: [Planted; 5] = [
 const USUAL_SEEDS: u64 = 5;
 /// The runs of this seed and later ones also split groups.
 const SPLITS_FROM: u64 = 1_000;
+/// These also move groups.
+const MOVES_FROM: u64 = 2_000;
 /// Begins the line of a run that has the result.
 const RESULT: &str = "result: ";
 
@@ -69,6 +72,13 @@ fn groups_that_are_split_during_the_faults_keep_the_promises() {
         assert!(result.starts_with("ok"), "{report}");
     }
     assert!(results.iter().any(|(result, _)| !result.contains(" 0 splits")), "no group was split");
+}
+
+#[test]
+fn groups_that_move_during_the_faults_keep_the_promises() {
+    let (result, report) = play(MOVES_FROM, None);
+
+    assert!(result.starts_with("ok") && !result.contains(" 0 copies removed"), "{report}");
 }
 
 #[test]
@@ -126,7 +136,7 @@ fn one_run() {
         std::process::exit(1);
     }));
 
-    match World::new(seed, seed >= SPLITS_FROM).run() {
+    match World::new(seed).run() {
         Ok(summary) => println!("{RESULT}ok, {summary}"),
         Err(violation) => println!("{RESULT}{violation}"),
     }

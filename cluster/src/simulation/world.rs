@@ -8,8 +8,11 @@ use placement::Slot;
 use super::history::History;
 use super::host::{Host, Serving};
 use super::network::Network;
+use super::replica::Replica;
 use crate::random::SeededRandom;
-use crate::{Declared, DeclaredMember, Group, Keys, Levels, Limits, MemberAction, NodeConfig, Timings};
+use crate::{
+    Declared, DeclaredMember, Group, Keys, Levels, Limits, MemberAction, NodeConfig, Spread, Timings,
+};
 
 /// All times are milliseconds. A message arrives at the start of a step.
 const STEP: u64 = 5;
@@ -32,10 +35,11 @@ pub struct World {
     /// The hosts whose removal was asked for.
     removed: BTreeSet<usize>,
     splits_groups: bool,
+    moves_groups: bool,
 }
 
 impl World {
-    pub fn new(seed: u64, splits_groups: bool) -> World {
+    pub fn new(seed: u64) -> World {
         let mut random = SeededRandom::new(seed);
         let (founders, groups) = ([3, 3, 5][random.position(3)], 1 + u32::from(random.one_in(4)));
         let first = founders + usize::from(seed % 4 == 3);
@@ -52,7 +56,8 @@ impl World {
             declared,
             hosts: Vec::new(),
             removed: BTreeSet::new(),
-            splits_groups,
+            splits_groups: seed >= super::SPLITS_FROM,
+            moves_groups: seed >= super::MOVES_FROM,
         };
         (0..first).for_each(|_| world.add_host());
         world
@@ -65,6 +70,10 @@ impl World {
 
     fn play(&mut self) -> Result<String, String> {
         self.until_all_serve()?;
+        while self.moves_groups && self.hosts.len() < MAX_HOSTS - 1 {
+            self.add_host();
+            self.until_all_serve()?;
+        }
         let (end, mut next_fault) = (self.now + FAULTS, self.now);
         let longest_pause = self.random.between(1_500..6_000);
         while self.now < end {
@@ -95,9 +104,10 @@ impl World {
         let recovery = self.now - end;
         let acknowledged = self.check_data()?;
         Ok(format!(
-            "{} hosts, {} splits, {acknowledged} swaps acknowledged, all served after {recovery} ms",
+            "{} hosts, {} splits, {} copies removed, {acknowledged} swaps acknowledged, all served after {recovery} ms",
             self.hosts.len(),
-            self.history.splits()
+            self.history.splits(),
+            self.history.removed_copies()
         ))
     }
 
@@ -236,8 +246,10 @@ impl World {
     /// Returns the leader, the owner, or any host.
     fn target(&mut self) -> usize {
         let wanted = self.random.below(3);
-        let is_wanted =
-            |node: Serving| [node.groups[0].is_leader(), node.replicas[0].is_owner(), false][wanted as usize];
+        let is_wanted = |node: Serving| {
+            [node.groups[0].is_leader(), node.replicas.first().is_some_and(Replica::is_owner), false]
+                [wanted as usize]
+        };
         let found = self.hosts.iter().position(|host| host.serving(self.now).is_some_and(is_wanted));
         found.unwrap_or_else(|| self.random.position(self.hosts.len()))
     }
@@ -252,7 +264,13 @@ impl World {
                 .map(|node| node.groups[0].node())
                 .collect();
             nodes.iter().all(Serving::has_all_groups)
-                && nodes.iter().flat_map(|node| &node.groups).all(|group| group.voters().iter().eq(&ids))
+                && nodes.iter().all(|node| {
+                    let directory = node.directory.borrow();
+                    node.groups.iter().all(|group| match directory.holders_of(group.id()) {
+                        Some(holders) => holders.voters.iter().all(|voter| ids.contains(voter)),
+                        None => group.voters().iter().eq(&ids),
+                    })
+                })
         })
     }
 
@@ -270,6 +288,12 @@ impl World {
             self.hosts[*host].enter(|| groups.iter().any(acts)) == Some(true)
         });
         acting.map_or(Ok(()), |host| Err(format!("host {host} is a standby, and has a vote or a lease")))
+    }
+
+    fn is_member(&self, host: usize) -> bool {
+        self.hosts[0]
+            .serving(self.now)
+            .is_some_and(|node| node.directory.borrow().id_of(&name(host)).is_some())
     }
 
     fn staying(&self) -> impl Iterator<Item = usize> + use<'_> {
@@ -316,9 +340,14 @@ impl World {
                         .collect::<BTreeMap<_, _>>(),
                 )
             };
-            let mut all: BTreeSet<_> = self.staying().map(orders).collect();
-            match (all.pop_first(), all.is_empty()) {
-                (Some(Some(orders)), true) => break orders,
+            // A host whose removal was refused may have the only copies of a group.
+            let refused =
+                self.removed.iter().copied().filter(|host| self.moves_groups && self.is_member(*host));
+            let copies: Option<Vec<_>> = self.staying().chain(refused).map(orders).collect();
+            let copies: Option<BTreeSet<_>> = copies.map(|copies| copies.into_iter().flatten().collect());
+            let groups = self.hosts[0].serving(self.now).map(|node| node.directory.borrow().slots.groups());
+            match copies.zip(groups) {
+                Some((copies, groups)) if copies.iter().map(|(group, _)| group).eq(&groups) => break copies,
                 _ if self.now > deadline => return Err("the state differs between the hosts".to_owned()),
                 _ => self.step()?,
             }
@@ -359,6 +388,13 @@ impl World {
                 ..Limits::default()
             },
             levels: Levels::default(),
+            // Most faults are long enough for a rebuild, so groups leave hosts and return.
+            spread: Spread {
+                copies: if self.moves_groups { 3 } else { 0 },
+                piece: 342,
+                rebuild_after: Some(Duration::from_secs(1)),
+                ..Spread::default()
+            },
         };
         self.hosts.push(Host::new(number, config, &self.network, &self.history, &mut self.random));
     }

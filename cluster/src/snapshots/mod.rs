@@ -13,7 +13,7 @@ pub mod format;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -35,6 +35,8 @@ pub struct Snapshots {
     received: Mutex<Vec<Weak<Received>>>,
     /// Why the latest attempt to write one failed.
     failure: Mutex<Option<String>>,
+    /// No further snapshot replaces the file.
+    is_closed: AtomicBool,
 }
 
 /// A checked and synced snapshot of another node.
@@ -62,6 +64,7 @@ impl Snapshots {
             temporaries: AtomicU64::new(0),
             received: Mutex::default(),
             failure: Mutex::default(),
+            is_closed: AtomicBool::new(false),
         };
         snapshots.remove_unfinished().map_err(io_error(folder))?;
         let path = snapshots.path();
@@ -75,6 +78,12 @@ impl Snapshots {
 
     pub fn current(&self) -> Option<Snapshot> {
         self.current.lock().clone()
+    }
+
+    /// Discards the snapshots that are still being written or received.
+    pub fn close(&self) {
+        let _no_publication = self.current.lock();
+        self.is_closed.store(true, Ordering::Relaxed);
     }
 
     /// Returns why the latest attempt to write a snapshot failed, if it did since `forget_failure`.
@@ -180,6 +189,9 @@ impl Snapshots {
             && newer.index() > snapshot.index()
         {
             return Ok(newer.clone());
+        }
+        if self.is_closed.load(Ordering::Relaxed) {
+            return Ok(snapshot);
         }
         let path = self.path();
         temporary.persist(&path).map_err(|failed| io_error(&path)(failed.error))?;

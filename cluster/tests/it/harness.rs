@@ -223,6 +223,7 @@ impl Cluster {
             timings: Timings { settle: self.settle, leave_grace: LEAVE_GRACE, ..Timings::default() },
             limits: self.limits.clone(),
             levels: self.nodes[at].levels.clone(),
+            spread: Default::default(),
             site: String::new(),
         }
     }

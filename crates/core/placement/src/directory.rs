@@ -21,8 +21,11 @@
 //! One group is split at a time. The directory announces the split, an entry in the log of the parent performs it, and the table of slots
 //! follows when a majority has the new group. No member is admitted or removed in between, because the new group has the voters of that entry.
 
+mod holders;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::holders::Holders;
 use crate::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split};
 
 /// The replicated state. It begins as [`Directory::default`], and every member calls [`Directory::apply`] for each log entry,
@@ -50,6 +53,10 @@ pub struct Directory {
     pub splitting: Option<Split>,
     /// For each group that a split has made, the group that had its slots before.
     pub parents: BTreeMap<GroupId, GroupId>,
+    /// The number of members that hold each group; 0: all.
+    pub copies: usize,
+    /// Every member holds the groups that are not here.
+    pub holders: BTreeMap<GroupId, Holders>,
 }
 
 /// Why a member leads no group and notifies no watcher.
@@ -80,6 +87,8 @@ pub struct Member {
     pub secrets: Vec<u64>,
     /// Empty if its site has no name, and below [`SITE_LEVEL`].
     pub site: String,
+    /// Members of one zone may fail together. Empty if it names none, and below [`SITE_LEVEL`].
+    pub zone: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,6 +137,19 @@ pub enum DirectoryChange {
     SplitBegun(Split),
     /// A majority has the state of this new group.
     SplitEnded(GroupId),
+    /// From [`SPLIT_LEVEL`] on.
+    CopiesSet(usize),
+    /// Refused unless `version` is the present one. Without voters every member holds the group.
+    GroupPlaced {
+        version: u64,
+        group: GroupId,
+        voters: Vec<NodeId>,
+    },
+    /// The log of the group has exactly the voters of this move.
+    MoveSettled {
+        group: GroupId,
+        moving_since: u64,
+    },
 }
 
 /// The [`Directory::members_version`] on which a change of the members is based. Of two changes with the same one, the
@@ -167,6 +189,8 @@ pub enum ChangeRefused {
     ThirdSite(String),
     #[error("group {0} is being split; wait until that has ended")]
     Splitting(GroupId),
+    #[error("group {0} is moving to other managers; wait until that has ended")]
+    Moving(GroupId),
     #[error("the groups changed meanwhile; try again")]
     OutdatedSplit,
     #[error("there are {MAX_GROUPS} groups already, and groups are never merged")]
@@ -195,10 +219,10 @@ pub const MAX_GROUPS: usize = 32;
 impl Member {
     /// Removes the fields that the log of a cluster at this level may not contain.
     pub fn at_level(self, level: u32) -> Member {
-        let site = if level < SITE_LEVEL { String::new() } else { self.site };
+        let (site, zone) = if level < SITE_LEVEL { Default::default() } else { (self.site, self.zone) };
         match level < MEMBER_DETAILS_LEVEL {
-            true => Member { level, site, advertise: String::new(), secrets: Vec::new(), ..self },
-            false => Member { level, site, ..self },
+            true => Member { level, site, zone, advertise: String::new(), secrets: Vec::new(), ..self },
+            false => Member { level, site, zone, ..self },
         }
     }
 }
@@ -227,6 +251,8 @@ impl Directory {
             standby: BTreeSet::new(),
             splitting: None,
             parents: BTreeMap::new(),
+            copies: 0,
+            holders: BTreeMap::new(),
         }
     }
 
@@ -249,7 +275,7 @@ impl Directory {
         matches!(self.withdrawn.get(&node), Some(Withdrawal::Leaving | Withdrawal::Removed))
     }
 
-    /// Returns the members that vote in every group.
+    /// Returns the members that vote in the groups that every member holds.
     pub fn staying(&self) -> BTreeSet<NodeId> {
         self.active().filter(|node| !self.is_leaving(*node)).collect()
     }
@@ -280,6 +306,7 @@ impl Directory {
         {
             self.slots = self.slots.without(child, parent);
             self.parents.remove(&child);
+            self.holders.remove(&child);
             self.parents.values_mut().filter(|of| **of == child).for_each(|of| *of = parent);
         }
         self
@@ -294,6 +321,7 @@ impl Directory {
             _ if self.level < SPLIT_LEVEL => Err(ChangeRefused::SplitLevel(self.level)),
             (Some(other), _) => Err(ChangeRefused::Splitting(other.parent)),
             (_, Some(node)) => Err(ChangeRefused::Leaving(*node)),
+            _ if self.is_moving(split.parent) => Err(ChangeRefused::Moving(split.parent)),
             _ if self.slots.groups().len() >= MAX_GROUPS => Err(ChangeRefused::TooManyGroups),
             _ if split.child == self.slots.next_group() && has_own_slots && leaves_some => Ok(()),
             _ => Err(ChangeRefused::OutdatedSplit),
@@ -323,6 +351,12 @@ impl Directory {
                 Some(split) if split.child == child => self.end_split(),
                 _ => return Err(ChangeRefused::OutdatedSplit),
             },
+            DirectoryChange::CopiesSet(copies) => self.set_copies(copies)?,
+            DirectoryChange::GroupPlaced { version, .. } if version != self.version => {
+                return Err(ChangeRefused::Overtaken);
+            }
+            DirectoryChange::GroupPlaced { group, voters, .. } => self.place(position, group, voters)?,
+            DirectoryChange::MoveSettled { group, moving_since } => self.settle(group, moving_since)?,
             DirectoryChange::NodeUp { node, member } => self.record_start(node, member)?,
             DirectoryChange::MemberReplaced { seen, old, new, member } => {
                 self.check_version(seen)?;
@@ -333,6 +367,7 @@ impl Directory {
                 let is_standby = self.standby.contains(&old);
                 self.remove(position, old)?;
                 self.add(position, new, member, is_standby);
+                self.replace_holder(position, old, new);
             }
             DirectoryChange::MemberAdded { seen, node, member } => {
                 self.check_version(seen)?;
@@ -344,6 +379,7 @@ impl Directory {
                     return Err(ChangeRefused::Barred(member.name));
                 }
                 let is_standby = self.joins_as_standby(&member)?;
+                self.pin_groups(usize::from(!is_standby));
                 self.add(position, node, member, is_standby);
             }
             DirectoryChange::MemberRemoved { seen, node } => {
@@ -353,7 +389,7 @@ impl Directory {
                 }
                 if self.level >= MEMBER_CHANGE_LEVEL
                     && self.members.contains_key(&node)
-                    && !self.is_leaving(node)
+                    && (!self.is_leaving(node) || self.holds_placed(node))
                 {
                     return Err(ChangeRefused::NotLeaving(node));
                 }
@@ -370,6 +406,7 @@ impl Directory {
         }
         if (&before.members, &before.withdrawn, &before.barred, &before.splitting)
             != (&self.members, &self.withdrawn, &self.barred, &self.splitting)
+            || (before.copies, &before.holders) != (self.copies, &self.holders)
         {
             self.version = position;
             self.level = self.level.max(lowest_level(&self.members));
@@ -455,6 +492,8 @@ impl Directory {
         if let Some(split) = self.splitting.take() {
             self.slots = self.slots.with_moved(split.moves());
             self.parents.insert(split.child, split.parent);
+            let inherited = self.holders.get(&split.parent).cloned();
+            self.holders.extend(inherited.map(|holders| (split.child, holders)));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Placement: the slot of a presentity, the Raft group of a slot, and the order of the nodes for a key.
+//! Placement: the slot of a presentity, the Raft group of a slot, the holders of a group, and the order of the nodes for a key.
 //!
 //! Every manager and dispatcher, of any release, computes the same result from the same values. Entity-tags and To-tags
 //! contain slots, so the hash must never change.
@@ -8,6 +8,7 @@ pub mod directory;
 mod hash;
 pub mod host_port;
 pub mod node_id;
+pub mod plan;
 pub mod presentity_key;
 pub mod rendezvous;
 pub mod secrets;

@@ -12,6 +12,7 @@ pub struct Slot(u16);
 
 impl Slot {
     pub const COUNT: u16 = 1024;
+    pub const FIRST: Slot = Slot(0);
 
     pub fn new(number: u16) -> Option<Slot> {
         (number < Self::COUNT).then_some(Slot(number))

@@ -1,5 +1,8 @@
 //! The values of API requests to an agent and of its replies.
+//!
+//! They travel between managers by the names of their variants and fields. So keep these, and give a new field a `#[serde(default)]`.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -14,6 +17,7 @@ use presence::repeat::RepeatKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use proto::v1::{self, SubscriptionState};
+use serde::{Deserialize, Serialize};
 
 use crate::bound::Bound;
 use crate::shard::{Capability, CommandRefusal, HistoryEntry};
@@ -23,11 +27,12 @@ use crate::shard::{Capability, CommandRefusal, HistoryEntry};
 pub struct ApiTicket(pub u64);
 
 /// A request of the API. Addresses are main addresses of this group, except that of `Resolve`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ApiRequest {
     SetSource(SetSource),
     SetDocument(SetDocument),
     /// Only for the group of [`people::roster_key`].
+    #[serde(skip)]
     ChangeRoster(ChangeRoster),
     /// Billing's decision about a watch of a board. The address may be a further one.
     Admit(BoardReader, PresentityKey),
@@ -60,6 +65,7 @@ pub enum ApiRequest {
     Explain {
         watcher: PresentityKey,
         presentity: PresentityKey,
+        #[serde(with = "package_name")]
         package: &'static Package,
         is_owner: bool,
     },
@@ -105,10 +111,23 @@ impl ApiRequest {
             | Self::Counts => None,
         }
     }
+
+    pub fn is_write(&self) -> bool {
+        matches!(self, Self::SetSource(_) | Self::SetDocument(_) | Self::ChangeRoster(_))
+    }
+
+    pub fn deadline_mut(&mut self) -> Option<&mut Timestamp> {
+        match self {
+            Self::SetSource(SetSource { write, .. }) | Self::SetDocument(SetDocument { write, .. }) => {
+                write.deadline.as_mut()
+            }
+            _ => None,
+        }
+    }
 }
 
 /// The user name and password of an account.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct ProgramCredentials {
     pub username: String,
     pub realm: String,
@@ -118,7 +137,7 @@ pub struct ProgramCredentials {
 }
 
 /// What the first door fixes for a write; retries at other managers keep it. The agent chooses what is missing.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Write {
     pub repeat_key: Option<RepeatKey>,
     /// In the log time of the group.
@@ -143,7 +162,7 @@ pub struct RosterState {
 }
 
 /// Whose view a board shows.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum BoardReader {
     /// By the main address.
     User(PresentityKey),
@@ -154,7 +173,7 @@ pub enum BoardReader {
 }
 
 /// What billing grants a watch of a board.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Admission {
     pub main: PresentityKey,
     pub billing: SubscriptionState,
@@ -163,7 +182,7 @@ pub struct Admission {
 }
 
 /// What a board shows of a person.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Glance {
     pub granted: SubscriptionState,
     /// `None` unless the watch is active.
@@ -173,7 +192,7 @@ pub struct Glance {
 }
 
 /// A change of an API source. Every replica stores its name, so the name must be short.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetSource {
     pub presentity: PresentityKey,
     pub source: String,
@@ -184,7 +203,7 @@ pub struct SetSource {
     pub write: Write,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SourceState {
     /// `None` publishes only the contacts.
     pub status: Option<Status>,
@@ -198,7 +217,7 @@ pub struct SourceState {
 }
 
 /// A change of a document about a presentity or a domain.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetDocument {
     pub key: PresentityKey,
     pub fact: Fact,
@@ -210,7 +229,7 @@ pub struct SetDocument {
 }
 
 /// HTTP digest credentials to be checked.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct LogIn {
     /// The value of Authorization; empty for a challenge.
     pub authorization: String,
@@ -223,20 +242,20 @@ pub struct LogIn {
 }
 
 /// Why a watcher sees of a presentity what it sees.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Explanation {
-    pub decided_by: &'static str,
+    pub decided_by: Cow<'static, str>,
     pub rules: Vec<String>,
-    pub handling: &'static str,
+    pub handling: Cow<'static, str>,
     pub document: Bytes,
     pub status: Status,
     pub position: Position,
     pub subscriptions: Vec<ExplainedSubscription>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ExplainedSubscription {
-    pub state: &'static str,
+    pub state: Cow<'static, str>,
     pub owner: NodeId,
     pub seconds_left: u32,
     pub call_id: String,
@@ -246,7 +265,7 @@ pub struct ExplainedSubscription {
 }
 
 /// The result of a change or a read.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum ApiReply {
     Done(Position),
     /// The version of the roster with the change.
@@ -292,7 +311,7 @@ pub enum ApiReply {
 }
 
 /// Why a request cannot be served at present.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Cause {
     #[error("this manager is starting or stopping")]
     NotServing,
@@ -311,7 +330,7 @@ pub enum Cause {
 }
 
 /// The user who has an address.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Owner {
     pub main: PresentityKey,
     /// The further addresses, as far as billing names them.
@@ -323,7 +342,7 @@ pub struct Owner {
 }
 
 /// The state of a presentity at this replica.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PresentityState {
     pub presentity: PresentityKey,
     pub position: Position,
@@ -352,7 +371,7 @@ impl PresentityState {
 }
 
 /// An API source or a publication that has not expired.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveSource {
     /// The name of the source; for a phone the one in its history.
     pub source: String,
@@ -364,7 +383,7 @@ pub struct LiveSource {
 }
 
 /// A subscription that has not ended.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WatcherState {
     pub watcher: String,
     pub event: String,
@@ -388,7 +407,7 @@ impl fmt::Debug for LogIn {
 }
 
 /// Counts for metrics and status requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Counts {
     pub presentities: usize,
     pub publications: usize,
@@ -433,5 +452,19 @@ mod tests {
         assert!(state(0, 9).is_news_after(Position(5)));
         assert!(!state(0, 4).is_news_after(Position(5)));
         assert!(!state(0, 9).is_news_after(Position(0)));
+    }
+}
+
+mod package_name {
+    use presence::package::{self, Package};
+    use serde::{Deserialize, Deserializer, Serializer, de};
+
+    pub fn serialize<S: Serializer>(package: &Package, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(package.name)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<&'static Package, D::Error> {
+        package::find(&String::deserialize(deserializer)?)
+            .ok_or_else(|| de::Error::custom("an unknown package"))
     }
 }

@@ -2,9 +2,11 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 /// The [`AgentLimits`](crate::config::AgentLimits) of the agent, those of a presentity in the shard, and the resources of the
 /// manager.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bound {
     ServerTransactions,
     ClientTransactions,

@@ -37,10 +37,12 @@ pub use agent::{
 };
 pub use bound::Bound;
 pub use config::Config;
-pub use features::accounts::SharedAccounts;
+pub use features::accounts::{RemoteAccounts, SharedAccounts};
 pub use features::calls::feature_code;
+pub use features::roster_copies::RosterMessage;
 pub use gate::{OwnStatus, Tenant, Tenants};
 pub use notifier::disposition::Disposition;
 pub use notifier::lists::GroupMessage;
 pub use requests::common::{sender, slot_of_request};
 pub use requests::dialog_tags::DialogTags;
+pub use requests::responses::unavailable;

@@ -4,10 +4,14 @@
 //! groups they are ranked by the presentity. Both keep the requests of one presentity in order. All other requests are ranked by
 //! Call-ID, so a dialog stays at the manager that owns it. The ranking covers all members, whatever their health: a manager that is
 //! down is skipped, and gets its requests again when it returns.
+//!
+//! If the managers hold different groups, the holders of the request's group come first, and for PUBLISH and REGISTER its planned leader. Any
+//! other manager passes the request on to a holder.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use placement::{NodeId, PresentityKey, rendezvous};
+use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable, rendezvous};
 pub use sip::control::Pong;
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Method};
@@ -20,6 +24,15 @@ pub struct Managers {
     known: Vec<Known>,
     /// Leads all groups, according to its last answer to a ping.
     leader: Option<ManagerId>,
+    placement: Option<Placement>,
+}
+
+/// Where the groups are.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Placement {
+    pub slots: SlotTable,
+    /// By [`rendezvous::rank_of`] their names; the first one should lead. Every manager holds the other groups.
+    pub holders: BTreeMap<GroupId, Vec<NodeId>>,
 }
 
 struct Known {
@@ -43,10 +56,23 @@ impl Managers {
         self.ranking = Ranking::new(managers);
     }
 
+    pub fn set_placement(&mut self, placement: Option<Placement>) {
+        self.placement = placement;
+    }
+
     pub fn order(&self, request: &Message) -> Order {
         let mut order = self.ranking.order(request);
+        let holders = self
+            .placement
+            .as_ref()
+            .and_then(|placement| placement.holders.get(&placement.slots.group_of(slot_of(request)?)));
+        let holders: Order =
+            holders.into_iter().flatten().filter_map(|rank| self.ranking.manager(*rank)).collect();
+        if !holders.is_empty() {
+            order.sort_by_key(|manager| !holders.contains(manager));
+        }
         let first = match request.method() {
-            Method::Publish | Method::Register => self.leader,
+            Method::Publish | Method::Register => holders.first().copied().or(self.leader),
             _ => SubscriberTag::of(request).and_then(|tag| self.ranking.manager(NodeId(tag.manager))),
         };
         if let Some(first) = order.iter().position(|manager| Some(*manager) == first) {
@@ -98,6 +124,17 @@ impl Managers {
             change(&mut known.liveness);
         }
     }
+}
+
+/// Returns the slot that a request most likely concerns. Only managers know further addresses.
+fn slot_of(request: &Message) -> Option<Slot> {
+    let uri = match request.method() {
+        Method::Subscribe if let Some(tag) = request.to().ok()?.tag() => return Slot::from_prefix(tag),
+        Method::Register => request.to().ok()?.uri,
+        Method::Message | Method::Invite | Method::Ack | Method::Bye => request.from().ok()?.uri,
+        _ => request.request_uri(),
+    };
+    PresentityKey::of(uri).as_ref().map(Slot::of)
 }
 
 /// Identifies a manager. A number is never reused, so a new manager does not inherit pending requests.
@@ -254,6 +291,22 @@ mod tests {
         assert_eq!(managers.order(&subscribe), dialog);
         managers.answered(leader, Pong::Serves, Instant(2));
         assert_eq!(managers.order(&publish), ranked);
+    }
+
+    #[test]
+    fn the_holders_of_a_group_come_first_and_for_a_publication_its_leader() {
+        let mut managers = connected();
+        let holders = [(GroupId(1), [NAMES[3], NAMES[1]].map(rendezvous::rank_of).to_vec())].into();
+
+        managers.set_placement(Some(Placement { slots: SlotTable::round_robin(1), holders }));
+
+        for call in (0..20).map(|number| format!("call-{number}")) {
+            let order = |method| managers.order(&request(method, "sip:bob@lab.test", &call));
+            let mut dialog = order("SUBSCRIBE");
+            dialog[..2].sort();
+            assert_eq!(order("PUBLISH")[..2], [ManagerId(4), ManagerId(2)]);
+            assert_eq!((&dialog[..2], dialog.len()), (&[ManagerId(2), ManagerId(4)][..], NAMES.len()));
+        }
     }
 
     #[test]

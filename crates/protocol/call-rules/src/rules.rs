@@ -3,6 +3,7 @@
 use jiff::civil::DateTime;
 use presence::status::Status;
 use presence::time::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::bad_rules::BadRules;
 use crate::document::{Condition, Document, Forward};
@@ -45,7 +46,7 @@ pub struct QuietHours {
     pub until: Option<Timestamp>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Decision {
     Ring {
         if_busy: Option<Target>,

@@ -6,18 +6,19 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tokio::time::Instant;
-use web::json::{ClusterStatus, GroupSplit, NodeStatus};
+use web::json::{ClusterStatus, GroupHolders, GroupSplit, NodeStatus};
 
 use super::client::Client;
 use super::failure::Failure;
 use super::table::Align::{Left, Right};
-use super::table::Table;
+use super::table::{Table, printable};
+use super::view::{Names, nodes};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
     /// List the groups; the default
     List,
-    /// Move half of a group to a new one; returns when every manager that answers has the new group
+    /// Move half of a group to a new one; returns when the managers have the new group, or fails after two minutes
     Split {
         /// Its number [default: the group with the most subscriptions]
         group: Option<u32>,
@@ -28,6 +29,10 @@ pub enum Step {
 struct Groups {
     groups: Vec<GroupRow>,
     splitting: Option<GroupSplit>,
+    /// The groups whose copies are moving between managers.
+    moving: Vec<u32>,
+    #[serde(skip)]
+    progress: Vec<String>,
 }
 
 #[derive(Debug, PartialEq, Serialize)]
@@ -66,13 +71,31 @@ pub async fn run(
     super::answer(out, as_json, &Groups::of(&cluster), Groups::view)
 }
 
-/// Returns a line about a split in progress.
-pub fn progress(cluster: &ClusterStatus) -> Option<String> {
-    let GroupSplit { group, child } = splitting(cluster)?;
-    let (have, all) = (nodes(cluster).filter(|node| has(node, child)).count(), cluster.managers.len());
-    Some(format!(
-        "splitting: half of group {group} is moving to group {child}, which {have} of {all} managers have"
-    ))
+/// Returns a line for each split or move in progress, and for each group without a manager that answers.
+pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
+    let Some(newest) = newest(cluster) else { return Vec::new() };
+    let count =
+        |group| nodes(cluster).filter(|node| node.groups.iter().any(|own| own.group == group)).count();
+    let placed = |group| newest.holders.iter().find(|holders| holders.group == group);
+    let split = newest.splitting.map(|GroupSplit { group, child }| {
+        let all = placed(group).map_or(cluster.managers.len(), |holders| holders.voters.len());
+        format!(
+            "splitting: a part of group {group} is moving to group {child}, which {} of {all} managers have",
+            count(child)
+        )
+    });
+    let moves = newest.moves().map(|(_, text)| format!("moving: {text}"));
+    let names = Names::of(cluster);
+    let lost =
+        newest.holders.iter().filter(|holders| !holders.is_moving && count(holders.group) == 0).filter_map(
+            |holders| {
+                let answers = |voter: &u64| nodes(cluster).any(|node| node.node == *voter);
+                let voters: Vec<_> = holders.voters.iter().map(|voter| names.name(*voter)).collect();
+                (!holders.voters.iter().any(answers))
+                    .then(|| format!("not served: group {} is at {}", holders.group, voters.join(", ")))
+            },
+        );
+    split.into_iter().chain(moves).chain(lost).map(|line| printable(&line)).collect()
 }
 
 async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus, Failure> {
@@ -118,7 +141,10 @@ impl Groups {
                 managers,
             })
         });
-        Groups { groups: rows.collect(), splitting: splitting(cluster) }
+        let moving =
+            newest(cluster).into_iter().flat_map(NodeStatus::moves).map(|(group, _)| group).collect();
+        let splitting = newest(cluster).and_then(|node| node.splitting);
+        Groups { groups: rows.collect(), splitting, moving, progress: progress(cluster) }
     }
 
     fn view(&self) -> String {
@@ -141,21 +167,18 @@ impl Groups {
                     .chain([leader, row.managers.join(" ")]),
             );
         }
-        let split = self
-            .splitting
-            .map(|split| format!("\nhalf of group {} is moving to group {}", split.group, split.child));
-        table.render() + &split.unwrap_or_default()
+        table.render() + &self.progress.iter().map(|line| format!("\n{line}")).collect::<String>()
     }
 }
 
-fn nodes(cluster: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
-    cluster.managers.iter().filter_map(|manager| manager.status.as_ref())
+/// Returns the answer with the newest directory.
+fn newest(cluster: &ClusterStatus) -> Option<&NodeStatus> {
+    nodes(cluster).max_by_key(|node| node.directory)
 }
 
-fn splitting(cluster: &ClusterStatus) -> Option<GroupSplit> {
-    nodes(cluster).max_by_key(|node| node.directory)?.splitting
-}
-
+/// Returns whether a manager serves the group, or knows that others do.
 fn has(node: &NodeStatus, group: u32) -> bool {
-    node.groups.iter().any(|own| own.group == group)
+    let is_elsewhere =
+        |holders: &GroupHolders| holders.group == group && !holders.voters.contains(&node.node);
+    node.groups.iter().any(|own| own.group == group) || node.holders.iter().any(is_elsewhere)
 }

@@ -71,8 +71,16 @@ pub async fn run(
 }
 
 async fn until_removed(client: &Client, name: &str, mut members: Members) -> Result<Members, Failure> {
-    let deadline = Instant::now() + REMOVAL;
+    let (mut deadline, mut shown) = (Instant::now() + REMOVAL, Vec::new());
     while members.members.iter().any(|member| member.name == name) {
+        // Its groups move first, one after the other.
+        let progress =
+            client.status().await.map(|cluster| super::group::progress(&cluster)).unwrap_or_default();
+        for line in progress.into_iter().filter(|line| !shown.contains(line)).collect::<Vec<_>>() {
+            eprintln!("vedette: {line}");
+            deadline = Instant::now() + REMOVAL;
+            shown.push(line);
+        }
         if Instant::now() >= deadline {
             return Err(Failure::NotDone(format!(
                 "{name} is still leaving: it is removed when a majority of the others answers; `vedette ctl member list` \

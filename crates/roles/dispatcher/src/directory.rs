@@ -221,7 +221,7 @@ impl Follower {
             );
         }
         self.internal_tls.advertised().replace(self.known.advertised().clone());
-        self.cluster.set_members(state.members.clone());
+        self.cluster.set_directory(state);
         let managers = self.known.managers();
         info!(address, version = state.version, managers = managers.len(), "Received a directory");
         gauge!(DIRECTORY_VERSION).set(state.version as f64);

@@ -179,6 +179,7 @@ impl Dispatcher {
         let members = keep_members(receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(members));
         tasks.spawn(closing.clone().run_until_cancelled_owned(keep_domains(receiver.clone())));
+        tasks.spawn(closing.clone().run_until_cancelled_owned(keep_placement(receiver.clone())));
         let inner = serve_managers(self.inner, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(inner));
         if let Some(phone_tls) = receiver.config.phone_tls.clone() {
@@ -281,6 +282,15 @@ async fn keep_members(receiver: Arc<Receiver>, tasks: TaskTracker, closing: Canc
         if managers.changed().await.is_err() {
             return;
         }
+    }
+}
+
+async fn keep_placement(receiver: Arc<Receiver>) {
+    let mut placement = receiver.config.cluster.placement();
+    placement.mark_changed();
+    while placement.changed().await.is_ok() {
+        let placement = placement.borrow_and_update().clone();
+        receiver.proxy.lock().set_placement(placement);
     }
 }
 

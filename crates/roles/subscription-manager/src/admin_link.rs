@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::{BackupOrder, NotChanged, NotRaised};
 use futures_util::StreamExt;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::BoxStream;
 use placement::{GroupId, NodeId};
 use presence_agent::api::Counts;
@@ -20,6 +20,7 @@ use tonic::{Request, Response, Status};
 
 use crate::api_link::ApiLink;
 use crate::codec;
+use crate::driver::Input;
 
 /// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
 const LEADER_WAIT: Duration = Duration::from_millis(2_500);
@@ -35,7 +36,8 @@ impl ApiLink {
         let demux = &self.api()?.demux;
         let reach = async |group| Ok::<_, Status>((group, self.catch_up(group).await?.entry()));
         let deadline = tokio::time::Instant::now() + LEADER_WAIT;
-        let has_leaders = || demux.groups().iter().all(|group| group.status().leader.is_some());
+        let has_leaders =
+            || demux.reaches_holders() && demux.groups().iter().all(|group| group.status().leader.is_some());
         let until_reached = async {
             loop {
                 match try_join_all(demux.ids().into_iter().map(reach)).await {
@@ -59,6 +61,14 @@ impl ApiLink {
             () = until_lost => Ok(None),
         }
     }
+
+    /// Brings the record up to date with the groups at other managers, as far as they answer.
+    async fn report_relayed_changes(&self) {
+        let relayed =
+            self.api().map(|api| Vec::from_iter(api.demux.routes().borrow().relays.keys().copied()));
+        let report = async |group| self.catch_up(group).await.and(self.ask(group, Input::ReportRecord).await);
+        join_all(relayed.unwrap_or_default().into_iter().map(report)).await;
+    }
 }
 
 #[tonic::async_trait]
@@ -76,11 +86,16 @@ impl Admin for ApiLink {
                 .keeps_record
                 .then_some("it has no record of changes, because the manager cannot open its record"),
         };
+        let (link, runtime) = (self.clone(), tokio::runtime::Handle::current());
+        let open_record = move || {
+            runtime.block_on(link.report_relayed_changes());
+            record.map_or(Ok(Vec::new()), |record| record.open_files())
+        };
         let order = BackupOrder {
             reached,
             release: env!("CARGO_PKG_VERSION").to_owned(),
             lacks: lack.into_iter().map(str::to_owned).collect(),
-            open_record: Box::new(move || record.map_or(Ok(Vec::new()), |record| record.open_files())),
+            open_record: Box::new(open_record),
         };
         let pieces = api.backups.begin(order, move |outcome| health.record(outcome));
         let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;
@@ -110,6 +125,8 @@ impl Admin for ApiLink {
                 .splitting
                 .as_ref()
                 .map(|split| SplitInProgress { group: split.parent.0, child: split.child.0 }),
+            copies: directory.copies as u32,
+            holders: cluster::holders(&directory),
             uptime: self.started.elapsed().as_secs(),
             groups,
             members: members.collect(),

@@ -8,7 +8,7 @@ use cluster::{Backups, Group, Members, Splits, Upgrade};
 use facts::Fact;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, future};
-use placement::{Directory, GroupId, PresentityKey};
+use placement::{Directory, GroupId, PresentityKey, Slot, SlotTable};
 use presence::package;
 use presence::position::Position;
 use presence::repeat::RepeatKey;
@@ -42,6 +42,7 @@ use crate::driver::Input;
 use crate::known_connectors::KnownConnectors;
 use crate::known_pbxs::KnownPbxs;
 use crate::record_reader::RecordReader;
+use crate::sip_link::Links;
 
 /// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
 macro_rules! call {
@@ -56,6 +57,8 @@ pub(crate) use call;
 
 /// How often a change of a document is tried while others change it too.
 const ATTEMPTS: usize = 5;
+/// Below the deadline of a write.
+const SPLIT_WAIT: Duration = Duration::from_secs(3);
 
 /// Clones share their state. Before the manager is a member of a cluster, every call is answered UNAVAILABLE.
 #[derive(Clone)]
@@ -90,6 +93,7 @@ pub struct Api {
     pub limits: LinkLimits,
     pub feature_code: String,
     pub demux: Demux,
+    pub links: Links,
     pub splits: Splits,
     /// `None` if no record is kept, or if it could not be opened.
     pub record: Option<RecordReader>,
@@ -145,6 +149,13 @@ impl WriteId {
     }
 }
 
+/// The driver of the group converts the deadline to its own log time.
+impl From<WriteId> for Write {
+    fn from(WriteId { repeat_key, deadline, actor }: WriteId) -> Write {
+        Write { repeat_key, actor, deadline: deadline.map(Timestamp) }
+    }
+}
+
 impl ApiLink {
     pub fn new() -> ApiLink {
         ApiLink {
@@ -171,11 +182,13 @@ impl ApiLink {
         let Some(key) = request.presentity() else { return self.call_at(group, request).await };
         loop {
             let reply = self.call_at(group, request.clone()).await?;
-            let next = self.api()?.demux.group_of(key);
-            if reply != ApiReply::Refused(CommandRefusal::Moved) || next == group {
+            let has_moved = |slots: &SlotTable| slots.group_of(Slot::of(key)) != group;
+            if reply != ApiReply::Refused(CommandRefusal::Moved)
+                || !self.api()?.learns_of_split(has_moved).await
+            {
                 return Ok(reply);
             }
-            group = next;
+            group = self.api()?.demux.group_of(key);
             // The caller may have caught up with the former group.
             done(self.call_at(group, ApiRequest::CatchUp).await?)?;
         }
@@ -183,10 +196,7 @@ impl ApiLink {
 
     async fn call_at(&self, group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
         let (api, (reply, answer)) = (self.api()?, oneshot::channel());
-        let is_write = matches!(
-            request,
-            ApiRequest::SetSource(_) | ApiRequest::SetDocument(_) | ApiRequest::ChangeRoster(_)
-        );
+        let is_write = request.is_write();
         api.send(group, Input::Api(request, reply)).await?;
         // The driver may have proposed the write before it ended.
         Ok(answer.await.unwrap_or(if is_write {
@@ -265,7 +275,7 @@ impl ApiLink {
             self.catch_up(group).await?;
             let (stored, replaces) = self.document(group, key.clone(), fact).await?;
             let document = change(&stored, replaces)?;
-            let write = self.api()?.write(write.clone(), group);
+            let write = write.clone().into();
             let request = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
             match self.call(group, ApiRequest::SetDocument(request)).await? {
                 ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
@@ -291,7 +301,7 @@ impl ApiLink {
         write: WriteId,
     ) -> Result<Response<PublishResponse>, Status> {
         let (key, group) = self.kept(request.presentity).await?;
-        (request.presentity, request.write) = (key, self.api()?.write(write, group));
+        (request.presentity, request.write) = (key, write.into());
         let reply = self.call(group, ApiRequest::SetSource(request)).await?;
         done(reply).map(|position| Response::new(PublishResponse { position: position.to_string() }))
     }
@@ -306,24 +316,21 @@ impl Api {
         })
     }
 
-    /// Converts the deadline of a write to the log time of a group.
-    fn write(&self, WriteId { repeat_key, deadline, actor }: WriteId, id: GroupId) -> Write {
-        // A new group that has not started yet will continue the time of its parent.
-        let parent =
-            || self.directory.borrow().children().find(|(child, _)| *child == id).map(|(_, parent)| parent);
-        let group = self
-            .demux
-            .group(id)
-            .or_else(|| self.demux.group(parent()?))
-            .unwrap_or_else(|| self.system.clone());
-        let in_group =
-            |deadline: u64| deadline.saturating_add(group.log_now()).saturating_sub(self.system.log_now());
-        Write { repeat_key, actor, deadline: deadline.map(|deadline| Timestamp(in_group(deadline).max(1))) }
+    /// Returns whether the table of slots shows a split, after a wait if needed: only the holders of a group know of its split before the end.
+    pub async fn learns_of_split(&self, shows_it: impl Fn(&SlotTable) -> bool) -> bool {
+        let mut routes = self.demux.routes();
+        tokio::time::timeout(SPLIT_WAIT, routes.wait_for(|routes| shows_it(&routes.slots))).await.is_ok()
     }
 
     async fn send(&self, group: GroupId, input: Input) -> Result<(), Status> {
         let stopped = || failure(ApiReply::Unavailable(Cause::NotServing));
-        self.demux.driver(group).ok_or_else(stopped)?.inputs.send(input).await.map_err(|_| stopped())
+        self.demux
+            .destination(group, &input)
+            .ok_or_else(stopped)?
+            .inputs
+            .send(input)
+            .await
+            .map_err(|_| stopped())
     }
 }
 
@@ -463,7 +470,7 @@ impl Presence for ApiLink {
             fact,
             document: document.clone(),
             replaces,
-            write: api.write(write.clone(), own),
+            write: write.clone().into(),
         };
         let position = done(self.call(own, ApiRequest::SetDocument(change)).await?)?;
         // The same document again keeps its position, by which the client names it.

@@ -84,6 +84,13 @@ impl Boards {
         }
     }
 
+    /// Marks the people in these slots, whose changes may have been missed.
+    pub fn handle_changes_in(&self, is_meant: impl Fn(Slot) -> bool) {
+        let keys: Vec<_> =
+            self.0.inboxes.lock().keys().filter(|key| is_meant(Slot::of(key))).cloned().collect();
+        keys.iter().for_each(|key| self.handle_change(key));
+    }
+
     pub fn handle_invalidated(&self, invalidated: &Invalidated) {
         let inboxes = self.0.inboxes.lock();
         let invalidate = |inbox: &Arc<Inbox>| {
@@ -209,7 +216,11 @@ impl ApiLink {
             let asked = part.iter().map(|position| watches[*position].clone()).collect();
             match self.call(group, ApiRequest::Glance(reader.clone(), asked)).await? {
                 ApiReply::Glanced(answers) => glances.extend(part.into_iter().zip(answers)),
-                ApiReply::Refused(CommandRefusal::Moved) if api.demux.slots() != slots => unread.extend(part),
+                ApiReply::Refused(CommandRefusal::Moved)
+                    if api.learns_of_split(|now| *now != slots).await =>
+                {
+                    unread.extend(part)
+                }
                 other => return Err(failure(other)),
             }
         }

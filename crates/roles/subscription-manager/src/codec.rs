@@ -5,7 +5,7 @@ use call_rules::Decision;
 use cluster::{
     Group, MemberAction, MemberState, MemberStatus, MemberSupport, MembersStatus, Role, UpgradeStatus,
 };
-use history::{Change, ChangeKind, Gap, Query, Span};
+use history::{Applied, Change, ChangeKind, Gap, Query, Span};
 use placement::directory::Member;
 use placement::{Directory, NodeId, PresentityKey};
 use presence::compositor::Origin;
@@ -88,7 +88,7 @@ pub fn call_decision(decision: Decision, domain: &str) -> v1::CallDecision {
 
 pub fn explanation(explained: Explanation, directory: &Directory) -> v1::Explanation {
     let subscription = |subscription: ExplainedSubscription| v1::ExplainedSubscription {
-        state: subscription.state.to_owned(),
+        state: subscription.state.into_owned(),
         owner: subscription.owner.0,
         owner_name: directory.name_of(subscription.owner),
         expires: subscription.seconds_left,
@@ -97,9 +97,9 @@ pub fn explanation(explained: Explanation, directory: &Directory) -> v1::Explana
         is_list: subscription.is_list,
     };
     v1::Explanation {
-        decided_by: explained.decided_by.to_owned(),
+        decided_by: explained.decided_by.into_owned(),
         rules: explained.rules,
-        handling: explained.handling.to_owned(),
+        handling: explained.handling.into_owned(),
         document: explained.document,
         status: explained.status.name().to_owned(),
         position: explained.position.to_string(),
@@ -351,9 +351,32 @@ pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<Change> {
     piece.changes.into_iter().map(change).filter(|change| query.admits(change)).collect()
 }
 
+pub fn record_part(Applied { group, after, upto, changes, deleted }: Applied) -> v1::RecordPart {
+    v1::RecordPart {
+        span: Some(record_gap(Gap { group, after, upto, day: 0 })),
+        changes: Some(fill_piece(changes)),
+        deleted: deleted.into_iter().map(|(presentity, position)| (presentity.into(), position)).collect(),
+    }
+}
+
+pub fn applied(part: v1::RecordPart) -> Applied {
+    let span = gap(part.span.unwrap_or_default());
+    Applied {
+        group: span.group,
+        after: span.after,
+        upto: span.upto,
+        changes: filled_changes(part.changes.unwrap_or_default(), span),
+        deleted: part
+            .deleted
+            .into_iter()
+            .map(|(presentity, position)| (presentity.into(), position))
+            .collect(),
+    }
+}
+
 pub fn member(node: NodeId, member: &Member, is_standby: bool) -> v1::Member {
-    let Member { name, grpc, sip, advertise, site, .. } = member.clone();
-    v1::Member { node: node.0, name, grpc, sip, advertise, site, is_standby }
+    let Member { name, grpc, sip, advertise, site, zone, .. } = member.clone();
+    v1::Member { node: node.0, name, grpc, sip, advertise, site, zone, is_standby }
 }
 
 pub fn members(status: MembersStatus) -> v1::MembersStatus {

@@ -1,11 +1,13 @@
 //! The driver of a group: owns its agent, passes inputs to it, and performs its outputs.
 
+mod placed;
 mod shell;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::bail;
@@ -14,7 +16,7 @@ use cluster::{CaptureReply, Event, Group, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
 use metrics::counter;
-use placement::{Directory, PresentityKey, Slot, rendezvous};
+use placement::{Directory, GroupId, PresentityKey, Slot, rendezvous};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState, RosterState};
 use presence_agent::driver::{self, Shell};
@@ -36,6 +38,7 @@ use crate::known_pbxs::KnownPbxs;
 use crate::metrics::{FULL, Gauges, Meters};
 use crate::pbx_link::{FromAmi, PbxHealth, PbxLink};
 use crate::record_writer::RecordWriter;
+use crate::relay::holder::RelaySender;
 use crate::sip_link::Links;
 use crate::spans::Tracer;
 
@@ -50,6 +53,10 @@ pub struct Driver {
     reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
     /// The resource that is short, if any.
     shortage: watch::Receiver<Option<Bound>>,
+    /// The deadlines of writes arrive in its log time.
+    system: Group,
+    /// Since when the agent serves, until it is ready.
+    serves_since: Option<tokio::time::Instant>,
     last_ticket: ApiTicket,
     gauges: Gauges,
 }
@@ -86,12 +93,17 @@ pub enum Input {
     ReportRecord(oneshot::Sender<()>),
     /// Asks for the present state.
     Snapshot(oneshot::Sender<ShardSnapshot>),
+    /// Adds the relay of another manager, whose record has this group up to this position.
+    AddRelay(RelaySender, u64),
+    /// The relay with this number asks for all lists again.
+    Introduce(GroupId),
 }
 
 /// What all drivers of a manager share.
 #[derive(Clone)]
 pub struct Neighbours {
     pub directory: watch::Receiver<Arc<Directory>>,
+    pub system: Group,
     pub links: Links,
     pub shortage: watch::Receiver<Option<Bound>>,
     pub auth: Option<AuthLink>,
@@ -120,6 +132,7 @@ impl Driver {
     ) -> Option<Driver> {
         let Neighbours {
             directory,
+            system,
             links,
             shortage,
             auth,
@@ -134,7 +147,7 @@ impl Driver {
         let mut agent = Agent::new(agent, clock.now(&group, 0));
         agent.trace(config.traces.sampling());
         let (own, mut routes) = (demux.driver(id)?, demux.routes());
-        let (inputs, drivers) = (own.take_queue()?, routes.borrow().groups.clone());
+        let (inputs, known) = (own.take_queue()?, routes.borrow().clone());
         own.set_started(&group);
         // Only the queue of a group that a split has just made counts as served before its driver starts.
         if own.serves() {
@@ -146,9 +159,10 @@ impl Driver {
         let shell = ManagerShell {
             clock,
             jobs: JobLink::new(group.clone(), connectors),
-            pbxs: PbxLink::new(group.clone(), drivers.len() as u32, pbxs, own.inputs.clone()),
+            pbxs: PbxLink::new(group.clone(), known.slots.groups().len() as u32, pbxs, own.inputs.clone()),
             group,
-            drivers,
+            routes: known,
+            relays: BTreeMap::new(),
             own,
             unsent: BTreeMap::new(),
             links,
@@ -172,12 +186,14 @@ impl Driver {
             routes,
             reached,
             shortage,
+            system,
+            serves_since: None,
             last_ticket,
             gauges,
         })
     }
 
-    /// Serves until `shutdown`, then until no request is pending. Ending earlier is a failure. Returns the events,
+    /// Serves until `shutdown`, then until no request is pending. Ending earlier is a failure, unless the group has moved away. Returns the events,
     /// which must be read for as long as the group runs.
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<GroupEvents> {
         let group = self.shell.group.id();
@@ -185,6 +201,7 @@ impl Driver {
         let mut seldom = self.seldom_events(shutdown);
         let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
         self.follow_directory();
+        self.follow_routes();
         loop {
             self.perform();
             for input in
@@ -207,6 +224,7 @@ impl Driver {
             tokio::select! {
                 event = self.events.next() => match event {
                     Some(event) => self.take_events(event).await,
+                    None if self.shell.group.has_left() => return Ok(self.leave()),
                     None => bail!("the log of group {group} failed; the messages before this one have the reason"),
                 },
                 input = self.inputs.recv() => match input {
@@ -276,18 +294,28 @@ impl Driver {
     fn follow_directory(&mut self) {
         let directory = self.directory.borrow();
         let node = self.shell.group.node();
-        self.agent
-            .set_withdrawn(directory.withdrawn.contains_key(&node) || directory.standby.contains(&node));
+        let is_withdrawn = match directory.is_placed() {
+            // Its users have no other manager to go to, and pings reach the group of the roster.
+            true if directory.holders_of(self.shell.group.id()).is_some()
+                && !self.holds(&people::roster_key()) =>
+            {
+                false
+            }
+            is_placed => directory.withdrawn.contains_key(&node) || is_placed && !self.shell.own.is_ready(),
+        };
+        self.agent.set_withdrawn(is_withdrawn || directory.standby.contains(&node));
         self.agent.set_level(directory.level);
     }
 
-    /// Passes the groups after a split to the agent.
+    /// Passes the groups after a split or a move to the agent.
     fn follow_routes(&mut self) {
         if self.routes.has_changed().unwrap_or_default() {
-            let Routes { slots, groups } = self.routes.borrow_and_update().clone();
-            self.shell.pbxs.set_groups(groups.len() as u32);
-            self.shell.drivers = groups;
-            self.agent.set_slots(&slots, self.now());
+            self.shell.routes = self.routes.borrow_and_update().clone();
+            self.shell.pbxs.set_groups(self.shell.routes.slots.groups().len() as u32);
+            self.agent.set_slots(&self.shell.routes.slots, self.now());
+            if self.shell.routes.is_placed {
+                self.follow_placement();
+            }
         }
     }
 
@@ -301,7 +329,7 @@ impl Driver {
             Silence { node, lasted, incarnation, rank }
         };
         let silences: Vec<_> = leading.silences.into_iter().map(silence).collect();
-        let withdrawn: Vec<_> = directory.withdrawn.keys().copied().collect();
+        let withdrawn: Vec<_> = directory.withdrawn_from(self.shell.group.id()).collect();
         let leading = Leading { term: leading.term, silences: &silences, withdrawn: &withdrawn };
         self.agent.handle_timeout(now, Some(leading));
     }
@@ -335,7 +363,9 @@ impl Driver {
                 self.perform();
             }
             // The leaders of several groups are different managers.
-            Event::Leadership { mine, .. } => self.agent.set_leads(mine && self.shell.drivers.len() == 1),
+            Event::Leadership { mine, .. } => {
+                self.agent.set_leads(mine && self.shell.routes.slots.groups().len() == 1)
+            }
         }
     }
 
@@ -415,7 +445,13 @@ impl Driver {
         self.follow_routes();
         match input {
             Input::Agent(input) => self.agent.handle(input, now),
-            Input::Api(request, reply) => {
+            Input::Api(mut request, reply) => {
+                if let Some(Timestamp(deadline)) = request.deadline_mut() {
+                    *deadline = deadline
+                        .saturating_add(self.shell.group.log_now())
+                        .saturating_sub(self.system.log_now())
+                        .max(1);
+                }
                 self.last_ticket.0 += 1;
                 self.shell.replies.insert(self.last_ticket, reply);
                 self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
@@ -437,6 +473,9 @@ impl Driver {
             Input::PbxHealth(reply) => drop(reply.send(self.shell.pbxs.health())),
             Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
             Input::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),
+            Input::AddRelay(relay, recorded) => self.add_relay(relay, recorded),
+            Input::Introduce(relay) if self.shell.relays.contains_key(&relay) => self.agent.introduce(relay),
+            Input::Introduce(_) => {}
             Input::ReportRecord(reply) => {
                 self.shell.record.report(self.agent.applied());
                 let _ = reply.send(());
@@ -459,6 +498,7 @@ impl Driver {
         self.shell.record.report(self.agent.applied());
         self.shell.record.set_time(self.now().log.0);
         self.shell.followers.drop_disconnected();
+        self.drop_closed_relays();
         self.shell.pbxs.show_gauges();
         self.gauges.show(&self.agent.counts(), self.shell.followers.len());
     }
@@ -468,5 +508,8 @@ impl Driver {
         self.agent.drive(&mut self.shell);
         self.shell.record.flush(self.agent.applied());
         self.shell.own.set_serving(self.agent.is_serving() || self.agent.is_opening());
+        self.shell.own.set_opening(self.agent.is_opening());
+        self.shell.own.erased.store(self.agent.erased(), Ordering::Relaxed);
+        self.note_readiness();
     }
 }

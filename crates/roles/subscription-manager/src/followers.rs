@@ -64,6 +64,12 @@ impl Followers {
         }
     }
 
+    /// Returns whether the followers of a presentity have this state already.
+    pub fn have(&self, state: &PresentityState) -> bool {
+        let mut followers = self.by_presentity.get(&state.presentity).into_iter().flatten();
+        followers.all(|follower| follower.states.borrow().position == state.position)
+    }
+
     /// Ends the streams of a presentity.
     pub fn end(&mut self, key: &PresentityKey) {
         self.by_presentity.remove(key);

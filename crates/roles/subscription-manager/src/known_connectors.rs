@@ -27,7 +27,7 @@ pub struct KnownConnectors {
 #[derive(Clone)]
 pub struct Known {
     group: GroupId,
-    document: Bytes,
+    pub document: Bytes,
     /// `None` if a newer release stored it.
     pub stored: Option<StoredConnector>,
     /// An error if it cannot run.

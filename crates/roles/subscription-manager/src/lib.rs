@@ -1,7 +1,7 @@
 //! A manager node: the I/O around the presence agents, one file per neighbour.
 //!
 //! This crate has no rules of presence. Each group has a driver, a task that owns the group's agent. All other
-//! tasks send their inputs to the driver through one bounded queue.
+//! tasks send their inputs to the driver through one bounded queue. For a group at other managers a `relay` takes the place of the driver.
 
 mod admin_link;
 mod api_link;
@@ -34,6 +34,7 @@ mod record_link;
 mod record_reader;
 mod record_writer;
 mod refusals;
+mod relay;
 mod restore;
 mod roster_link;
 mod shortage;
@@ -51,3 +52,4 @@ pub use config::{Auth, Config};
 pub use manager::{BindError, Manager};
 pub use peer_link::PeerServer;
 pub use restore::GroupConverter;
+pub use roster_link::roster_slot;

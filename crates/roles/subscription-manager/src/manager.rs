@@ -15,6 +15,7 @@ use proto::v1::admin_server::AdminServer;
 use proto::v1::backup_health_server::BackupHealthServer;
 use proto::v1::call_policy_server::CallPolicyServer;
 use proto::v1::connectors_server::ConnectorsServer;
+use proto::v1::groups_server::GroupsServer;
 use proto::v1::logins_server::LoginsServer;
 use proto::v1::pbxs_server::PbxsServer;
 use proto::v1::people_server::{People, PeopleServer};
@@ -41,6 +42,7 @@ use crate::known_pbxs::KnownPbxs;
 use crate::people_api;
 use crate::record_gaps::GapFiller;
 use crate::record_reader::RecordReader;
+use crate::relay::{self, Relays};
 use crate::shortage;
 use crate::sip_link::Links;
 
@@ -103,14 +105,15 @@ impl Manager {
         }
     }
 
-    /// Returns a check for readiness probes: whether this manager votes in every group and serves it, or why not.
+    /// Returns a check for readiness probes: whether this manager votes in every group that it holds and serves it, or why not.
     /// An orchestrator must not replace the next manager before this one is ready.
     pub fn ready(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {
         let (demux, members, waiting) = (self.demux.clone(), self.members.clone(), self.startup.waiting());
         move || match (demux.get(), members.get()) {
             (Some(demux), Some(members)) => {
                 members.votes_here()?;
-                if demux.serves_all() || members.is_standby() {
+                let serves_own = members.needed_groups().into_iter().all(|group| demux.serves(group));
+                if demux.serves_all() && serves_own || members.is_standby() {
                     Ok(())
                 } else {
                     Err("not every group is served".to_owned())
@@ -154,6 +157,7 @@ impl Manager {
             .add_service(ConnectorsServer::new(self.api.clone()))
             .add_service(PbxsServer::new(self.api.clone()))
             .add_service(BackupHealthServer::new(self.api.clone()))
+            .add_service(GroupsServer::new(self.api.clone()).max_decoding_message_size(relay::MAX_MESSAGE))
             .add_service(AdminServer::new(self.api.clone()));
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
         let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
@@ -244,6 +248,7 @@ impl ActiveManager {
             limits: self.config.limits,
             feature_code: self.config.agent.feature_code.clone(),
             demux: self.demux.clone(),
+            links: links.clone(),
             splits: self.node.splits(),
             record: record.clone(),
             keeps_record: self.config.record.keep_days > 0,
@@ -282,6 +287,7 @@ impl ActiveManager {
             tokio::spawn(crate::vitals::record(self.api.clone(), data, links.reached(), shortage.clone()));
         let neighbours = Neighbours {
             directory: self.node.directory(),
+            system: self.node.system(),
             links: links.clone(),
             shortage,
             auth: self.auth.clone(),
@@ -292,6 +298,13 @@ impl ActiveManager {
             rosters,
             boards,
         };
+        let relays = Relays::start(
+            neighbours.clone(),
+            self.node.members(),
+            self.accounts.clone(),
+            self.config.limits.followers,
+        );
+        let relaying = tokio::spawn(relays.run());
         let limit = self.config.limits.group_subscriptions;
         let splitting =
             (limit > 0).then(|| tokio::spawn(crate::splits::split_outgrown(self.api.clone(), limit)));
@@ -307,6 +320,7 @@ impl ActiveManager {
             filling,
             adopting,
             fresh_ami,
+            Some(relaying),
             Some(collecting),
             Some(sharing),
             Some(vitals),
@@ -323,7 +337,7 @@ impl ActiveManager {
         outcome
     }
 
-    /// Starts the drivers of the groups that have slots here. A group that a split has made waits until its parent has applied the split.
+    /// Starts the drivers of the groups that have slots here.
     fn start_drivers(
         &self,
         waiting: &mut Vec<(Group, GroupEvents)>,
@@ -331,7 +345,7 @@ impl ActiveManager {
         neighbours: &Neighbours,
         shutdown: &CancellationToken,
     ) {
-        for (group, events) in waiting.extract_if(.., |(group, _)| self.demux.driver(group.id()).is_some()) {
+        for (group, events) in waiting.extract_if(.., |(group, _)| self.demux.expect_driver(group.id())) {
             let agent = self.agent_config(&group);
             let driver = || Driver::new(&self.config, agent, (group, events), neighbours.clone());
             if let Some(driver) = self.api.vitals.tally.counting(driver) {
@@ -352,6 +366,7 @@ impl ActiveManager {
         let mut outcome = Ok(());
         loop {
             self.start_drivers(&mut waiting, &mut drivers, neighbours, shutdown);
+            let is_idle = drivers.is_empty();
             let failed = tokio::select! {
                 reason = &mut ended, if outcome.is_ok() => Err(anyhow::Error::msg(reason)),
                 group = self.node.next_group() => {
@@ -359,10 +374,9 @@ impl ActiveManager {
                     Ok(())
                 }
                 _ = routes.changed() => Ok(()),
-                driver = drivers.join_next() => match driver {
-                    Some(driver) => driver.map_err(anyhow::Error::from).flatten().map(drain_events),
-                    None => break,
-                },
+                Some(driver) = drivers.join_next() => driver.map_err(anyhow::Error::from).flatten().map(drain_events),
+                // A new manager may hold no group yet.
+                () = shutdown.cancelled(), if is_idle => break,
             };
             if failed.is_err() {
                 shutdown.cancel();

@@ -91,6 +91,10 @@ metric_list! {
         "Free bytes of this disk below which new state is refused; see limits.free_disk_percent.";
     counter LINK_DROPPED = "vedette_manager_link_dropped_total"
         "SIP messages that could not be written to the link of a dispatcher.";
+    counter RELAYED = "vedette_manager_requests_relayed_total"
+        "SIP requests that were passed on to a manager that holds their group.";
+    gauge HOLDER_REACHED = "vedette_manager_holder_reached"
+        "For a `group` at other managers: 0 while none of them serves it.";
     counter STOOD_IN = "vedette_manager_dispatcher_stood_in_total"
         "NOTIFY requests sent through another dispatcher because the phone's own one was away.";
     counter NOT_SIP = "vedette_manager_not_sip_total"

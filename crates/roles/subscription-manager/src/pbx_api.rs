@@ -152,7 +152,9 @@ impl Pbxs for ApiLink {
         let (kind, (reply, answer)) =
             (if is_pickup { CallKind::PickUp } else { CallKind::Dial }, oneshot::channel());
         let order = CallOrder { names, kind, number, deadline, reply };
-        if !self.ask(group, |is_taken| Input::Call(domain, order, is_taken)).await? {
+        if api.demux.driver(group).is_none()
+            || !self.ask(group, |is_taken| Input::Call(domain, order, is_taken)).await?
+        {
             return Err(Status::aborted("this manager does not lead the group of the user"));
         }
         let answer = answer.await.map_err(|_| Status::deadline_exceeded("the PBX did not answer"))?;

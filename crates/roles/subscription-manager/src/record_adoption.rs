@@ -43,6 +43,10 @@ async fn adopt_all(link: &ApiLink, record: &RecordReader) -> Result<(), Status> 
         while link.catch_up(group).await.is_err() {
             tokio::time::sleep(CATCH_UP_AFTER).await;
         }
+        // Its holders have added them, and fill the gaps of this record.
+        if link.api()?.demux.routes().borrow().relays.contains_key(&group) {
+            continue;
+        }
         let snapshot = link.ask(group, Input::Snapshot).await?;
         link.ask(group, Input::ReportRecord).await?;
         record.with(move |recorder| adopt(recorder, group, snapshot)).await?.map_err(failed)?;

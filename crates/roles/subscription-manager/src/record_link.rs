@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use facts::Fact;
+use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use history::{Query, Who};
 use people::Served;
@@ -55,6 +56,8 @@ impl ApiLink {
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
         if let Some(record) = self.api()?.record.as_ref().filter(|_| !has_all) {
+            // The changes of a group at other managers arrive once a second.
+            self.ask(group, Input::ReportRecord).await?;
             let (_, deleted) = self.document(group, key.clone(), Fact::HistoryDeleted).await?;
             let recorded = record.latest(key.as_str(), span, limit).await?;
             changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
@@ -81,14 +84,16 @@ impl Record for ApiLink {
         let record = self.record()?;
         let place = record.reserve()?;
         let is_adopted = record.is_adopted().await;
-        for group in self.api()?.demux.ids() {
-            self.ask(group, Input::ReportRecord).await?;
-        }
+        let reports = self.api()?.demux.ids().into_iter().map(|group| self.ask(group, Input::ReportRecord));
+        let has_all_groups = join_all(reports).await.iter().all(Result::is_ok);
         let incomplete = record.with(|recorder| {
             recorder.sync();
             !recorder.store().gaps().is_empty()
         });
-        let first = ExportPiece { incomplete: incomplete.await? || !is_adopted, changes: Vec::new() };
+        let first = ExportPiece {
+            incomplete: incomplete.await? || !is_adopted || !has_all_groups,
+            changes: Vec::new(),
+        };
         let served = if domains.is_empty() { Served::default() } else { self.api()?.known_roster() };
         let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
         let query = Query::new(who, codec::span(from, to));

@@ -1,12 +1,21 @@
-//! Hands the changes of a group to the permanent record.
+//! Hands the changes of a group to the permanent record, and to the managers that do not hold the group.
+
+use std::collections::VecDeque;
 
 use history::{Applied, Change, ChangeKind, Recorder};
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 use presence_agent::shard::{HistoryEntry, SourceEventKind};
+use proto::v1::RecordPart;
+use proto::v1::from_holder::Kind;
+
+use crate::codec;
+use crate::relay::holder::RelaySender;
 
 /// Changes that are handed over at once.
 const MANY: usize = 1_024;
+/// Parts that are kept for relays that connect again. With an earlier end their record has a gap.
+const RECENT: usize = 64;
 
 /// The changes of one group that are not handed over yet.
 pub struct RecordWriter {
@@ -14,11 +23,55 @@ pub struct RecordWriter {
     recorder: Option<Recorder>,
     /// Begins where the last part ended.
     next: Applied,
+    /// `None` while every manager holds the group.
+    recent: Option<VecDeque<RecordPart>>,
+    relays: Vec<RelaySender>,
 }
 
 impl RecordWriter {
     pub fn new(recorder: Option<Recorder>, group: GroupId) -> RecordWriter {
-        RecordWriter { recorder, next: Applied { group: group.0, ..Applied::default() } }
+        RecordWriter {
+            recorder,
+            next: Applied { group: group.0, ..Applied::default() },
+            recent: None,
+            relays: Vec::new(),
+        }
+    }
+
+    pub fn keep_recent(&mut self) {
+        self.recent.get_or_insert_default();
+    }
+
+    /// Sends a relay all deletions, the parts above the position `recorded`, and from then on each new part.
+    pub fn add_relay(&mut self, relay: RelaySender, recorded: u64, deleted: Vec<(PresentityKey, Position)>) {
+        let Applied { group, after, .. } = self.next;
+        let deleted = deleted.into_iter().map(|(key, position)| (key.as_str().into(), position.0)).collect();
+        relay.send(Kind::Record(codec::record_part(Applied { group, deleted, ..Applied::default() })));
+        if self.recorder.is_some() {
+            let missed = self
+                .recent
+                .iter()
+                .flatten()
+                .filter(|part| part.span.is_some_and(|span| span.upto > recorded));
+            let end = codec::record_part(Applied { group, after, upto: after, ..Applied::default() });
+            missed.cloned().chain([end]).for_each(|part| relay.send(Kind::Record(part)));
+            self.relays.push(relay);
+        }
+    }
+
+    fn share(&mut self, part: &Applied) {
+        self.relays.retain(|relay| !relay.is_closed());
+        let Some(recent) =
+            self.recent.as_mut().filter(|_| part.after < part.upto || !part.deleted.is_empty())
+        else {
+            return;
+        };
+        let part = codec::record_part(part.clone());
+        self.relays.iter().for_each(|relay| relay.send(Kind::Record(part.clone())));
+        if recent.len() == RECENT {
+            recent.pop_front();
+        }
+        recent.push_back(part);
     }
 
     pub fn add(&mut self, key: &PresentityKey, entry: &HistoryEntry) {
@@ -43,10 +96,11 @@ impl RecordWriter {
 
     /// Hands over all changes up to an entry, and that there were no others.
     pub fn report(&mut self, applied: u64) {
-        let Some(recorder) = &self.recorder else { return };
+        let Some(recorder) = self.recorder.clone() else { return };
         let (group, upto) = (self.next.group, Position::last_of(applied).0);
         let next = Applied { group, after: upto, ..Applied::default() };
         let part = Applied { upto, ..std::mem::replace(&mut self.next, next) };
+        self.share(&part);
         self.next.deleted = recorder.apply(part);
     }
 

@@ -28,6 +28,11 @@ const REACH: Duration = Duration::from_secs(2);
 /// How often a change is planned while others change the same record.
 const ATTEMPTS: usize = 5;
 
+/// Returns the slot that every manager needs.
+pub fn roster_slot() -> placement::Slot {
+    placement::Slot::of(&people::roster_key())
+}
+
 impl Api {
     /// Returns the group that stores the roster.
     pub fn home(&self) -> GroupId {

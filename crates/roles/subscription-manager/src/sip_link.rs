@@ -28,6 +28,7 @@ use crate::config::LinkLimits;
 use crate::demux::Demux;
 use crate::driver::Input;
 use crate::metrics::{FULL, LINK_DROPPED, NOT_SIP, Requests, STOOD_IN};
+use crate::relay::holder::ConnectedRelays;
 use crate::stand_in;
 
 /// The connections of this manager. Clones share them.
@@ -44,6 +45,7 @@ struct Shared {
     flow_key: Secret,
     demux: Demux,
     requests: Requests,
+    relays: ConnectedRelays,
 }
 
 #[derive(Default)]
@@ -130,7 +132,22 @@ impl Links {
         let (table, next) = (Mutex::default(), AtomicU64::new(1));
         let requests = Requests::registered();
         let reached = watch::Sender::default();
-        Links(Arc::new(Shared { table, reached, next, limits, internal_tls, flow_key, demux, requests }))
+        Links(Arc::new(Shared {
+            table,
+            reached,
+            next,
+            limits,
+            internal_tls,
+            flow_key,
+            demux,
+            requests,
+            relays: ConnectedRelays::default(),
+        }))
+    }
+
+    /// Returns the relays of other managers, which pass requests on.
+    pub fn relays(&self) -> &ConnectedRelays {
+        &self.0.relays
     }
 
     /// Returns the dispatchers that are connected and send pings: their internal addresses and connections.
@@ -172,7 +189,10 @@ impl Links {
 
     /// Sends a response on the connection of its request. If that is closed, the phone repeats the request.
     pub fn respond(&self, link: LinkId, bytes: Bytes) {
-        self.enqueue(&mut self.0.table.lock(), link, bytes);
+        match ConnectedRelays::is_relayed(link) {
+            true => self.0.relays.respond(link, bytes),
+            false => self.enqueue(&mut self.0.table.lock(), link, bytes),
+        }
     }
 
     /// Sends a request to the dispatcher with the internal address `next_hop`, or through another one with the same
@@ -372,7 +392,7 @@ impl Links {
 }
 
 /// Dispatchers have checked the lines, and added to some.
-const LIMITS: Limits = Limits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
+pub const LIMITS: Limits = Limits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
 
 /// Writes all waiting messages at once, to save system calls.
 async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {

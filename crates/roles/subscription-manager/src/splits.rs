@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use cluster::{Group, NotSplit};
+use futures_util::future::join_all;
 use metrics::counter;
 use placement::directory::ChangeRefused;
-use placement::{Directory, GroupId, Slot};
-use presence_agent::api::{ApiRequest, Counts};
+use placement::{Directory, GroupId};
+use presence_agent::api::{ApiReply, ApiRequest, Counts};
 use proto::v1::{SplitGroupRequest, SplitInProgress};
 use tonic::Status;
 use tracing::{debug, info};
@@ -18,7 +19,7 @@ use crate::metrics::FULL;
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 impl ApiLink {
-    /// Returns the groups that have started at this manager, with their counts.
+    /// Returns the groups that this manager serves itself, with their counts.
     pub(crate) async fn counts(&self) -> Result<Vec<(Group, Counts)>, Status> {
         let mut all = Vec::new();
         for group in self.api()?.demux.groups() {
@@ -49,7 +50,7 @@ impl ApiLink {
             )));
         }
         // The agents expect the roster to stay in its group.
-        let split = directory.slots.halve(group, Slot::of(&people::roster_key()));
+        let split = directory.slots.halve(group, crate::roster_slot());
         let split =
             split.ok_or_else(|| Status::failed_precondition(format!("group {group} has only one slot")))?;
         let child = split.child.0;
@@ -59,15 +60,22 @@ impl ApiLink {
         };
         match begun {
             Ok(()) => Ok(SplitInProgress { group: group.0, child }),
-            Err(unknown @ NotSplit::NotCommitted) => Err(Status::unavailable(unknown.to_string())),
+            Err(unknown @ NotSplit::NotCommitted) => Err(Status::deadline_exceeded(unknown.to_string())),
             Err(refusal) => Err(Status::failed_precondition(refusal.to_string())),
         }
     }
 
     /// Returns the group with the most subscriptions of those with several slots, and their number. Among equal groups it is the one with the most slots.
     async fn largest_group(&self) -> Result<(GroupId, usize), Status> {
-        let (counts, slots) = (self.counts().await?, self.api()?.demux.slots());
-        let groups = counts.iter().rev().map(|(group, counts)| (group.id(), counts.subscriptions));
+        let slots = self.api()?.demux.slots();
+        let count = async |group| match self.call(group, ApiRequest::Counts).await {
+            // No split divides the watchers of one user.
+            Ok(ApiReply::Counts(counts)) => {
+                Some((group, if counts.presentities > 1 { counts.subscriptions } else { 0 }))
+            }
+            _ => None,
+        };
+        let groups = join_all(slots.groups().into_iter().rev().map(count)).await.into_iter().flatten();
         let groups = groups.filter(|(group, _)| slots.slots_of(*group).nth(1).is_some());
         let largest =
             groups.max_by_key(|(group, subscriptions)| (*subscriptions, slots.slots_of(*group).count()));

@@ -81,12 +81,23 @@ impl Service {
         }
         // With the number of the new group, a repeat at another manager is no second split.
         let nodes = self.managers.status().await.into_iter().filter_map(|(_, status)| status.ok());
-        let highest = nodes.flat_map(|node| node.groups).map(|group| group.group).max().unwrap_or(0);
+        let highest_at = |node: v1::NodeStatus| {
+            node.groups
+                .iter()
+                .map(|own| own.group)
+                .chain(node.holders.iter().map(|placed| placed.group))
+                .max()
+        };
+        let highest = nodes.filter_map(highest_at).max().unwrap_or(0);
         let request = v1::SplitGroupRequest { group: group.unwrap_or(0), child: highest + 1 };
         let ask = async |manager: ManagerClients| manager.admin().split_group(request).await;
         self.managers.operate(ask).await.map_err(|status| match status.code() {
             Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), HINT),
             Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), HINT),
+            Code::DeadlineExceeded => {
+                let error = "the split is not committed yet, and may still happen when a majority of the managers answers";
+                ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, HINT)
+            }
             _ => status.into(),
         })
     }

@@ -357,6 +357,7 @@ fn replace(seen: u64, old: u64, new: u64, name: &str) -> DirectoryChange {
 
 fn member(name: &str) -> Member {
     Member {
+        zone: String::new(),
         name: name.into(),
         grpc: format!("{name}:1"),
         sip: format!("{name}:2"),

@@ -167,9 +167,9 @@ impl Agent {
             false => cx.gate.show_without_location(watcher.as_str(), presentity.as_str(), package),
         };
         Explanation {
-            decided_by,
+            decided_by: decided_by.into(),
             rules,
-            handling: handling.as_str(),
+            handling: handling.as_str().into(),
             document: shown.document.clone(),
             status: shown.status,
             position: cx

@@ -1,6 +1,7 @@
 //! What the agents of a manager's groups ask of each other: entries of lists, and presentities that move to another name.
 
 use placement::{GroupId, PresentityKey};
+use presence::position::Position;
 use proto::v1;
 use proto::v1::command::Kind;
 
@@ -11,13 +12,56 @@ use crate::jobs::JobCommand;
 use crate::notifier::lists::GroupMessage;
 
 impl Agent {
+    /// Sets who gets the reports of this agent, in a cluster whose managers hold different groups: agents at this manager, and followers at
+    /// other managers, under numbers that no group has. Call it after each [`Self::set_slots`].
+    pub fn set_listeners(&mut self, listeners: Vec<GroupId>) {
+        self.account_counts.keep_followers(&listeners);
+        self.notifier.lists_mut().set_listeners(&self.config, listeners);
+    }
+
+    /// Reports everything to a listener that is new, or may have missed messages.
+    pub fn introduce(&mut self, listener: GroupId) {
+        self.roster_copies.introduce(&self.config, listener);
+        if self.status.booted {
+            self.notifier.lists_mut().introduce(&self.config, listener);
+        }
+    }
+
+    /// Does the same for a new follower, which needs the counts of the accounts too.
+    pub fn add_follower(&mut self, follower: GroupId) {
+        self.account_counts.introduce(&self.config, &self.shard, follower);
+        self.introduce(follower);
+    }
+
+    /// Takes this agent out of what the agents of the manager count together, because its group has moved away.
+    pub fn leave(&mut self) {
+        self.account_counts.end(&self.config, &self.shard);
+    }
+
+    /// Returns whether every other group has reported its lists.
+    pub fn knows_all_groups(&self) -> bool {
+        self.notifier.lists().knows_all_groups()
+    }
+
+    /// Returns the version of the roster up to which this group has erased people.
+    pub fn erased(&self) -> u64 {
+        self.shard.erased()
+    }
+
+    /// Reads all presentities.
+    pub fn deleted_histories(&self) -> Vec<(PresentityKey, Position)> {
+        self.shard.deleted_histories()
+    }
+
     pub(crate) fn has_message_for(&self, group: GroupId) -> bool {
-        self.notifier.lists().has_message_for(group)
+        self.notifier.lists().has_message_for(group) || self.account_counts.has_news_for(group)
     }
 
     /// Returns all that this agent has for the agent of another group. Call it when that agent can take the message.
     pub(crate) fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
-        self.notifier.lists_mut().take_message_for(group)
+        let mut message = self.notifier.lists_mut().take_message_for(group);
+        message.accounts = self.account_counts.take_news_for(group);
+        message
     }
 
     pub(crate) fn handle_group_message(&mut self, message: GroupMessage, now: Now) {

@@ -79,7 +79,7 @@ impl Agent {
     }
 
     pub(super) fn end_opening(&mut self, now: Now) {
-        let can_serve = self.is_serving() && now.has_lease() && self.notifier.lists().knows_all_groups();
+        let can_serve = self.is_serving() && now.has_lease() && self.knows_all_groups();
         let is_over =
             |opening: &mut Opening| can_serve || self.status.draining || now.monotonic >= opening.until;
         for request in self.opening.take_if(is_over).into_iter().flat_map(|opening| opening.requests) {

@@ -57,10 +57,16 @@ impl RosterCopies {
     pub fn add_groups(&mut self, config: &Config, groups: &[GroupId]) {
         for group in groups {
             self.erased.insert(*group, 0);
-            if self.has_roster && self.is_home(config) {
-                let roster = Box::new(config.served.roster.clone());
-                self.unsent.insert(*group, RosterMessage::Roster(roster, RosterNews::default()));
-            }
+            self.introduce(config, *group);
+        }
+    }
+
+    /// Sends the roster to an agent that may lack it.
+    pub fn introduce(&mut self, config: &Config, group: GroupId) {
+        if self.has_roster && self.is_home(config) && self.erased.contains_key(&group) {
+            let roster =
+                || RosterMessage::Roster(Box::new(config.served.roster.clone()), RosterNews::default());
+            self.unsent.entry(group).or_insert_with(roster);
         }
     }
 

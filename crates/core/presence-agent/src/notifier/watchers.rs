@@ -145,7 +145,7 @@ impl Notifier {
         };
         let meant = self.watches(cx, presentity).into_iter().filter(is_meant);
         let explained = |Found { id, subscription, is_pending }| ExplainedSubscription {
-            state: if is_pending { "pending" } else { "active" },
+            state: if is_pending { "pending" } else { "active" }.into(),
             owner: subscription.owner,
             seconds_left: subscription.expires_at.seconds_after(cx.now.log),
             call_id: subscription.dialog.call_id().to_owned(),

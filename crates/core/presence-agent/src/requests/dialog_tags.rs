@@ -38,7 +38,10 @@ impl DialogTags {
             return RequestId::of_key(self.repeat_key(request, checked));
         }
         // The phone's own Via is the last one. It may have no branch (RFC 2543).
-        let via = request.vias().filter_map(Result::ok).last();
+        let via = match checked.filter(|_| request.values(Name::Via).nth(2).is_none()) {
+            Some(checked) => checked.via_below.or(Some(checked.via)),
+            None => request.vias().filter_map(Result::ok).last(),
+        };
         let branch = placement::hash(via.and_then(|via| via.branch).unwrap_or_default().as_bytes());
         RequestId::new(RepeatKey(self.requests.key(request, checked)), branch)
     }

@@ -156,6 +156,11 @@ fn refusal_status(refusal: &CommandRefusal) -> (u16, Option<&'static str>) {
     }
 }
 
+/// Returns the 503 for a request that has reached no agent. Its dispatcher tries another manager.
+pub fn unavailable(request: &Message) -> Bytes {
+    refused(request, "unserved", &Refusal::Unavailable)
+}
+
 pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Bytes {
     let (status, reason) = refusal.status();
     let mut response = ResponseWriter::new(request, status).to_tag(to_tag);

@@ -19,6 +19,7 @@ use presence::time::{Lifetime, Timestamp};
 use prost::Message;
 use proto::v1;
 use proto::v1::snapshot_chunk::Kind;
+use serde::{Deserialize, Serialize};
 
 use super::{Moment, Presentity, ShardSnapshot};
 
@@ -31,7 +32,7 @@ pub struct History {
 }
 
 /// An entry of the history. Most entries share their `event` with an earlier one.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HistoryEntry {
     pub position: Position,
     pub at: Timestamp,
@@ -42,18 +43,18 @@ pub struct HistoryEntry {
 }
 
 /// A whole minute of log time. Entries expire at these, so that one Expire removes many.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Minute(u32);
 
 /// A source and what it did.
-#[derive(Clone, Debug, PartialEq, Hash)]
+#[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
 pub struct SourceEvent {
     /// The name of an API source, or "phone" and the address of a publisher.
     pub source: Box<str>,
     pub kind: SourceEventKind,
 }
 
-#[derive(Clone, Debug, PartialEq, Hash)]
+#[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
 pub enum SourceEventKind {
     /// A [`v1::StatusSummary`] as encoded in the command: builds may decode it differently, but must store
     /// the same bytes.

@@ -63,6 +63,7 @@ use presentity::{Changed, Expired};
 pub use presentity::{Presentity, Source};
 use proto::v1;
 use proto::v1::command::Kind;
+use serde::{Deserialize, Serialize};
 use shared_text::SharedText;
 pub use shared_text::SharedValues;
 use slots::Slots;
@@ -120,13 +121,16 @@ pub enum Outcome {
 }
 
 /// Why a command was refused. `responses.rs` maps these to SIP statuses.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
 pub enum CommandRefusal {
     #[error(transparent)]
+    #[serde(skip)]
     TagUnmatched(#[from] TagUnmatched),
     #[error(transparent)]
+    #[serde(skip)]
     Register(#[from] RegisterRefused),
     #[error(transparent)]
+    #[serde(skip)]
     Roster(#[from] RosterRefusal),
     #[error("the dialog has no live subscription; subscribe again")]
     UnknownSubscription,
@@ -151,7 +155,11 @@ pub enum CommandRefusal {
     #[error("a split has moved the presentity to another group")]
     Moved,
     #[error("the command is malformed: {0}")]
-    Malformed(&'static str),
+    Malformed(#[serde(skip, default = "reason_elsewhere")] &'static str),
+}
+
+fn reason_elsewhere() -> &'static str {
+    "another manager has refused it"
 }
 
 /// What a node has to check after a command. Whether a NOTIFY is due is read from the state,

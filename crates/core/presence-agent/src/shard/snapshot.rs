@@ -16,6 +16,7 @@ use presence::time::{Lifetime, Timestamp};
 use prost::Message;
 use proto::v1;
 use proto::v1::snapshot_chunk::Kind;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::checksums::Checksums;
 use super::documents::Uploads;
@@ -377,6 +378,21 @@ fn subscription(
         expires_at: Timestamp(record.expires_at),
         ended,
     })
+}
+
+/// For other managers, as the record in a snapshot.
+impl Serialize for Subscription {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&subscription_record(self, Level::new(u32::MAX)).encode_to_vec())
+    }
+}
+
+impl<'de> Deserialize<'de> for Subscription {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Subscription, D::Error> {
+        let record =
+            v1::SubscriptionRecord::decode(Bytes::deserialize(deserializer)?).map_err(de::Error::custom)?;
+        subscription(record, &mut SharedText::default()).map_err(de::Error::custom)
+    }
 }
 
 fn tombstone_record(tombstone: &Tombstone) -> v1::Tombstone {

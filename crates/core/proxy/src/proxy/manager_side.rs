@@ -25,6 +25,11 @@ impl Proxy {
         self.managers.replace(managers);
     }
 
+    /// `None` while every manager holds every group.
+    pub fn set_placement(&mut self, placement: Option<crate::managers::Placement>) {
+        self.managers.set_placement(placement);
+    }
+
     pub fn manager_connected(&mut self, manager: ManagerId) {
         self.managers.connected(manager);
     }

@@ -43,6 +43,7 @@ mod summary;
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use services::Services;
 use sources::Sources;
 use summary::Summary;
@@ -101,7 +102,7 @@ impl Origin {
 }
 
 /// A composed document. The other fields summarize the state for `presence`, and are empty for other packages.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Composed {
     pub document: Bytes,
     /// Of the document, for those that compare documents; 0: not computed.

@@ -14,7 +14,8 @@ use super::{BadDocument, quotable};
 
 /// Returns the document in UTF-8, with a matching declaration, because other releases may support no other encoding.
 pub fn to_utf8<'b>(bytes: &'b [u8], charset: Option<&str>) -> Result<Cow<'b, [u8]>, BadDocument> {
-    let label = declared(bytes).map(|label| String::from_utf8_lossy(&bytes[label]));
+    let declaration = declared(bytes);
+    let label = declaration.clone().map(|label| String::from_utf8_lossy(&bytes[label]));
     let encoding = match (marked(bytes)?, charset.or(label.as_deref())) {
         (Some(encoding), _) => encoding,
         (None, Some(label)) => named(label, bytes)?,
@@ -26,7 +27,7 @@ pub fn to_utf8<'b>(bytes: &'b [u8], charset: Option<&str>) -> Result<Cow<'b, [u8
         let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
         Cow::Owned(text.ok_or(BadDocument::Misencoded(encoding.name()))?.into_owned().into_bytes())
     };
-    match declared(&document) {
+    match if encoding == UTF_8 { declaration } else { declared(&document) } {
         Some(label) if !document[label.clone()].eq_ignore_ascii_case(b"UTF-8") => {
             let mut document = document.into_owned();
             document.splice(label, *b"UTF-8");

@@ -10,13 +10,15 @@ mod names;
 mod source;
 mod table;
 
+use serde::{Deserialize, Serialize};
+
 pub use contact::{AltContact, BadContact};
 pub use source::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, PHONE, is_listed_name, is_source_name};
 
 use crate::format::pidf::Basic;
 
 /// A status. The variants are in the order of precedence, the highest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Status {
     DoNotDisturb,
     Ringing,

@@ -252,6 +252,7 @@ fn alice() -> PresentityState {
 
 pub fn up(node: u64, role: &str) -> ManagerStatus {
     let member = |node| Member {
+        zone: String::new(),
         node,
         name: format!("m{node}"),
         grpc: format!("127.0.0.1:{}", 7100 + node),
@@ -278,6 +279,8 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
     let (name, cluster) = (format!("m{node}"), "0000000000000abc".into());
     let (members, groups) = ((1..=3).map(member).collect(), vec![system, group]);
     let status = NodeStatus {
+        copies: 0,
+        holders: Vec::new(),
         node,
         name,
         cluster,

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use proto::v1::DirectoryMember;
+use placement::{GroupId, SlotTable, rendezvous};
+use proto::v1::{DirectoryMember, DirectoryState, GroupHolders};
+use proxy::managers::Placement;
 use tokio::sync::{Notify, watch};
 
 #[derive(Debug, Default)]
@@ -19,6 +21,7 @@ pub struct Cluster {
     replaced: watch::Sender<Option<Replaced>>,
     /// From the directory.
     members: watch::Sender<Vec<DirectoryMember>>,
+    placement: watch::Sender<Option<Placement>>,
 }
 
 /// Another cluster has replaced this one, so the dispatcher must be restarted.
@@ -70,8 +73,23 @@ impl Cluster {
         self.members.subscribe()
     }
 
-    pub(super) fn set_members(&self, members: Vec<DirectoryMember>) {
-        self.members.send_replace(members);
+    pub(crate) fn placement(&self) -> watch::Receiver<Option<Placement>> {
+        self.placement.subscribe()
+    }
+
+    pub(super) fn set_directory(&self, state: &DirectoryState) {
+        let rank = |node: &u64| {
+            Some(rendezvous::rank_of(&state.members.iter().find(|member| member.node == *node)?.name))
+        };
+        let of_group = |holders: &GroupHolders| {
+            (GroupId(holders.group), holders.voters.iter().filter_map(rank).collect())
+        };
+        let slots =
+            SlotTable::of(state.slots.iter().copied().map(GroupId)).filter(|_| !state.holders.is_empty());
+        self.placement.send_replace(
+            slots.map(|slots| Placement { slots, holders: state.holders.iter().map(of_group).collect() }),
+        );
+        self.members.send_replace(state.members.clone());
     }
 
     pub(super) fn is_replaced(&self, by: Replaced) {

@@ -249,6 +249,7 @@ mod tests {
 
     fn state(cluster: u64, version: u64, names: &[&str]) -> DirectoryState {
         let member = |name: &&str| DirectoryMember {
+            zone: String::new(),
             node: 1,
             name: (*name).to_owned(),
             grpc: format!("{name}.test:7201"),
@@ -260,7 +261,16 @@ mod tests {
             site: String::new(),
         };
         let members = names.iter().map(member).collect();
-        DirectoryState { cluster, version, level: 1, slots: vec![1; 1_024], members, standby: Vec::new() }
+        DirectoryState {
+            copies: 0,
+            holders: Vec::new(),
+            cluster,
+            version,
+            level: 1,
+            slots: vec![1; 1_024],
+            members,
+            standby: Vec::new(),
+        }
     }
 
     fn names(known: &KnownDirectory) -> Vec<&str> {

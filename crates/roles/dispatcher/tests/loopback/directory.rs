@@ -312,6 +312,7 @@ fn hasty() -> Timings {
 
 fn state(version: u64, names: &[&str]) -> DirectoryState {
     let member = |(n, name): (u16, &&str)| DirectoryMember {
+        zone: String::new(),
         advertise: String::new(),
         node: n.into(),
         name: (*name).to_owned(),
@@ -325,6 +326,8 @@ fn state(version: u64, names: &[&str]) -> DirectoryState {
     };
     let members = (1..).zip(names).map(member).collect();
     DirectoryState {
+        copies: 0,
+        holders: Vec::new(),
         cluster: CLUSTER,
         version,
         level: 1,

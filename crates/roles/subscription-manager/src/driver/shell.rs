@@ -16,13 +16,14 @@ use presence_agent::driver::{self, Shell};
 use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
 use sip::Instant;
 use tls::LogLimit;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
 use super::Input;
 use crate::auth_link::{self, AuthLink};
 use crate::boards::Boards;
-use crate::demux::{Demux, DriverHandle};
+use crate::demux::{Demux, DriverHandle, Routes};
 use crate::followers::Followers;
 use crate::job_link::JobLink;
 use crate::metrics::{
@@ -31,17 +32,19 @@ use crate::metrics::{
 use crate::pbx_link::PbxLink;
 use crate::record_writer::RecordWriter;
 use crate::refusals;
+use crate::relay::holder::RelaySender;
 use crate::sip_link::Links;
 use crate::spans::Tracer;
 
 pub struct ManagerShell {
     pub clock: Clock,
     pub group: Group,
-    /// The drivers of all groups.
-    pub drivers: BTreeMap<GroupId, Arc<DriverHandle>>,
+    pub routes: Routes,
+    /// The relays of other managers that follow this group.
+    pub relays: BTreeMap<GroupId, RelaySender>,
     pub own: Arc<DriverHandle>,
     /// Inputs for other groups whose queues were full, in order. The dispatchers limit the requests without a response.
-    pub unsent: BTreeMap<GroupId, VecDeque<driver::Input>>,
+    pub unsent: BTreeMap<GroupId, VecDeque<Input>>,
     pub links: Links,
     /// `None` if authorisation is disabled.
     pub auth: Option<AuthLink>,
@@ -108,7 +111,7 @@ impl Shell for ManagerShell {
             }
             Output::SlotsMoved(slots) => {
                 self.demux.set_slots(&slots);
-                self.drivers.clone_from(&self.demux.routes().borrow().groups);
+                self.routes.clone_from(&self.demux.routes().borrow());
                 // The clients repeat their requests, which then reach the new group.
                 let moved = self
                     .followers
@@ -164,31 +167,47 @@ impl Shell for ManagerShell {
     }
 
     fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
-        self.drivers
-            .keys()
+        let Routes { groups, relays, .. } = &self.routes;
+        let groups = groups.keys().chain(relays.keys().filter(|group| !groups.contains_key(group)));
+        let followers =
+            self.relays.iter().filter(|(_, relay)| relay.has_room()).map(|(follower, _)| follower);
+        groups
+            .filter(|group| **group != self.group.id() && !self.unsent.contains_key(group))
+            .chain(followers)
             .copied()
-            .filter(|group| *group != self.group.id() && !self.unsent.contains_key(group))
     }
 
     fn pass(&mut self, group: GroupId, input: driver::Input) {
-        self.unsent.entry(group).or_default().push_back(input);
+        let (is_relayed, is_muted) = (self.routes.relays.contains_key(&group), self.is_relayed());
+        let inputs = match (input, self.relays.get(&group)) {
+            (driver::Input::FromGroup(news), Some(follower)) => return follower.send_news(news),
+            (driver::Input::FromGroup(mut message), None) if is_relayed || is_muted => {
+                let questions = message.take_questions().map(driver::Input::FromGroup);
+                [questions, (!is_muted).then_some(driver::Input::FromGroup(message))]
+            }
+            (input, _) => [Some(input), None],
+        };
+        self.unsent.entry(group).or_default().extend(inputs.into_iter().flatten().map(Input::Agent));
         self.send_waiting();
     }
 }
 
 impl ManagerShell {
-    /// Sends the inputs for other groups as far as their queues have room.
+    /// Returns whether the other agents of this manager hear of this group from another holder. Two sources would overtake each other.
+    pub fn is_relayed(&self) -> bool {
+        self.routes.relays.contains_key(&self.group.id())
+    }
+
+    /// Sends the inputs for other groups as far as their queues have room. Those for a group without a driver are dropped.
     pub fn send_waiting(&mut self) {
         self.unsent.retain(|group, inputs| {
-            let Some(driver) =
-                self.drivers.get(group).map(|driver| &driver.inputs).filter(|driver| !driver.is_closed())
-            else {
-                return false;
-            };
-            while let Ok(room) = driver.try_reserve()
-                && let Some(input) = inputs.pop_front()
-            {
-                room.send(Input::Agent(input));
+            while let Some(input) = inputs.pop_front() {
+                if let Some(driver) = self.routes.destination(*group, &input)
+                    && let Err(TrySendError::Full(input)) = driver.inputs.try_send(input)
+                {
+                    inputs.push_front(input);
+                    break;
+                }
             }
             !inputs.is_empty()
         });

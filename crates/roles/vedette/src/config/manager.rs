@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig};
+use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread};
 use connectors::guard::ProxyRules;
 use connectors::{Connectors, Network};
 use placement::host_port;
@@ -38,6 +38,14 @@ pub struct Manager {
     pub site: Option<String>,
     /// The number of Raft groups with which the cluster is created.
     pub groups: u32,
+    /// The number of managers that hold each group, 3 or 5; without it, all.
+    pub copies: Option<usize>,
+    /// The same, only for a cluster that is created or restored with this setting.
+    pub initial_copies: Option<usize>,
+    /// Managers of one zone may fail together.
+    pub zone: String,
+    /// The time after which the copies of a silent manager are rebuilt elsewhere; 0: never.
+    pub rebuild_after_seconds: u64,
     /// "open", "directory", or the URLs of auth-adapters.
     pub auth: Vec<String>,
     /// The algorithms of challenges, in this order: "MD5", "SHA-256", "SHA-512-256".
@@ -93,6 +101,10 @@ impl Default for Manager {
             members: Vec::new(),
             site: None,
             groups: 1,
+            copies: None,
+            initial_copies: None,
+            zone: String::new(),
+            rebuild_after_seconds: 600,
             auth: Vec::new(),
             algorithms: None,
             connectors: Vec::new(),
@@ -161,6 +173,7 @@ impl Settings {
                 timings: cluster::Timings::default(),
                 limits: self.limits.cluster.clone(),
                 levels: Levels { raise_after, ..Levels::default() },
+                spread: problems.take(spread(own), Spread::default()),
             },
             sip,
             grpc,
@@ -195,6 +208,23 @@ impl Settings {
         problems.end()?;
         Ok(config)
     }
+}
+
+fn spread(own: &Manager) -> anyhow::Result<Spread> {
+    let checked = |key, copies| match copies {
+        None | Some(3 | 5) => Ok(copies.unwrap_or(0)),
+        Some(other) => Err(anyhow::anyhow!(
+            "`manager.{key}` is {other}: set it to 3, or to 5 to survive the loss of two managers"
+        )),
+    };
+    Ok(Spread {
+        copies: checked("copies", own.copies)?,
+        initial_copies: checked("initial_copies", own.initial_copies)?,
+        zone: own.zone.trim().to_owned(),
+        common: subscription_manager::roster_slot(),
+        rebuild_after: Some(Duration::from_secs(own.rebuild_after_seconds)).filter(|after| !after.is_zero()),
+        ..Spread::default()
+    })
 }
 
 fn connectors(own: &Manager) -> anyhow::Result<Connectors> {

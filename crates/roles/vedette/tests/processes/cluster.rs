@@ -27,7 +27,10 @@ pub struct Cluster {
     authority: Option<Authority>,
     /// More tables for the settings of each process.
     also: String,
-    groups: u32,
+    /// More keys of `[manager]`.
+    manager_keys: String,
+    /// The managers in `manager.members`.
+    declared: usize,
     processes: Vec<(String, Child)>,
 }
 
@@ -96,6 +99,19 @@ impl Cluster {
         Cluster::start_with(None, 1, also)
     }
 
+    /// Starts a cluster in which three managers hold each group.
+    pub fn start_with_copies() -> Cluster {
+        let mut cluster = Cluster::prepare(None, 1, "", MANAGERS);
+        cluster.manager_keys += "copies = 3\n";
+        cluster.start_first_site()
+    }
+
+    /// Starts a manager that is not in the settings of the others.
+    pub fn add_manager(&mut self) {
+        self.ports.managers.push(ManagerPorts { sip: free_address(), grpc: free_address() });
+        self.start_manager(self.ports.managers.len());
+    }
+
     pub fn start_with_groups(groups: u32, also: &str) -> Cluster {
         Cluster::start_with(None, groups, also)
     }
@@ -116,7 +132,15 @@ impl Cluster {
     fn prepare(authority: Option<Authority>, groups: u32, also: &str, managers: usize) -> Cluster {
         let folder = tempfile::tempdir().expect("a folder");
         let (ports, also) = (Ports::choose(managers), also.to_owned());
-        Cluster { folder, ports, authority, also, groups, processes: Vec::new() }
+        Cluster {
+            folder,
+            ports,
+            authority,
+            also,
+            manager_keys: format!("groups = {groups}\n"),
+            declared: managers,
+            processes: Vec::new(),
+        }
     }
 
     fn start_first_site(mut self) -> Cluster {
@@ -436,13 +460,13 @@ impl Cluster {
             Some(_) => self.ports.auth.map(|auth| format!("https://{auth}")).join(","),
         };
         let site = |node| if node > MANAGERS { ", site = \"second\"" } else { "" };
-        let members = self.ports.managers.iter().zip(1..).map(|(ports, node)| {
+        let members = self.ports.managers[..self.declared].iter().zip(1..).map(|(ports, node)| {
             format!("{{ name = \"manager-{node}\", grpc = \"{}\"{} }},", ports.grpc, site(node))
         });
         format!(
             "{COMMON}[manager]\nname = \"manager-{manager}\"\nsip = \"{sip}\"\ngrpc = \"{grpc}\"\ndata = {data:?}\nauth = \"{auth}\"\n\
-             groups = {}\nmembers = [{}]\n",
-            self.groups,
+             {}members = [{}]\n",
+            self.manager_keys,
             members.collect::<String>(),
         )
     }

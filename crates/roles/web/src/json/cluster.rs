@@ -57,6 +57,42 @@ pub struct NodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub splitting: Option<GroupSplit>,
+    /// The number of managers that hold each group; 0: all.
+    #[serde(default)]
+    pub copies: u32,
+    /// Every manager holds the groups that are not here. `groups` has only those that this manager serves itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<GroupHolders>,
+}
+
+/// The managers that hold a group, by their ids.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct GroupHolders {
+    pub group: u32,
+    /// Those that vote once the move has ended. The first one should lead.
+    pub voters: Vec<u64>,
+    /// Those that keep their copies until then.
+    pub former: Vec<u64>,
+    pub is_moving: bool,
+}
+
+impl NodeStatus {
+    /// Returns a sentence for each group that is moving.
+    pub fn moves(&self) -> impl Iterator<Item = (u32, String)> {
+        let names = |nodes: &[u64]| {
+            let members = self.members.iter().filter(|member| nodes.contains(&member.node));
+            let mut names: Vec<_> = members.map(|member| member.name.as_str()).collect();
+            names.sort_unstable();
+            names.join(", ")
+        };
+        self.holders.iter().filter(|holders| holders.is_moving).map(
+            move |GroupHolders { group, voters, former, .. }| {
+                let from =
+                    if former.is_empty() { String::new() } else { format!(" leaves {}, and", names(former)) };
+                (*group, format!("group {group}{from} will be at {}", names(voters)))
+            },
+        )
+    }
 }
 
 /// `POST /v1/groups`
@@ -93,6 +129,9 @@ pub struct Member {
     /// Empty if its site has no name.
     #[serde(default)]
     pub site: String,
+    /// Empty if it names none.
+    #[serde(default)]
+    pub zone: String,
     #[serde(default)]
     pub is_standby: bool,
 }
@@ -229,6 +268,8 @@ impl From<v1::NodeStatus> for NodeStatus {
             diverged,
             is_standby,
             splitting,
+            copies,
+            holders,
             work: _,
             backs_up_record: _,
             issuers: _,
@@ -246,13 +287,21 @@ impl From<v1::NodeStatus> for NodeStatus {
             members: members.into_iter().map(Into::into).collect(),
             groups: groups.into_iter().map(Into::into).collect(),
             splitting: splitting.map(Into::into),
+            copies,
+            holders: holders.into_iter().map(Into::into).collect(),
         }
     }
 }
 
 from_message!(SplitInProgress => GroupSplit { group, child });
 from_message!(Diverged => Diverged { one, other });
-from_message!(Member => Member { node, name, grpc, sip, site, is_standby });
+from_message!(Member => Member { node, name, grpc, sip, site, zone, is_standby });
+
+impl From<v1::GroupHolders> for GroupHolders {
+    fn from(v1::GroupHolders { group, voters, former, moving_since }: v1::GroupHolders) -> Self {
+        GroupHolders { group, voters, former, is_moving: moving_since > 0 }
+    }
+}
 
 impl StandbyCopy {
     pub fn of(group: &v1::GroupStatus) -> Option<StandbyCopy> {

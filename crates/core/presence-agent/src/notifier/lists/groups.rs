@@ -4,6 +4,9 @@
 //! The owner of a list asks for the state of the watches whose presentities belong to other groups. Messages between two agents
 //! keep their order. A report replaces an unsent report about the same thing, and a watch has one open question, so the
 //! messages do not grow beyond the state.
+//!
+//! A manager that does not hold a group follows it at a holder, where it counts as one more group. The messages travel by the names of their
+//! fields. Whenever a message may have been lost, the sender *introduces* itself with all its lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,17 +14,24 @@ use std::sync::Arc;
 use placement::{GroupId, PresentityKey, Slot};
 use proto::v1::command::Kind;
 use proto::v1::{self, SubscriptionState};
+use serde::{Deserialize, Serialize};
 
 use super::stored::Stored;
-use super::{Lists, Place, SOURCE};
+use super::{List, Lists, Place, SOURCE};
 use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
+use crate::features::accounts::AccountNews;
 use crate::notifier::watch::{self, WatchState};
 use crate::shard::{Capability, Subscription, SubscriptionId};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct GroupMessage {
+    /// The message has all lists of these slots, and answers to earlier questions about them may be lost.
+    complete: BTreeSet<u16>,
+    /// Only for another manager.
+    pub(crate) accounts: Option<AccountNews>,
     /// The sender has started or loaded a snapshot, or rules of a domain have changed: all its presentities may differ.
     all_changed: Option<GroupId>,
     changed: BTreeSet<PresentityKey>,
@@ -33,7 +43,7 @@ pub struct GroupMessage {
     answers: Vec<Answer>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Question {
     pub id: SubscriptionId,
     pub generation: u64,
@@ -45,7 +55,7 @@ pub(super) struct Question {
     pub watches: Vec<(Place, PresentityKey, SubscriptionState)>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Answer {
     id: SubscriptionId,
     generation: u64,
@@ -56,7 +66,10 @@ struct Answer {
 /// The other groups.
 #[derive(Debug)]
 pub(super) struct Groups {
+    /// Those that get reports.
     all: Vec<GroupId>,
+    /// Some groups are at other managers.
+    is_placed: bool,
     /// The groups that have not reported their lists yet.
     starting: BTreeSet<GroupId>,
     unsent: BTreeMap<GroupId, GroupMessage>,
@@ -67,12 +80,52 @@ pub(super) struct Groups {
     is_reading: bool,
 }
 
+impl GroupMessage {
+    /// Returns the presentities whose state or rules have changed; `None` if any may have.
+    pub fn changed(&self) -> Option<&BTreeSet<PresentityKey>> {
+        self.all_changed.is_none().then_some(&self.changed)
+    }
+
+    pub fn has_questions(&self) -> bool {
+        !self.questions.is_empty()
+    }
+
+    /// Moves the questions to a message of their own.
+    pub fn take_questions(&mut self) -> Option<GroupMessage> {
+        self.has_questions().then(|| GroupMessage {
+            questions: std::mem::take(&mut self.questions),
+            ..GroupMessage::default()
+        })
+    }
+
+    /// Returns only the questions, to be answered to `follower`.
+    pub fn asked_by(self, follower: GroupId) -> GroupMessage {
+        let questions = self.questions.into_iter().map(|(_, question)| (follower, question)).collect();
+        GroupMessage { questions, ..GroupMessage::default() }
+    }
+
+    /// Returns the reports, with the answers for the group that has these slots.
+    pub fn part_for(&self, has: impl Fn(Slot) -> bool) -> GroupMessage {
+        GroupMessage {
+            complete: self.complete.clone(),
+            all_changed: self.all_changed,
+            changed: self.changed.clone(),
+            watchers: self.watchers.clone(),
+            stored: self.stored.clone(),
+            subscriptions: self.subscriptions.clone(),
+            answers: self.answers.iter().filter(|answer| has(answer.id.slot())).cloned().collect(),
+            ..GroupMessage::default()
+        }
+    }
+}
+
 impl Groups {
     pub fn new(config: &Config) -> Groups {
         let mut starting = config.slots.groups();
         starting.remove(&config.group);
         Groups {
             all: starting.iter().copied().collect(),
+            is_placed: false,
             starting,
             unsent: BTreeMap::new(),
             unanswered: Vec::new(),
@@ -143,7 +196,48 @@ impl Lists {
         self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
     }
 
-    pub fn handle_group_message(&mut self, cx: &mut Context<'_>, message: GroupMessage) {
+    /// Sets the groups and the followers that get reports.
+    pub fn set_listeners(&mut self, config: &Config, listeners: Vec<GroupId>) {
+        let groups = config.slots.groups();
+        self.groups.unsent.retain(|group, _| groups.contains(group) || listeners.contains(group));
+        self.groups.unanswered.retain(|(group, ..)| groups.contains(group) || listeners.contains(group));
+        (self.groups.all, self.groups.is_placed) = (listeners, true);
+    }
+
+    /// Reports all lists of this group to a listener. Call it after the scan.
+    pub fn introduce(&mut self, config: &Config, listener: GroupId) {
+        let is_own = |slot| config.slots.group_of(slot) == config.group;
+        let stored = self.stored.iter().filter(|(key, _)| is_own(Slot::of(key)));
+        let subscriptions = self.watchers.subscriptions().filter(|(id, _)| is_own(id.slot()));
+        let message = self.groups.unsent.entry(listener).or_default();
+        message.complete = config.slots.slots_of(config.group).map(Slot::number).collect();
+        message.all_changed = Some(config.group);
+        message.stored.extend(stored.map(|(key, stored)| (key.clone(), Some(stored.clone()))));
+        message.subscriptions.extend(subscriptions.map(|(id, record)| (id, Some(record.clone()))));
+    }
+
+    /// Adds the removal of the lists that a complete message lacks, leaves out those that are known, and forgets the open questions.
+    fn compare_complete(&mut self, message: &mut GroupMessage) {
+        let is_meant = |slot: Slot| message.complete.contains(&slot.number());
+        for (key, known) in self.stored.iter().filter(|(key, _)| is_meant(Slot::of(key))) {
+            if message.stored.entry(key.clone()).or_default().as_ref() == Some(known) {
+                message.stored.remove(key);
+            }
+        }
+        for id in self.watchers.lists().filter(|id| is_meant(id.slot())) {
+            message.subscriptions.entry(id).or_default();
+        }
+        for List { awaited, watches, .. } in self.lists.values_mut() {
+            let main =
+                |place: &Place| watches[usize::from(*place)].decision.as_ref().map(|decision| &decision.main);
+            awaited.retain(|place| main(place).is_some_and(|main| !is_meant(Slot::of(main))));
+        }
+    }
+
+    pub fn handle_group_message(&mut self, cx: &mut Context<'_>, mut message: GroupMessage) {
+        if !message.complete.is_empty() {
+            self.compare_complete(&mut message);
+        }
         // The changes in the message may be newer than its answers.
         message.answers.into_iter().for_each(|answer| self.handle_answer(answer));
         message.changed.iter().for_each(|key| self.mark_presentity(key));
@@ -163,7 +257,9 @@ impl Lists {
             }
         }
         if let Some(group) = message.all_changed {
-            self.groups.starting.remove(&group);
+            if self.groups.starting.remove(&group) && self.groups.have_started() {
+                self.timers.extend(self.lists.keys().map(|id| (cx.now.monotonic, *id)));
+            }
             self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
         }
         for (group, question) in message.questions {
@@ -232,6 +328,9 @@ impl Lists {
             self.share_subscription(cx, id);
         }
         self.handle_all_changed(cx.config);
+        if self.groups.is_placed {
+            self.groups.all.clone().into_iter().for_each(|listener| self.introduce(cx.config, listener));
+        }
     }
 
     /// Reports that the rules of this group know a watcher by other addresses than before.

@@ -209,11 +209,14 @@ impl Lists {
         self.woken.insert(id);
     }
 
-    /// Proposes the decisions that differ from those in the log, once the list waits for no answer.
+    /// Proposes the decisions that differ from those in the log, once the list waits for no answer, and its inner lists are known.
     fn record(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         let Some(List { rights, watches, .. }) = self.lists.get_mut(&id) else { return };
-        let is_due =
-            rights.is_unrecorded && !rights.is_recording && rights.open == 0 && rights.turn.is_none();
+        let is_due = rights.is_unrecorded
+            && !rights.is_recording
+            && rights.open == 0
+            && rights.turn.is_none()
+            && self.groups.have_started();
         let subscription =
             cx.shard.subscription(id).filter(|subscription| is_due && subscription.ended.is_none());
         let Some(subscription) = subscription.filter(|_| cx.shard.level().has(Capability::Watches)) else {

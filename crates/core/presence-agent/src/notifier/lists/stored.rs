@@ -7,6 +7,7 @@ use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
+use serde::{Deserialize, Serialize};
 
 use crate::context::Context;
 use crate::shard::{Dialog, Presentity, STORED, entry_key};
@@ -15,7 +16,7 @@ use crate::shard::{Dialog, Presentity, STORED, entry_key};
 #[derive(Debug, Default)]
 pub(super) struct StoredLists(BTreeMap<PresentityKey, Arc<Stored>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Stored {
     /// The list with this address.
     list: Option<Bytes>,

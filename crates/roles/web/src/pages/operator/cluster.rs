@@ -148,7 +148,16 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
     for node in nodes {
         node.groups.iter().for_each(|group| groups.entry(group.group).or_default().push((node, group)));
     }
-    let splitting = nodes.iter().max_by_key(|node| node.directory).and_then(|node| node.splitting);
+    let newest = nodes.iter().max_by_key(|node| node.directory);
+    let splitting = newest.and_then(|node| node.splitting);
+    let moves: BTreeMap<_, _> = newest
+        .map(|node| crate::json::NodeStatus::from((*node).clone()).moves().collect())
+        .unwrap_or_default();
+    // No holder of such a group may answer.
+    newest
+        .iter()
+        .flat_map(|node| &node.holders)
+        .for_each(|holders| _ = groups.entry(holders.group).or_default());
     let groups = groups.into_iter().map(|(number, copies)| {
         let committed = copies.iter().map(|(_, group)| group.committed).max().unwrap_or_default();
         let newest = copies.iter().max_by_key(|(_, group)| (group.term, group.leader != 0));
@@ -158,8 +167,9 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
         let size = furthest.filter(|group| group.slots > 0).map_or_else(String::new, |group| {
             let subscriptions = group.counts.map_or(0, |counts| counts.subscriptions);
             let split = splitting.filter(|split| split.group == number);
-            let split = split.map(|split| format!("; half of it is moving to group {}", split.child));
-            format!("{} slots, {subscriptions} subscriptions{}", group.slots, split.unwrap_or_default())
+            let split = split.map(|split| format!("; a part of it is moving to group {}", split.child));
+            let change = split.or_else(|| moves.get(&number).map(|moving| format!("; {moving}")));
+            format!("{} slots, {subscriptions} subscriptions{}", group.slots, change.unwrap_or_default())
         });
         Group {
             size,

@@ -1,0 +1,148 @@
+//! Spreads the groups over the members.
+//!
+//! 1. The leader of the system group commits the next step of [`placement::plan`] to the directory.
+//! 2. A new holder starts the group with an empty log (`opener`). The leader of the group makes it a learner and then a voter, and removes the
+//!    former holder some seconds later (`raft/member_sync`).
+//! 3. That leader settles the move in the directory, and the former holder removes its copy (`raft/removal`).
+//!
+//! So a group never has fewer copies than before, and any node continues after a failure.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use metrics::gauge;
+use placement::directory::{DirectoryChange, SPLIT_LEVEL};
+use placement::plan::{Planner, Step};
+use placement::{Directory, NodeId};
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info};
+
+use crate::config::Spread;
+use crate::directory::{self, AppliedPosition, ChangeOutcome};
+use crate::groups::Group;
+use crate::metrics::{GROUPS_MOVING, SLOTS_HELD};
+use crate::splits::Splits;
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+const COMMIT_WAIT: Duration = Duration::from_millis(1500);
+/// A member without a message for this time gets no copy.
+const SILENT: Duration = Duration::from_secs(1);
+
+pub struct Moves {
+    pub splits: Splits,
+    pub system: Group,
+    pub read: AppliedPosition,
+    pub spread: Spread,
+}
+
+impl Moves {
+    /// Steps are a tenth of `settle` apart, and wait for three tenths after a change of the members, who often come or go together. Never
+    /// returns.
+    pub async fn run(self, settle: Duration) {
+        let (mut known, mut not_before) = (self.splits.local.directory(), Instant::now());
+        let first = if known.is_bootstrapped() { 0 } else { self.spread.initial_copies };
+        self.show(&known);
+        loop {
+            sleep(LOOK_EVERY).await;
+            let directory = self.splits.local.directory();
+            if directory.version != known.version {
+                let pause = if directory.members_version == known.members_version { 1 } else { 3 };
+                not_before = not_before.max(Instant::now() + settle * pause / 10);
+                known = directory.clone();
+                self.show(&directory);
+            }
+            let copies = [self.spread.copies, directory.copies, first]
+                .into_iter()
+                .find(|copies| *copies > 0)
+                .unwrap_or(0);
+            if copies == 0 || !self.read.is_current(self.system.raft()) {
+                continue;
+            }
+            self.settle(&directory).await;
+            if !self.system.is_leader() {
+                continue;
+            }
+            if copies != directory.copies && directory.level >= SPLIT_LEVEL {
+                self.commit(DirectoryChange::CopiesSet(copies)).await;
+            } else if directory.is_placed() && Instant::now() >= not_before {
+                self.take_step(&directory).await;
+            }
+        }
+    }
+
+    /// Ends the moves of the groups that this node leads, if their logs have the planned voters.
+    async fn settle(&self, directory: &Directory) {
+        for (id, holders) in directory.holders.iter().filter(|(_, holders)| holders.is_moving()) {
+            let members = self
+                .splits
+                .groups
+                .get(*id)
+                .filter(|group| group.is_leader())
+                .and_then(|group| group.certain_members());
+            if members
+                .is_some_and(|members| members.has_only(&holders.voters.iter().copied().collect(), directory))
+                && self
+                    .commit(DirectoryChange::MoveSettled { group: *id, moving_since: holders.moving_since })
+                    .await
+            {
+                info!(group = %id, managers = names(directory, &holders.voters), "A move has ended");
+            }
+        }
+    }
+
+    async fn take_step(&self, directory: &Directory) {
+        let Some(leading) = self.system.leading() else { return };
+        let silence =
+            |node: NodeId| leading.silences.iter().find(|(of, _)| *of == node).map(|(_, lasted)| *lasted);
+        let others = || directory.active().filter(|node| *node != self.system.node());
+        let silent: BTreeSet<_> =
+            others().filter(|node| silence(*node).is_none_or(|lasted| lasted >= SILENT)).collect();
+        let is_away = |node: &NodeId| {
+            self.spread.rebuild_after.is_some_and(|after| silence(*node) >= Some(after.max(SILENT)))
+        };
+        let away = others().filter(is_away).collect();
+        match (Planner {
+            directory,
+            common: self.spread.common,
+            piece: self.spread.piece,
+            silent: &silent,
+            away: &away,
+        })
+        .next_step()
+        {
+            Some(Step::Split(split)) => {
+                if let Err(reason) = self.splits.begin(split).await {
+                    debug!(%reason, "Cannot split a group yet");
+                }
+            }
+            Some(Step::Place(group, voters)) => {
+                let managers = if voters.is_empty() { "all".to_owned() } else { names(directory, &voters) };
+                if self
+                    .commit(DirectoryChange::GroupPlaced { version: directory.version, group, voters })
+                    .await
+                {
+                    info!(%group, managers, "Placed a group; the first manager should lead it");
+                }
+            }
+            None => {}
+        }
+    }
+
+    async fn commit(&self, change: DirectoryChange) -> bool {
+        matches!(
+            directory::commit(&self.splits.requests, change, COMMIT_WAIT).await,
+            ChangeOutcome::Committed(Ok(()))
+        )
+    }
+
+    fn show(&self, directory: &Directory) {
+        let held = directory.slots.iter().filter(|group| directory.holds(self.system.node(), *group));
+        gauge!(SLOTS_HELD).set(held.count() as f64);
+        gauge!(GROUPS_MOVING)
+            .set(directory.holders.values().filter(|holders| holders.is_moving()).count() as f64);
+    }
+}
+
+fn names(directory: &Directory, nodes: &[NodeId]) -> String {
+    nodes.iter().map(|node| directory.name_of(*node)).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,109 @@
+//! Starts the groups that splits and moves bring to this node, and removes those that have moved away.
+
+use std::time::Duration;
+
+use placement::{Directory, GroupId};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tracing::info;
+
+use crate::events::GroupEvents;
+use crate::groups::Group;
+use crate::membership::startup::StartError;
+use crate::open_groups::{GroupStarter, presence_groups};
+use crate::raft::applier::NewChild;
+use crate::raft::member_sync::{self, MemberSync};
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+pub struct Opener {
+    pub made: mpsc::UnboundedReceiver<NewChild>,
+    pub guide: MemberSync,
+    /// To the consumer.
+    pub opened: mpsc::UnboundedSender<(Group, GroupEvents)>,
+}
+
+pub enum Change {
+    /// This node has applied a split.
+    Made(Box<NewChild>),
+    /// The leader of the group will send its state.
+    Missing(GroupId),
+    Left(GroupId),
+}
+
+impl Opener {
+    /// Waits for a group that is to be started or removed. Can be cancelled.
+    pub async fn next(&mut self) -> Change {
+        loop {
+            // A parent sends its child before it reports the split, so the channel is read second.
+            let due = self.due(&self.guide.local.directory());
+            match (self.made.try_recv(), due) {
+                (Ok(made), _) => return Change::Made(Box::new(made)),
+                (_, Some(change)) => return change,
+                (_, None) => {}
+            }
+            if let Ok(Some(made)) = timeout(LOOK_EVERY, self.made.recv()).await {
+                return Change::Made(Box::new(made));
+            }
+        }
+    }
+
+    fn due(&self, directory: &Directory) -> Option<Change> {
+        if directory.children().next().is_none() && directory.copies == 0 {
+            return None;
+        }
+        let (me, groups) = (self.guide.local.identity().id, &self.guide.groups);
+        let awaits_parent = |group: GroupId| {
+            let parent = directory.children().find(|(child, _)| *child == group).map(|(_, parent)| parent);
+            parent.is_some_and(|parent| match groups.get(parent) {
+                Some(parent) => !parent.progress().has_split_off(group),
+                None => directory.holds(me, parent),
+            })
+        };
+        presence_groups(directory).into_iter().find_map(|group| {
+            match (groups.get(group), directory.holds(me, group)) {
+                (Some(_), false) => Some(Change::Left(group)),
+                (None, true) if directory.is_moving(group) || !awaits_parent(group) => {
+                    Some(Change::Missing(group))
+                }
+                _ => None,
+            }
+        })
+    }
+
+    pub async fn perform(&mut self, change: Change, starter: &mut GroupStarter) -> Result<(), StartError> {
+        let (id, parent) = match change {
+            Change::Left(id) => {
+                starter.remove(id).await?;
+                info!(group = %id, "Removed the copy of a group that has moved to other managers");
+                return Ok(());
+            }
+            Change::Missing(id) => (id, None),
+            Change::Made(made) => {
+                let NewChild { id, parent, header, chunks } = *made;
+                let (chunks, parent) = (chunks.await, starter.groups.get(parent));
+                // The parent has moved away meanwhile.
+                let Some(parent) = parent else { return Ok(()) };
+                let reason = "this node was stopping".to_owned();
+                let chunks = chunks.map_err(|_| StartError::Group { group: id, reason })?;
+                parent.leader_state().split_performed(id);
+                // After a start or a move the parent may apply the split again.
+                let local = &self.guide.local;
+                if starter.groups.get(id).is_some() || !local.directory().holds(local.identity().id, id) {
+                    return Ok(());
+                }
+                // The copy of the directory may be older than the snapshot.
+                if !starter.has_snapshot(id) {
+                    starter.write_first_snapshot(header, chunks).await?;
+                }
+                (id, Some(parent))
+            }
+        };
+        let (group, events) = starter.start(id, parent.and_then(|parent| parent.clock().synced())).await?;
+        starter.tasks_of(id).spawn(member_sync::sync_members(group.raft().clone(), self.guide.clone()));
+        info!(group = %id, "Started a group that is new at this manager");
+        // Without a receiver the node is stopping.
+        let _ = self.opened.send((group, events));
+        Ok(())
+    }
+}

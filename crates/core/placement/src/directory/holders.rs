@@ -1,0 +1,128 @@
+//! Which members hold each group.
+//!
+//! Every member holds every group until the cluster has more members than [`Directory::copies`]. From then on each group has [`Holders`]. A
+//! change of them is a move: the leader of the group changes its Raft members, and then settles the move, after which the former holders
+//! remove their copies. Standbys hold every group.
+
+use std::collections::BTreeSet;
+
+use super::{ChangeRefused, Directory, SPLIT_LEVEL};
+use crate::{GroupId, NodeId};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Holders {
+    /// The members that vote once the move has settled. The first one should lead.
+    pub voters: Vec<NodeId>,
+    /// The members that keep their copies until then.
+    pub former: BTreeSet<NodeId>,
+    /// The log position at which the voters changed; 0 once that move has settled.
+    pub moving_since: u64,
+}
+
+impl Holders {
+    pub fn is_moving(&self) -> bool {
+        self.moving_since > 0
+    }
+
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.voters.contains(&node) || self.former.contains(&node)
+    }
+}
+
+impl Directory {
+    /// Returns whether some group is not held by every member.
+    pub fn is_placed(&self) -> bool {
+        !self.holders.is_empty()
+    }
+
+    /// Returns `None` if every member holds the group. The new group of a split has the holders of its parent.
+    pub fn holders_of(&self, group: GroupId) -> Option<&Holders> {
+        let split = self.splitting.as_ref().filter(|split| split.child == group);
+        self.holders.get(&split.map_or(group, |split| split.parent))
+    }
+
+    /// Returns whether a member has a copy of the group, or is to get one.
+    pub fn holds(&self, node: NodeId, group: GroupId) -> bool {
+        self.standby.contains(&node) || self.holders_of(group).is_none_or(|holders| holders.contains(node))
+    }
+
+    /// Returns whether a member holds a group that others lack.
+    pub fn holds_placed(&self, node: NodeId) -> bool {
+        self.holders.values().any(|holders| holders.contains(node))
+    }
+
+    pub fn is_moving(&self, group: GroupId) -> bool {
+        self.holders_of(group).is_some_and(Holders::is_moving)
+    }
+
+    /// Returns whether the group has too few copies without that of this member: the member holds it, and no former holder stands in.
+    pub fn needs(&self, node: NodeId, group: GroupId) -> bool {
+        self.holds(node, group) && self.holders_of(group).is_none_or(|holders| holders.former.is_empty())
+    }
+
+    /// Returns the members that should neither lead this group nor notify its watchers.
+    pub fn withdrawn_from(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
+        let former = self.holders_of(group).into_iter().flat_map(|holders| &holders.former);
+        self.withdrawn.keys().chain(former).copied()
+    }
+
+    pub(super) fn set_copies(&mut self, copies: usize) -> Result<(), ChangeRefused> {
+        match &self.splitting {
+            _ if self.level < SPLIT_LEVEL => return Err(ChangeRefused::SplitLevel(self.level)),
+            Some(split) => return Err(ChangeRefused::Splitting(split.parent)),
+            None => self.copies = copies,
+        }
+        self.pin_groups(0);
+        Ok(())
+    }
+
+    /// Gives each group the present members as its holders, if these and `joining` more exceed the copies.
+    pub(super) fn pin_groups(&mut self, joining: usize) {
+        if self.copies > 0 && !self.is_placed() && self.staying().len() + joining > self.copies {
+            let holders = Holders { voters: self.active().collect(), ..Holders::default() };
+            self.holders = self.slots.groups().into_iter().map(|group| (group, holders.clone())).collect();
+        }
+    }
+
+    /// Without voters, every member holds the group from now on.
+    pub(super) fn place(
+        &mut self,
+        position: u64,
+        group: GroupId,
+        voters: Vec<NodeId>,
+    ) -> Result<(), ChangeRefused> {
+        if self.splitting.as_ref().is_some_and(|split| split.parent == group) {
+            return Err(ChangeRefused::Splitting(group));
+        }
+        let new = BTreeSet::from_iter(voters.iter().copied());
+        let are_members = new.len() == voters.len() && new.is_subset(&self.active().collect());
+        let holders = self.holders.get_mut(&group).filter(|_| are_members).ok_or(ChangeRefused::Overtaken)?;
+        if voters.is_empty() {
+            self.holders.remove(&group);
+            return Ok(());
+        }
+        let old = BTreeSet::from_iter(std::mem::replace(&mut holders.voters, voters));
+        if old != new {
+            holders.former = holders.former.union(&old).copied().filter(|node| !new.contains(node)).collect();
+            holders.moving_since = position;
+        }
+        Ok(())
+    }
+
+    pub(super) fn settle(&mut self, group: GroupId, moving_since: u64) -> Result<(), ChangeRefused> {
+        let holders = self.holders.get_mut(&group).filter(|holders| holders.moving_since == moving_since);
+        let holders = holders.ok_or(ChangeRefused::Overtaken)?;
+        (holders.former, holders.moving_since) = (BTreeSet::new(), 0);
+        Ok(())
+    }
+
+    /// The successor of a member with a lost disk gets its groups.
+    pub(super) fn replace_holder(&mut self, position: u64, old: NodeId, new: NodeId) {
+        for holders in self.holders.values_mut() {
+            holders.former.remove(&old);
+            if let Some(voter) = holders.voters.iter_mut().find(|voter| **voter == old) {
+                (*voter, holders.moving_since) = (new, position);
+            }
+        }
+    }
+}

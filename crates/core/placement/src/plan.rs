@@ -1,0 +1,209 @@
+//! Plans the next split or move, so that each group has its copies and all members carry about the same.
+//!
+//! The load of a group is its number of slots, because the hash spreads users evenly. Unlike a measured load it does not change with the hour,
+//! and each move lowers the differences between the members, so no group swings back and forth.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::directory::Holders;
+use crate::{Directory, GroupId, NodeId, Slot, Split};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    Split(Split),
+    /// The first voter should lead. Without voters every member holds the group.
+    Place(GroupId, Vec<NodeId>),
+}
+
+pub struct Planner<'a> {
+    pub directory: &'a Directory,
+    /// The slot that every member needs. It gets a group of its own.
+    pub common: Slot,
+    /// The slots that leave its group at a time.
+    pub piece: usize,
+    /// The members that do not answer.
+    pub silent: &'a BTreeSet<NodeId>,
+    /// Those of them whose copies are to be rebuilt elsewhere.
+    pub away: &'a BTreeSet<NodeId>,
+}
+
+/// Eight groups of this size spread well over up to nine members.
+pub const PIECE: usize = 128;
+/// The busiest member may carry this much of the average, in percent, before a group is halved.
+const TOLERATED: usize = 120;
+
+type Loads = BTreeMap<NodeId, usize>;
+
+impl Planner<'_> {
+    /// Returns `None` if all is in place, or while a step is in progress. A move that waits for a silent member delays no other.
+    pub fn next_step(&self) -> Option<Step> {
+        let progresses = |holders: &Holders| holders.is_moving() && self.all_answer(holders);
+        if self.directory.holders.values().any(progresses) {
+            return None;
+        }
+        let repair = self.groups().find_map(|(group, holders)| self.repair(group, holders));
+        if repair.is_some() || self.directory.splitting.is_some() {
+            return repair;
+        }
+        match self.directory.holders.get(&self.common_group()) {
+            Some(holders) => self.isolate_common().filter(|_| !holders.is_moving()),
+            None => self.best_move().or_else(|| self.halve()).or_else(|| self.better_leader()),
+        }
+    }
+
+    /// Replaces voters that leave or are away, and corrects the number of copies.
+    fn repair(&self, group: GroupId, holders: &Holders) -> Option<Step> {
+        let answering =
+            holders.voters.iter().chain(&holders.former).filter(|node| !self.silent.contains(node));
+        let is_splitting = self.directory.splitting.as_ref().is_some_and(|split| split.parent == group);
+        // Without a majority nothing can move, and the silent members have the data.
+        if is_splitting || 2 * answering.count() <= holders.voters.len() {
+            return None;
+        }
+        let (loads, copies) = (self.loads(), self.directory.copies);
+        let stays = |node: &NodeId| !self.directory.is_leaving(*node) && !self.away.contains(node);
+        let (mut voters, gone): (Vec<_>, Vec<_>) = holders.voters.iter().copied().partition(stays);
+        let crowding = |node: NodeId, voters: &[NodeId]| (self.neighbours(node, voters), loads[&node]);
+        // Every member is about to hold the common group.
+        while voters.len() > copies && group != self.common_group() {
+            let worst = voters
+                .iter()
+                .copied()
+                .max_by_key(|node| (self.silent.contains(node), crowding(*node, &voters)))?;
+            voters.retain(|node| *node != worst);
+        }
+        while voters.len() < copies
+            && let Some(best) = self.takers(&voters).min_by_key(|node| crowding(*node, &voters))
+        {
+            voters.push(best);
+        }
+        // A voter without a successor stays, unless the cluster becomes smaller than the copies.
+        let missing = copies.min(self.directory.staying().len()).saturating_sub(voters.len());
+        voters.extend(gone.into_iter().take(missing));
+        let is_new =
+            voters.len() != holders.voters.len() || voters.iter().any(|node| !holders.voters.contains(node));
+        is_new.then_some(Step::Place(group, voters))
+    }
+
+    /// Moves all other slots out of the common group, in pieces, and then gives it to every member.
+    fn isolate_common(&self) -> Option<Step> {
+        let (parent, table) = (self.common_group(), &self.directory.slots);
+        if self.directory.members.keys().any(|node| self.directory.is_leaving(*node)) {
+            return None;
+        }
+        let slots = table.slots_of(parent).filter(|slot| *slot != self.common).take(self.piece).collect();
+        let split = Split { parent, child: table.next_group(), slots };
+        Some(match self.directory.check_split(&split) {
+            Ok(()) => Step::Split(split),
+            Err(_) => Step::Place(parent, Vec::new()),
+        })
+    }
+
+    /// Returns the move that brings a group into more zones, or else lowers a difference of load the most.
+    fn best_move(&self) -> Option<Step> {
+        let (loads, mut best) = (self.loads(), None);
+        for (group, holders) in self.movable() {
+            let size = self.size(group);
+            for (place, from) in holders.voters.iter().enumerate() {
+                let rest: Vec<_> = holders.voters.iter().copied().filter(|node| node != from).collect();
+                for to in self.takers(&holders.voters) {
+                    let zones = self.neighbours(*from, &rest).cmp(&self.neighbours(to, &rest));
+                    let is_better = zones.is_gt() || zones.is_eq() && is_worth(size, loads[from], loads[&to]);
+                    let gain = (zones, Reverse(loads[&to]), loads[from]);
+                    if is_better && best.as_ref().is_none_or(|(known, _)| gain > *known) {
+                        let mut voters = holders.voters.clone();
+                        voters[place] = to;
+                        best = Some((gain, Step::Place(group, voters)));
+                    }
+                }
+            }
+        }
+        best.map(|(_, step)| step)
+    }
+
+    /// Halves the largest group of the busiest member if the groups are too coarse. No split helps against uneven zones.
+    fn halve(&self) -> Option<Step> {
+        if !self.silent.is_empty() || !self.directory.withdrawn.is_empty() {
+            return None;
+        }
+        let loads = self.loads();
+        let (busiest, load) = loads.iter().max_by_key(|(_, load)| **load)?;
+        let average = loads.values().sum::<usize>() / loads.len();
+        let held = self.movable().filter(|(_, holders)| holders.voters.contains(busiest));
+        let (group, _) = held.max_by_key(|(group, _)| self.size(*group))?;
+        let is_coarse = 100 * load > TOLERATED * average && load - average <= self.size(group);
+        let split = self.directory.slots.halve(group, self.common).filter(|_| is_coarse)?;
+        self.directory.check_split(&split).is_ok().then_some(Step::Split(split))
+    }
+
+    fn better_leader(&self) -> Option<Step> {
+        let led = self.loads_by(|holders| &holders.voters[..1]);
+        self.movable().find_map(|(group, holders)| {
+            let mut voters = holders.voters.clone();
+            let least = (0..voters.len()).min_by_key(|place| led[&voters[*place]])?;
+            let is_better = is_worth(self.size(group), led[&voters[0]], led[&voters[least]]);
+            voters.swap(0, least);
+            is_better.then_some(Step::Place(group, voters))
+        })
+    }
+
+    fn groups(&self) -> impl Iterator<Item = (GroupId, &Holders)> {
+        self.directory.holders.iter().map(|(group, holders)| (*group, holders))
+    }
+
+    fn movable(&self) -> impl Iterator<Item = (GroupId, &Holders)> {
+        self.groups().filter(|(_, holders)| !holders.is_moving() && self.all_answer(holders))
+    }
+
+    fn all_answer(&self, holders: &Holders) -> bool {
+        holders.voters.iter().all(|node| !self.silent.contains(node))
+    }
+
+    /// Returns the members that can take a copy of a group with these voters.
+    fn takers(&self, voters: &[NodeId]) -> impl Iterator<Item = NodeId> {
+        let is_free =
+            |node: &NodeId| !self.silent.contains(node) && !self.directory.withdrawn.contains_key(node);
+        self.directory.active().filter(is_free).filter(move |node| !voters.contains(node))
+    }
+
+    /// Returns how many other voters are in the zone of this member.
+    fn neighbours(&self, node: NodeId, voters: &[NodeId]) -> usize {
+        let zone = |node: &NodeId| {
+            self.directory.members.get(node).map(|member| &member.zone).filter(|zone| !zone.is_empty())
+        };
+        voters
+            .iter()
+            .filter(|other| **other != node && zone(&node).is_some() && zone(other) == zone(&node))
+            .count()
+    }
+
+    fn common_group(&self) -> GroupId {
+        self.directory.slots.group_of(self.common)
+    }
+
+    fn size(&self, group: GroupId) -> usize {
+        self.directory.slots.slots_of(group).count()
+    }
+
+    fn loads(&self) -> Loads {
+        self.loads_by(|holders| &holders.voters)
+    }
+
+    fn loads_by(&self, carriers: impl Fn(&Holders) -> &[NodeId]) -> Loads {
+        let mut loads: Loads = self.directory.active().map(|node| (node, 0)).collect();
+        for (group, holders) in self.groups() {
+            let size = self.size(group);
+            carriers(holders).iter().for_each(|node| *loads.entry(*node).or_default() += size);
+        }
+        loads
+    }
+}
+
+/// Returns whether moving this many slots leaves the taker clearly below what the giver has now.
+fn is_worth(size: usize, giver: usize, taker: usize) -> bool {
+    taker + size + size / 4 < giver
+}
+
+#[cfg(test)]
+mod tests;

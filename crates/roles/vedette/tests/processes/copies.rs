@@ -1,0 +1,120 @@
+//! Clusters with more managers than copies of each group.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{Cluster, until};
+use crate::kill::{number, until_granted};
+use crate::office::Office;
+use crate::phone::{Dialog, Phone, pidf, tag};
+
+/// They are in several groups.
+const USERS: [&str; 8] = ["carol", "dave", "erin", "frank", "grace", "heidi", "ivan", "judy"];
+
+/// A phone that publishes, its watcher, and a list with this user alone, which is mostly in another group.
+struct Watched {
+    name: &'static str,
+    phone: Phone,
+    etag: String,
+    watcher: Phone,
+    dialog: Dialog,
+    cseq: u32,
+    list: Phone,
+}
+
+impl Watched {
+    fn begin(cluster: &Cluster, name: &'static str) -> Watched {
+        let [mut phone, mut watcher, mut list] =
+            [name, "bob", "bob"].map(|user| Phone::new(user, cluster.sip()));
+        let etag = tag(&until_granted(|| phone.publish("", 600, &pidf(name, "open", "before"))));
+        let (_, dialog) = watcher.subscribe(name);
+        let cseq = number(&watcher.notified_of("before"));
+        let address = format!("sip:with-{name}@vedette.test");
+        until("a list", || !cluster.ctl(&["list", &address, &format!("{name}@vedette.test")]).is_null());
+        cluster.until_all_have_applied();
+        let new = Dialog {
+            call_id: address.clone(),
+            to: format!("<{address}>"),
+            routes: Vec::new(),
+            target: address,
+        };
+        let headers = "Event: presence\r\nExpires: 600\r\nSupported: eventlist\r\n\
+                       Accept: application/pidf+xml, application/rlmi+xml, multipart/related\r\n";
+        assert_eq!(list.subscribe_with(&new, headers, "").status(), Some(200));
+        list.notified_of("before");
+        Watched { name, phone, etag, watcher, dialog, cseq, list }
+    }
+
+    fn change(&mut self, note: &str) {
+        let published = self.phone.publish(&self.etag, 600, &pidf(self.name, "open", note));
+        assert_eq!(published.status(), Some(200), "{}: {note}", self.name);
+        let notified = number(&self.watcher.notified_of(note));
+        assert!(notified > self.cseq, "{}: {note}", self.name);
+        self.list.notified_of(note);
+        assert_eq!(self.watcher.refresh(&self.dialog, 600).status(), Some(200), "{}: {note}", self.name);
+        (self.etag, self.cseq) = (tag(&published), notified);
+    }
+}
+
+#[test]
+fn phones_and_lists_continue_while_a_manager_takes_its_part_and_gives_it_back() {
+    let mut cluster = Cluster::start_with_copies();
+    let (mut watched, mut rounds) = (USERS.map(|name| Watched::begin(&cluster, name)), 0);
+    let mut change_while = |cluster: &Cluster, work: fn(&Cluster)| {
+        std::thread::scope(|scope| {
+            let work = scope.spawn(|| work(cluster));
+            while !work.is_finished() {
+                rounds += 1;
+                watched.iter_mut().for_each(|user| user.change(&format!("round {rounds}.")));
+                // Leaves the processor to other tests.
+                std::thread::sleep(std::time::Duration::from_millis(300));
+            }
+        });
+    };
+
+    cluster.add_manager();
+    change_while(&cluster, until_spread_over_four);
+    change_while(&cluster, |cluster| assert!(!cluster.ctl(&["member", "remove", "manager-2"]).is_null()));
+
+    assert_eq!(slots_held(&cluster).into_values().collect::<Vec<_>>(), [1_024; 3]);
+    // The managers answer in turn.
+    for _ in 0..3 {
+        let changes = || cluster.export().iter().filter(|line| line.contains("round ")).count();
+        until("a whole record", || changes() == rounds * USERS.len());
+    }
+}
+
+#[test]
+fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused() {
+    let mut cluster = Cluster::start_with_copies();
+    let mut office = Office::fill(&mut cluster);
+    cluster.start_manager(2);
+    cluster.add_manager();
+    until_spread_over_four(&cluster);
+    (1..=4).for_each(|manager| until("the record", || cluster.backs_up_record(manager)));
+
+    let backup = cluster.backup();
+    cluster.lose();
+
+    assert!(cluster.run_restore(&cluster.data(4), 1).unwrap_err().contains("manager-4 does not hold group"));
+    cluster.restore(&backup);
+    office.assert_whole(&cluster);
+}
+
+fn until_spread_over_four(cluster: &Cluster) {
+    // Each move has its own time.
+    for slots in (1..=6).map(|groups| groups * 127) {
+        until("a move", || slots_held(cluster).get("manager-4").is_some_and(|held| *held >= slots));
+    }
+    until("the last move to end", || cluster.ctl(&["group"])["moving"].as_array().is_some_and(Vec::is_empty));
+    assert!(slots_held(cluster).values().all(|held| *held <= 769), "{}", cluster.ctl(&["group"]));
+}
+
+fn slots_held(cluster: &Cluster) -> BTreeMap<String, u64> {
+    let mut held = BTreeMap::new();
+    for group in cluster.ctl(&["group"])["groups"].as_array().into_iter().flatten() {
+        for manager in group["managers"].as_array().into_iter().flatten().filter_map(|name| name.as_str()) {
+            *held.entry(manager.to_owned()).or_default() += group["slots"].as_u64().unwrap_or_default();
+        }
+    }
+    held
+}
