@@ -35,7 +35,8 @@ tls:
   renewed: ""           # source: generated: change this text to get a new certificate from the same CA
 
 managers:
-  replicas: 3           # 1, 3, 5 or 7
+  replicas: 3           # 1, or 3 and more
+  copies: null          # the managers that hold each group, 3 or 5. Without it a new cluster has 3, and an existing one stays as it is
   persistence: {enabled: true, size: 5Gi, storageClass: ""}
   files: ""             # a Secret mounted at /etc/vedette-pbx, for settings such as config.manager.connector_ca, or `password_file` of a PBX
   resources: {requests: {cpu: 250m, memory: 512Mi}, limits: {memory: 512Mi}}

@@ -4,6 +4,7 @@ groups:
       - alert: VedetteNoLeader
         expr: |
           max by (namespace, group) (vedette_log_leader) == 0
+          or max by (namespace, group) (vedette_manager_holder_reached) == 0
           or group by (namespace) (vedette_dispatcher_requests_in_flight) unless on (namespace) (vedette_log_leader or vedette_log_standby_lag_seconds)
         for: 30s
         labels: {severity: critical}
@@ -11,7 +12,7 @@ groups:
           summary: "{{ with $labels.group }}Group {{ . }} has no leader{{ else }}No manager runs{{ end }} in {{ $labels.namespace }}; phones get 503"
           runbook_url: docs/operations.md#vedettenoleader
       - alert: VedetteNoMajority
-        expr: 2 * count by (namespace, group) (vedette_log_leader) <= max by (namespace, group) (vedette_log_voters)
+        expr: 2 * count by (namespace, group) (vedette_log_leader unless vedette_log_voters == 0) <= max by (namespace, group) (vedette_log_voters)
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -20,7 +21,7 @@ groups:
       - alert: VedetteManagerDown
         expr: |
           max by (namespace) (vedette_cluster_members)
-          - on (namespace) min by (namespace) (count by (namespace, group) (vedette_log_leader or vedette_log_standby_lag_seconds)) > 0
+          - on (namespace) max by (namespace) (count by (namespace, group) (vedette_log_leader or vedette_log_standby_lag_seconds)) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -70,6 +71,22 @@ groups:
         annotations:
           summary: "{{ $labels.pod }} has little memory left; it refuses new state above limits.memory_percent, or with less than 96 MiB free"
           runbook_url: docs/operations.md#vedettememoryfull
+      - alert: VedetteAddManagers
+        expr: max by (namespace) (vedette_process_memory_bytes / vedette_manager_memory_usable_bytes) > 0.6
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: A manager in {{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its memory; add managers before it must take the groups of another
+          runbook_url: docs/operations.md#vedetteaddmanagers
+      - alert: VedetteMoveStuck
+        expr: |
+          max by (namespace) (vedette_cluster_groups_moving) > 0
+          unless max by (namespace) (changes(vedette_cluster_directory_version[15m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A group in {{ $labels.namespace }} has been moving between managers for 20 minutes
+          runbook_url: docs/operations.md#vedettemovestuck
       - alert: VedetteCertificateExpires
         expr: vedette_tls_certificate_expires_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -1,6 +1,6 @@
 {{/*
 The pod template of a workload. Takes a dict: root, role, own (the values of the role), and what only some roles need:
-env, ports, files (sources of /etc/vedette), ownFiles (the name under which the Secret `files` of the role is mounted), volumes and mounts.
+env, graceSeconds, ports, files (sources of /etc/vedette), ownFiles (the name under which the Secret `files` of the role is mounted), volumes and mounts.
 */}}
 {{- define "vedette.pod" -}}
 {{- $annotations := dict "checksum/config" (include "vedette.settings" .root | sha256sum) }}
@@ -32,7 +32,7 @@ topologySpreadConstraints:
   - {maxSkew: 1, topologyKey: {{ $key }}, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {{ include "vedette.selector" (list $.root $.role) }}}}
   {{- end }}
 {{- end }}
-terminationGracePeriodSeconds: 90
+terminationGracePeriodSeconds: {{ .graceSeconds | default 90 }}
 containers:
   - name: {{ .role }}
     {{- include "vedette.container" . | nindent 4 }}

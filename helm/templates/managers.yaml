@@ -33,12 +33,15 @@ spec:
   template:
     {{- $config := include "vedette.name" (list . "config") }}
     {{- $pod := dict "root" . "role" "manager" "command" "manager" "own" .Values.managers "ownFiles" "pbx"
-      "serviceAccount" $name
+      "serviceAccount" $name "graceSeconds" 900
       "env" (dict
         "VEDETTE_MANAGER__NAME" (dict "fieldRef" (dict "fieldPath" "metadata.name"))
+        "VEDETTE_MANAGER__INITIAL_COPIES" "3"
+        "VEDETTE_MANAGER__ZONE" (dict "fieldRef" (dict "fieldPath" "metadata.labels['topology.kubernetes.io/zone']"))
         "VEDETTE_MANAGER__MEMBERS" (dict "configMapKeyRef" (dict "name" $config "key" "members")))
       "ports" (list (dict "name" "grpc" "containerPort" 7201 "protocol" "TCP") (dict "name" "sip" "containerPort" 7101 "protocol" "TCP") (dict "name" "http" "containerPort" 8080 "protocol" "TCP"))
       "mounts" (list (dict "name" "data" "mountPath" "/var/lib/vedette")) }}
+    {{- with .Values.managers.copies }}{{ $_ := set $pod.env "VEDETTE_MANAGER__COPIES" (toString .) }}{{ end }}
     {{- if not $persistence.enabled }}{{ $_ := set $pod "volumes" (list (dict "name" "data" "emptyDir" dict)) }}{{ end }}
     {{- include "vedette.pod" $pod | nindent 4 }}
   {{- if $persistence.enabled }}

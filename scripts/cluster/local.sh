@@ -45,7 +45,7 @@ EOF
 readonly GROUP=1     # `leader` is the leader of this group
 readonly START_TIME=60 # the longest time for a start, in seconds
 readonly GRACE=10    # seconds from SIGTERM to SIGKILL
-readonly MOST=7      # the most managers of a cluster
+readonly MOST=9      # the most managers of a cluster
 readonly DIR=${DIR:-${XDG_RUNTIME_DIR:-/tmp}/vedette-local-$UID}
 # The variables in the file `cluster`. NUMBERS are the numbers of the managers in the order of their ports [1 to MANAGERS].
 readonly SETTINGS=(
@@ -246,7 +246,7 @@ require_cluster() {
 # Sets all variables from the environment, the file `cluster`, and the defaults.
 choose() { # [N]
   local name
-  [[ ${1:-3} =~ ^[1-7]$ ]] || fail "\"$1\" is not a number of managers: write 1 to 7"
+  [[ ${1:-3} =~ ^[1-9]$ ]] || fail "\"$1\" is not a number of managers: write 1 to 9"
   [[ -z $MANAGERS || ${1:-$MANAGERS} == "$MANAGERS" ]] ||
     fail "$DIR has $MANAGERS managers: start it without a number, or choose another DIR"
   : "${MANAGERS:=${1:-3}}"

@@ -20,7 +20,8 @@ UPDATES = sys.argv[1:] == ["update"]
 VALIDATED = set()
 # Wrong values, each with a word that the error must contain.
 MISTAKES = {
-    "managers.replicas=4": "replicas",
+    "managers.replicas=2": "replicas",
+    "managers.copies=4": "copies",
     "manager.replicas=3": "manager",
     "dispatchers.mode=nodeport": "mode",
     "tls.source=existing": "existing",

@@ -247,3 +247,35 @@ tests:
             exp_annotations:
               summary: The standbys in sip are 3m 0s behind; the serving site or the way to it may be lost
               runbook_url: docs/operations.md#vedettestandbybehind
+
+  - name: managers that hold different groups fire nothing, until one needs room and a move waits
+    interval: 1m
+    input_series:
+      - {series: 'vedette_cluster_members{namespace="sip", pod="a"}', values: 2x90}
+      - {series: 'vedette_log_leader{namespace="sip", pod="a", group="0"}', values: 1x90}
+      - {series: 'vedette_log_leader{namespace="sip", pod="b", group="0"}', values: 0x90}
+      - {series: 'vedette_log_leader{namespace="sip", pod="b", group="2"}', values: 1x90}
+      - {series: 'vedette_manager_holder_reached{namespace="sip", pod="a", group="2"}', values: 1x90}
+      - {series: 'vedette_process_memory_bytes{namespace="sip", pod="b"}', values: 50x10 70x80}
+      - {series: 'vedette_manager_memory_usable_bytes{namespace="sip", pod="b"}', values: 100x90}
+      - {series: 'vedette_cluster_groups_moving{namespace="sip", pod="a"}', values: 1x90}
+      - {series: 'vedette_cluster_directory_version{namespace="sip", pod="a"}', values: 1+1x40 41x50}
+    alert_rule_test:
+      - {alertname: VedetteManagerDown, eval_time: 50m, exp_alerts: []}
+      - {alertname: VedetteNoLeader, eval_time: 50m, exp_alerts: []}
+      - {alertname: VedetteAddManagers, eval_time: 50m, exp_alerts: []}
+      - {alertname: VedetteMoveStuck, eval_time: 50m, exp_alerts: []}
+      - alertname: VedetteAddManagers
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: info}
+            exp_annotations:
+              summary: A manager in sip uses 70% of its memory; add managers before it must take the groups of another
+              runbook_url: docs/operations.md#vedetteaddmanagers
+      - alertname: VedetteMoveStuck
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: A group in sip has been moving between managers for 20 minutes
+              runbook_url: docs/operations.md#vedettemovestuck

@@ -574,6 +574,8 @@ spec:
               fieldPath: status.podIP
         - name: VEDETTE_ADVERTISE
           value: $(POD_IP)
+        - name: VEDETTE_MANAGER__INITIAL_COPIES
+          value: "3"
         - name: VEDETTE_MANAGER__MEMBERS
           valueFrom:
             configMapKeyRef:
@@ -583,6 +585,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: VEDETTE_MANAGER__ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         image: vedette:0.3.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
@@ -638,7 +644,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: vedette-manager
-      terminationGracePeriodSeconds: 90
+      terminationGracePeriodSeconds: 900
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
@@ -877,10 +883,16 @@ spec:
               fieldPath: status.podIP
         - name: VEDETTE_ADVERTISE
           value: $(POD_IP)
+        - name: VEDETTE_MANAGER__INITIAL_COPIES
+          value: "3"
         - name: VEDETTE_MANAGER__MEMBERS
           value: '[{name=vedette-manager-0,grpc=vedette-manager-0.sip.svc:7201},{name=vedette-manager-1,grpc=vedette-manager-1.sip.svc:7201},{name=vedette-manager-2,grpc=vedette-manager-2.sip.svc:7201}]'
         - name: VEDETTE_MANAGER__NAME
           value: vedette-manager-0
+        - name: VEDETTE_MANAGER__ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         image: vedette:0.3.0
         imagePullPolicy: IfNotPresent
         name: manager

@@ -374,9 +374,9 @@
 
 +            cpu: 2
 
-+          readOnly: true
 +        - mountPath: /etc/vedette-upstream
 +          name: dispatcher-1
++          readOnly: true
 
 +            cpu: 2
 

@@ -128,10 +128,16 @@
 -              fieldPath: status.podIP
 -        - name: VEDETTE_ADVERTISE
 -          value: $(POD_IP)
+-        - name: VEDETTE_MANAGER__INITIAL_COPIES
+-          value: "3"
 -        - name: VEDETTE_MANAGER__MEMBERS
 -          value: '[{name=vedette-manager-0,grpc=vedette-manager-0.sip.svc:7201},{name=vedette-manager-1,grpc=vedette-manager-1.sip.svc:7201},{name=vedette-manager-2,grpc=vedette-manager-2.sip.svc:7201}]'
 -        - name: VEDETTE_MANAGER__NAME
 -          value: vedette-manager-0
+-        - name: VEDETTE_MANAGER__ZONE
+-          valueFrom:
+-            fieldRef:
+-              fieldPath: metadata.labels['topology.kubernetes.io/zone']
 -        image: vedette:0.3.0
 -        imagePullPolicy: IfNotPresent
 -        name: manager
