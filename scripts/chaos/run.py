@@ -11,6 +11,7 @@ Simultaneous runs need different names and subnets: --name two --subnet 10.78.2.
 """
 
 import argparse
+import itertools
 import json
 import os
 import random
@@ -25,7 +26,11 @@ from hosts import Hosts
 from writes import LIMITS, Writes, usage
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-MANAGERS, DISPATCHERS, PHONES, OPERATOR = (1, 2, 3), (4, 5), 6, 7
+MANAGERS, DISPATCHERS, PHONES, OPERATOR = [1, 2, 3], (4, 5), 6, 7
+COPIES = 3
+# Most faults last longer, so groups move during one fault and move back during the next.
+PLACED = f"copies = {COPIES}\nrebuild_after_seconds = 3\n"
+SETTLE_SECONDS = 120
 SLOTS = 1024
 SPLIT_SECONDS = 1.2  # from the command to the end of a small split
 SECRET, TOKEN = "only for this run, on its own network", "only-for-this-run"
@@ -52,7 +57,7 @@ class Cluster:
         members = ", ".join(f'{{ name = "m{manager}", grpc = "{at(manager)}:7200" }}' for manager in MANAGERS)
         return text + (
             f'[manager]\nname = "m{host}"\nsip = "{here}:7100"\ngrpc = "{here}:7200"\nauth = "open"\nmembers = [{members}]\n'
-            f'data = "{self.folder}/data-{host}"\n[http]\nlisten = "{here}:8080"\n'
+            f'data = "{self.folder}/data-{host}"\n{PLACED if len(MANAGERS) > COPIES else ""}[http]\nlisten = "{here}:8080"\n'
         )
 
     def start(self, host):
@@ -82,12 +87,20 @@ class Cluster:
         return subprocess.Popen(self.ctl(DISPATCHERS[0], "group", "split"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def check_groups(self) -> list[str]:
-        """Prints the number of groups, and returns the violations after splits."""
-        found = json.loads(subprocess.run(self.ctl(DISPATCHERS[0], "group"), capture_output=True, check=True).stdout)
-        groups = found["groups"]
-        print(f"{len(groups)} groups")
-        is_whole = sum(group["slots"] for group in groups) == SLOTS and all(len(group["managers"]) == len(MANAGERS) for group in groups)
-        return [] if is_whole and len(groups) > 1 and not found["splitting"] else [f"the splits have not ended: {json.dumps(found)}"]
+        """Prints the numbers of groups and moves, and returns the violations after them."""
+        until = time.monotonic() + SETTLE_SECONDS
+        while True:
+            found = json.loads(subprocess.run(self.ctl(DISPATCHERS[0], "group"), capture_output=True, check=True).stdout)
+            groups = found["groups"]
+            has_copies = all(len(group["managers"]) in (COPIES, len(MANAGERS)) for group in groups)
+            is_whole = sum(group["slots"] for group in groups) == SLOTS and has_copies and len(groups) > 1
+            if is_whole and not found["splitting"] and not found["moving"]:
+                moves = sum(Path(f"{self.folder}/{host}.log").read_text().count("A move has ended") for host in MANAGERS)
+                print(f"{len(groups)} groups, {moves} moves")
+                return []
+            if time.monotonic() > until:
+                return [f"the splits and moves have not ended: {json.dumps(found)}"]
+            time.sleep(1)
 
     def show_usage(self) -> None:
         sizes = [usage(self.processes[host].pid, Path(f"{self.folder}/data-{host}")) for host in MANAGERS]
@@ -149,7 +162,7 @@ class Faults:
         return self.hosts.heal
 
     def all_managers_apart(self):
-        for one, other in ((1, 2), (2, 3), (1, 3)):
+        for one, other in itertools.combinations(MANAGERS, 2):
             self.hosts.cut(one, other)
         return self.hosts.heal
 
@@ -207,6 +220,7 @@ def parse():
     arguments.add_argument("--rest", type=float, default=8, help="seconds between two faults")
     arguments.add_argument("--long", type=float, default=0, help="seconds of one long isolation of a dispatcher, in the middle of the run")
     arguments.add_argument("--splits", type=int, default=0, metavar="N", help="the first N faults each begin during the split of a group")
+    arguments.add_argument("--managers", type=int, default=3, metavar="N", help="more than three: groups have three copies, and move")
     arguments.add_argument("--writes", type=int, default=0, metavar="N", help="N more PUBLISHes a second, by vedette-load beside the binary")
     arguments.add_argument("--users", type=int, default=20)
     arguments.add_argument("--name", default="chaos")
@@ -215,6 +229,7 @@ def parse():
 
 
 def main(asked):
+    MANAGERS.extend(range(OPERATOR + 1, OPERATOR + 1 + asked.managers - len(MANAGERS)))
     hosts = Hosts(asked.name, (*MANAGERS, *DISPATCHERS, PHONES, OPERATOR), asked.subnet)
     cluster, phones, writes = None, None, None
     try:
@@ -262,7 +277,7 @@ def main(asked):
         print(f"{count} faults; {counts}")
         if writes:
             violations += writes.violations()
-        if asked.splits:
+        if asked.splits or len(MANAGERS) > COPIES:
             violations += cluster.check_groups()
         print("\n".join(violations) or "no violations")
         return 1 if violations else 0

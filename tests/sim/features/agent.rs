@@ -20,6 +20,7 @@ use crate::names::{DISPATCHER, SECRET};
 /// The agent of one group at one node.
 pub struct Replica {
     agent: Agent,
+    followers: Vec<GroupId>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "the large variant is the usual one")]
@@ -30,6 +31,8 @@ pub enum Call {
     Failed(Ticket),
     Lost(Ticket),
     Level(u32),
+    /// All followers at other managers, and the new one.
+    Followers(Vec<GroupId>, Option<GroupId>),
     /// Only performs the outputs.
     Nothing,
     /// At a leader with its term, and for how many ms each other node has not answered.
@@ -98,7 +101,7 @@ impl Replica {
         };
         let mut agent = Agent::new(config, now);
         agent.handle_dispatchers([(DISPATCHER.parse().expect("an address"), LINK)].into(), now);
-        Replica { agent }
+        Replica { agent, followers: Vec::new() }
     }
 
     pub fn call(&mut self, call: Call, now: Now) -> Outputs {
@@ -111,6 +114,11 @@ impl Replica {
             Call::Lost(ticket) => agent.handle_lost(ticket, now),
             Call::Nothing => {}
             Call::Level(level) => agent.set_level(level),
+            Call::Followers(all, new) => {
+                agent.set_listeners(all.clone());
+                new.into_iter().for_each(|follower| agent.add_follower(follower));
+                self.followers = all;
+            }
             Call::Timeout(None) => agent.handle_timeout(now, None),
             Call::Timeout(Some((term, silences))) => {
                 let silence = |(node, lasted)| Silence {
@@ -123,8 +131,8 @@ impl Replica {
                 agent.handle_timeout(now, Some(Leading { term, silences: &silences, withdrawn: &[] }));
             }
         }
-        let mut outputs =
-            Outputs { outputs: Vec::new(), passed: Vec::new(), now, groups: agent.slots().groups() };
+        let groups = agent.slots().groups().into_iter().chain(self.followers.iter().copied()).collect();
+        let mut outputs = Outputs { outputs: Vec::new(), passed: Vec::new(), now, groups };
         agent.drive(&mut outputs);
         outputs
     }

@@ -68,6 +68,9 @@ seen! {
     // In runs with splits.
     Split => "groups split",
     PassedOn => "requests passed on to the new group of a split",
+    // In runs with relays.
+    Relayed => "messages between groups at different managers",
+    StreamBroke => "streams between managers that ended",
     // From here on in runs beside a PBX.
     PbxRepeatedCSeq => "NOTIFYs with a repeated CSeq after a restart of the PBX",
     PbxForgot => "restarts of the PBX without its dialogs",
@@ -106,10 +109,12 @@ impl Coverage {
 
     /// Returns the situations that runs with these options must reach, and have not.
     pub fn missing(&self, options: Options) -> Vec<&'static str> {
-        let [of_splits, of_pbx] = [Seen::Split, Seen::PbxRepeatedCSeq].map(|first| first as usize);
+        let [of_splits, of_relays, of_pbx] =
+            [Seen::Split, Seen::Relayed, Seen::PbxRepeatedCSeq].map(|first| first as usize);
         let lines = match options {
             Options { splits_groups: true, has_pbx: true, .. } => of_splits..of_splits + 1,
-            Options { splits_groups: true, .. } => of_splits..of_pbx,
+            Options { splits_groups: true, .. } => of_splits..of_relays,
+            Options { has_relays: true, .. } => of_relays..of_pbx,
             Options { has_pbx: true, .. } => of_pbx..NAMES.len(),
             _ => 0..of_splits,
         };

@@ -1,5 +1,6 @@
 //! A deterministic simulation of the features: rules, lists, statuses, forwards, calendars, messages and connectors, through the
-//! API and through SIP, on three managers with one or three groups, which some runs split (`splits.rs`). Other runs have lamps beside a PBX (`beside.rs`).
+//! API and through SIP, on three managers with one or three groups, which some runs split (`splits.rs`) or keep apart (`relays.rs`).
+//! Other runs have lamps beside a PBX (`beside.rs`).
 //!
 //! The agents are the product's. The log is the model of the simulation in `..`, which also has the real dispatcher; here the
 //! dispatcher, the HTTP role and billing are models. The seed determines the whole run: `SIM_SEED=7` runs seed 7, `SIM_TRACE=1`
@@ -23,6 +24,7 @@ mod names;
 mod network;
 mod pbx;
 mod phones;
+mod relays;
 #[path = "../rng.rs"]
 mod rng;
 mod rules;
@@ -45,6 +47,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SEEDS: u64 = 60;
 const SEEDS_BESIDE_PBX: u64 = 12;
 const SEEDS_WITH_SPLITS: u64 = 12;
+const SEEDS_WITH_RELAYS: u64 = 6;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
@@ -70,6 +73,22 @@ fn every_seed_that_splits_beside_a_pbx_keeps_the_invariants() {
     let options = Options { has_pbx: true, splits_groups: true, ..Options::default() };
 
     check_seeds(SEEDS_WITH_SPLITS / 4, options, "every_seed_that_splits");
+}
+
+#[test]
+fn every_seed_with_relays_keeps_the_invariants() {
+    check_seeds(
+        SEEDS_WITH_RELAYS,
+        Options { has_relays: true, ..Options::default() },
+        "every_seed_with_relays",
+    );
+}
+
+#[test]
+fn every_seed_that_relays_beside_a_pbx_keeps_the_invariants() {
+    let options = Options { has_pbx: true, has_relays: true, ..Options::default() };
+
+    check_seeds(SEEDS_WITH_RELAYS / 3, options, "every_seed_that_relays");
 }
 
 #[test]

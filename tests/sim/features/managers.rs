@@ -11,7 +11,7 @@ use presence_agent::jobs::{CalendarResult, JobInput, JobOutput, Room};
 use presence_agent::{LogEntry, Now, Output, Ticket};
 use sip::{Instant, Limits, Message};
 
-use crate::agent::{Call, Committed, Outputs, Replica, node_id};
+use crate::agent::{Call, Committed, Outputs, Replica, group_id, node_id};
 use crate::coverage::Seen;
 use crate::invariants::Rule;
 use crate::log::{self, Log, ProposalTimeouts, Step};
@@ -139,6 +139,9 @@ impl World {
             self.nodes[node].drivers.push(driver);
         }
         for (group, snapshot) in snapshots.into_iter().enumerate() {
+            if self.options.has_relays {
+                self.call(Place { node, group }, Call::Followers(Vec::new(), None));
+            }
             self.call(Place { node, group }, snapshot.map_or(Call::Timeout(None), Call::Restore));
             if self.options.has_pbx {
                 self.configure_pbx(Place { node, group });
@@ -191,6 +194,9 @@ impl World {
         for group in 0..self.groups.len() {
             self.groups[group].log.heartbeat(&self.network, self.now, &walls);
             self.perform_log(group);
+        }
+        if self.options.has_relays {
+            self.follow_groups();
         }
     }
 
@@ -310,7 +316,12 @@ impl World {
                 Input::Request { .. } => Seen::Forwarded,
                 _ => Seen::GroupMessage,
             });
-            self.send(Place { node, group }, 1, input);
+            match input {
+                Input::FromGroup(message) if self.options.has_relays => {
+                    self.relay(place, group_id(group), message)
+                }
+                input => self.send(Place { node, group }, 1, input),
+            }
         }
         let at =
             self.replica(place).poll_timeout().saturating_add(self.nodes[node].started_at).max(self.now + 1);

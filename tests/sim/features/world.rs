@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use placement::{PresentityKey, Slot, SlotTable};
+use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use presence_agent::api::{ApiReply, ApiTicket};
 use sip::Message;
 
@@ -22,6 +22,7 @@ use crate::names::NODES;
 use crate::network::Network;
 use crate::pbx::{Pbx, PbxEvent};
 use crate::phones::Phones;
+use crate::relays::Relays;
 use crate::rng::Rng;
 use crate::splits::Splits;
 
@@ -49,6 +50,7 @@ pub struct World {
     pub pbx: Pbx,
     pub leavers: Leavers,
     pub splits: Splits,
+    pub relays: Relays,
     pub invariants: Invariants,
     pub options: Options,
     /// By time, and within a millisecond by insertion.
@@ -71,6 +73,8 @@ pub enum Event {
     Pbx(PbxEvent),
     Leaver(LeaverEvent),
     Split,
+    /// A message arrives at an end of the stream with this number.
+    Relayed(GroupId, Vec<u8>),
     Inspect,
 }
 
@@ -84,6 +88,8 @@ pub struct Options {
     /// The users only watch the lamps of a PBX; see `beside.rs`.
     pub has_pbx: bool,
     pub splits_groups: bool,
+    /// Not together with splits.
+    pub has_relays: bool,
 }
 
 pub struct Run {
@@ -107,7 +113,7 @@ pub fn run(seed: u64, options: Options) -> Run {
 impl World {
     fn new(seed: u64, options: Options) -> World {
         let mut rng = Rng::new(seed);
-        let groups = if seed.is_multiple_of(2) { 1 } else { 3 };
+        let groups = if seed.is_multiple_of(2) && !options.has_relays { 1 } else { 3 };
         let mut world = World {
             now: 0,
             seen: Coverage::default(),
@@ -115,7 +121,7 @@ impl World {
             nodes: (0..NODES).map(|_| Node::default()).collect(),
             groups: (0..groups).map(|_| Group::new(options, &mut rng)).collect(),
             slots: SlotTable::round_robin(groups),
-            level: if seed.is_multiple_of(3) { 2 } else { 3 },
+            level: if seed.is_multiple_of(3) && !options.has_relays { 2 } else { 3 },
             faults: 0..0,
             billing: Billing::new(&mut rng),
             api: Api::default(),
@@ -124,6 +130,7 @@ impl World {
             pbx: Pbx::default(),
             leavers: Leavers::default(),
             splits: Splits::default(),
+            relays: Relays::default(),
             invariants: Invariants::default(),
             options,
             events: BTreeMap::new(),
@@ -160,6 +167,7 @@ impl World {
             Event::Fault(fault) => self.apply_fault(fault),
             Event::Leaver(event) => self.at_leaver(event),
             Event::Split => self.begin_split(),
+            Event::Relayed(number, bytes) => self.at_stream_end(number, &bytes),
             Event::Pbx(event) => self.at_pbx(event),
             Event::Inspect if self.options.has_pbx => self.inspect_lamps(),
             Event::Inspect => self.inspect(),
