@@ -98,7 +98,8 @@ def busiest(options: argparse.Namespace, managers: int) -> tuple[float, float, b
     """Returns the most cores and MiB of a manager above those of its idle process, and whether a request was lost or refused."""
     with running(options, managers) as cluster:
         idle, pids = cluster.idle_cores(), ",".join(f"{name}={pid}" for name, pid in cluster.managers().items())
-        report = report_of(subprocess.run(cluster.office(options.seconds or 60, "--pids", pids), stdout=PIPE, text=True, check=False).stdout)
+        day = cluster.office(options.seconds or 60, "--pids", pids)
+        report = report_of(subprocess.run(day, stdout=PIPE, text=True, check=False).stdout)
     used, figures = report["processes"], report["figures"]
     cores = max(used[name]["cores"] - idle[name] for name in idle)
     memory = max(used[name]["memory_mib"] - used[name]["empty_mib"] for name in idle)
