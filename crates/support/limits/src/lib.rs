@@ -77,6 +77,12 @@ impl<K: Ord, V> Cache<K, V> {
         }
     }
 
+    pub fn retain(&mut self, mut keeps: impl FnMut(&V) -> bool) {
+        for generation in [&mut self.young, &mut self.old] {
+            generation.retain(|_, value| keeps(value));
+        }
+    }
+
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.young.values_mut().chain(self.old.values_mut())
     }

@@ -56,7 +56,7 @@ impl Authoriser {
             authenticator: Authenticator::new(config),
             rates: RateLimiter::new(limits.requests_per_account, limits.requesting_accounts),
             wrong_passwords: RateLimiter::new(limits.wrong_passwords, limits.requesting_accounts),
-            cache: AuthorisationCache::new(limits.verdicts),
+            cache: AuthorisationCache::new(limits.verdicts, &config.secret),
             silent_until: Instant(0),
         }
     }
@@ -66,10 +66,10 @@ impl Authoriser {
         now < self.silent_until
     }
 
-    /// Returns the tables that have dropped entries for lack of room since the last call.
-    pub fn take_overflows(&mut self) -> impl Iterator<Item = Bound> + use<> {
+    /// Drops expired answers. Returns the tables that have dropped entries for lack of room since the last call.
+    pub fn forget_old(&mut self, now: Instant) -> impl Iterator<Item = Bound> + use<> {
         let overflows = [
-            (Bound::Verdicts, self.cache.take_overflowed()),
+            (Bound::Verdicts, self.cache.forget_old(now)),
             (Bound::NonceCounts, self.authenticator.take_overflowed()),
             (
                 Bound::RequestingAccounts,

@@ -172,7 +172,10 @@ impl Agent {
     /// Reports the caches that have dropped entries for lack of room, and the documents that could not be parsed.
     fn report_caches(&mut self, now: Now) {
         let documents = self.gate.forget_old(now.monotonic).then_some(Bound::Documents);
-        self.authoriser.take_overflows().chain(documents).for_each(|bound| self.outbox.note_full(bound));
+        self.authoriser
+            .forget_old(now.monotonic)
+            .chain(documents)
+            .for_each(|bound| self.outbox.note_full(bound));
         self.gate.take_unreadable().for_each(|(key, fact)| self.outbox.push(Output::Unreadable(key, fact)));
     }
 

@@ -5,53 +5,61 @@
 //! password neither uses nor replaces it. Both also apply to requests of the account that are identified by a
 //! dialog or a trusted peer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use limits::Cache;
-use sip::Instant;
+use sip::{Instant, Secret};
 
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Digest, Proof, Subject};
 
+/// There is an answer for each watcher of each presentity, so keys are fingerprints, and answers are dropped when they expire.
 #[derive(Debug)]
-pub(crate) struct AuthorisationCache(Cache<(Subject, Basis), CachedAnswer>);
+pub(crate) struct AuthorisationCache {
+    answers: Cache<Key, (Instant, Arc<CachedAnswer>)>,
+    fingerprints: Secret,
+    next_sweep: Instant,
+}
+
+/// The hash of the account, and the fingerprint of the subject with the [`Basis`].
+type Key = (u64, [u8; 16]);
 
 #[derive(Debug)]
 struct CachedAnswer {
-    until: Instant,
-    /// The address in From, to which [`Authorisation::owns_watcher`] refers.
-    watcher: String,
+    /// The address in From, to which [`Authorisation::owns_watcher`] refers; `None` if that is the account.
+    watcher: Option<String>,
     authorisation: Authorisation,
 }
 
 /// The proof that an answer covers.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Basis {
+enum Basis<'a> {
     /// Any proof of the account.
     Account,
-    /// The HA1 of a user name in a realm.
-    Secret(String, String),
+    /// The HA1 of the user name and the realm of this digest.
+    Secret(&'a Digest),
     /// The digest that billing checked.
-    Digest(Box<Digest>),
+    Digest(&'a Digest),
 }
 
+/// The interval at which expired answers are dropped.
+const SWEEP_EVERY: Duration = Duration::from_secs(2);
+
 impl AuthorisationCache {
-    pub fn new(capacity: usize) -> AuthorisationCache {
-        AuthorisationCache(Cache::new(capacity))
+    pub fn new(capacity: usize, secret: &Secret) -> AuthorisationCache {
+        let (answers, fingerprints) = (Cache::new(capacity), secret.derive("answers"));
+        AuthorisationCache { answers, fingerprints, next_sweep: Instant(0) }
     }
 
     pub fn get(&self, question: &AuthorisationRequest, now: Instant) -> Option<&Authorisation> {
         let AuthorisationRequest { subject, watcher, .. } = question;
-        let is_for_watcher = |cached: &CachedAnswer| [&cached.watcher, &subject.account].contains(&watcher);
         let find = |basis| {
-            let cached = self
-                .0
-                .peek(&(subject.clone(), basis))
-                .filter(|cached| now < cached.until && is_for_watcher(cached));
-            cached.map(|cached| &cached.authorisation)
+            let (until, cached) = self.answers.peek(&self.key(subject, basis))?;
+            let is_for_watcher = *watcher == subject.account || cached.watcher.as_ref() == Some(watcher);
+            (now < *until && is_for_watcher).then_some(&cached.authorisation)
         };
         match &question.proof {
             Proof::Dialog | Proof::Asserted(_) => find(Basis::Account),
-            Proof::Digest(digest) => find(secret(digest)).or_else(|| find(Basis::Digest(digest.clone()))),
+            Proof::Digest(digest) => find(Basis::Secret(digest)).or_else(|| find(Basis::Digest(digest))),
         }
     }
 
@@ -59,60 +67,80 @@ impl AuthorisationCache {
         if authorisation.cache.is_zero() {
             return;
         }
-        let Proof::Digest(digest) = &question.proof else {
-            return self.keep(question, Basis::Account, authorisation, now);
+        let AuthorisationRequest { subject, watcher, proof, .. } = question;
+        let bases = match proof {
+            Proof::Dialog | Proof::Asserted(_) => [Some(Basis::Account), None],
+            Proof::Digest(digest) if authorisation.has_secret() => {
+                [Some(Basis::Account), Some(Basis::Secret(digest))]
+            }
+            Proof::Digest(digest) => {
+                let is_proven = matches!(authorisation.decision, Decision::Allow | Decision::Pending);
+                [is_proven.then_some(Basis::Account), Some(Basis::Digest(digest))]
+            }
         };
-        let says_who = authorisation.has_secret()
-            || matches!(authorisation.decision, Decision::Allow | Decision::Pending);
-        if says_who {
-            self.keep(question, Basis::Account, authorisation, now);
+        let watcher = (*watcher != subject.account).then(|| watcher.clone());
+        let answer = Arc::new(CachedAnswer { watcher, authorisation: authorisation.clone() });
+        for basis in bases.into_iter().flatten() {
+            self.answers.insert(self.key(subject, basis), (now + authorisation.cache, answer.clone()));
         }
-        let basis = if authorisation.has_secret() { secret(digest) } else { Basis::Digest(digest.clone()) };
-        self.keep(question, basis, authorisation, now);
     }
 
     pub fn forget(&mut self, account: &str) {
-        let first_of = |account| (Subject { account, ..Subject::default() }, Basis::Account);
-        self.0.remove_range(first_of(account.to_owned())..first_of(format!("{account}\0")));
+        let account = placement::hash(account.as_bytes());
+        self.answers.remove_range((account, [0; 16])..=(account, [u8::MAX; 16]));
     }
 
     /// Limits the remaining validity of all entries to `life`.
     pub fn shorten(&mut self, life: Duration, now: Instant) {
-        for CachedAnswer { until, .. } in self.0.values_mut() {
+        for (until, _) in self.answers.values_mut() {
             *until = (*until).min(now + life);
         }
     }
 
     pub fn forget_all(&mut self) {
-        self.0.clear();
+        self.answers.clear();
     }
 
-    pub fn take_overflowed(&mut self) -> bool {
-        self.0.take_evictions() > 0
+    /// Drops the expired answers. Returns whether answers were dropped for lack of room since the last call.
+    pub fn forget_old(&mut self, now: Instant) -> bool {
+        if self.next_sweep <= now {
+            self.next_sweep = now + SWEEP_EVERY;
+            self.answers.retain(|(until, _)| now < *until);
+        }
+        self.answers.take_evictions() > 0
     }
 
-    fn keep(
-        &mut self,
-        question: &AuthorisationRequest,
-        basis: Basis,
-        authorisation: &Authorisation,
-        now: Instant,
-    ) {
-        let (until, watcher) = (now + authorisation.cache, question.watcher.clone());
-        self.0.insert(
-            (question.subject.clone(), basis),
-            CachedAnswer { until, watcher, authorisation: authorisation.clone() },
-        );
+    fn key(&self, Subject { account, method, event, presentity }: &Subject, basis: Basis<'_>) -> Key {
+        let proof: &[&str] = match basis {
+            Basis::Account => &[],
+            Basis::Secret(digest) => &[&digest.username, &digest.realm],
+            Basis::Digest(Digest {
+                username,
+                realm,
+                nonce,
+                uri,
+                response,
+                algorithm,
+                cnonce,
+                nc,
+                qop,
+                method,
+                body_hash,
+            }) => &[username, realm, nonce, uri, response, algorithm, cnonce, nc, qop, method, body_hash],
+        };
+        let subject: [&str; 4] = [account, method, event, presentity];
+        let parts: Vec<_> = subject.iter().chain(proof).map(|part| part.as_bytes()).collect();
+        (placement::hash(account.as_bytes()), self.fingerprints.fingerprint(&parts))
     }
-}
-
-fn secret(digest: &Digest) -> Basis {
-    Basis::Secret(digest.username.clone(), digest.realm.clone())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn cache_of_ten() -> AuthorisationCache {
+        AuthorisationCache::new(10, &Secret::new("secret"))
+    }
 
     fn asks(account: &str, proof: Proof) -> AuthorisationRequest {
         AuthorisationRequest::of_publisher(account, proof, "lab.test")
@@ -133,7 +161,7 @@ mod tests {
 
     /// Returns whether a new digest, the same digest, and a refresh in a dialog find the answer to digest "1".
     fn found_after(authorisation: &Authorisation) -> [bool; 3] {
-        let mut cache = AuthorisationCache::new(10);
+        let mut cache = cache_of_ten();
         cache.put(&bob(digest("1")), authorisation, Instant(0));
         [digest("2"), digest("1"), Proof::Dialog].map(|proof| cache.get(&bob(proof), Instant(1)).is_some())
     }
@@ -141,7 +169,7 @@ mod tests {
     #[test]
     fn an_answer_about_one_address_in_from_is_not_valid_for_another() {
         let from = |watcher: &str| AuthorisationRequest { watcher: watcher.into(), ..bob(digest("1")) };
-        let mut cache = AuthorisationCache::new(10);
+        let mut cache = cache_of_ten();
 
         cache.put(
             &from("102@lab.test"),
@@ -173,7 +201,7 @@ mod tests {
 
     #[test]
     fn an_answer_is_valid_for_its_cache_time_and_its_account_only() {
-        let mut cache = AuthorisationCache::new(10);
+        let mut cache = cache_of_ten();
         cache.put(&bob(Proof::Dialog), &authorisation(Decision::Allow, ""), Instant(0));
 
         assert!(cache.get(&bob(Proof::Asserted("x".into())), Instant(59_999)).is_some());
@@ -182,8 +210,20 @@ mod tests {
     }
 
     #[test]
+    fn expired_answers_leave_the_memory() {
+        let (mut cache, carol) = (cache_of_ten(), asks("carol@lab.test", Proof::Dialog));
+        cache.put(&bob(digest("1")), &authorisation(Decision::Verify, "aa"), Instant(0));
+        cache.put(&carol, &authorisation(Decision::Allow, ""), Instant(1));
+
+        let has_overflowed = cache.forget_old(Instant(60_000));
+
+        assert_eq!((has_overflowed, cache.answers.len()), (false, 1));
+        assert!(cache.get(&carol, Instant(60_000)).is_some());
+    }
+
+    #[test]
     fn shortening_never_extends_the_validity() {
-        let mut cache = AuthorisationCache::new(10);
+        let mut cache = cache_of_ten();
         cache.put(&bob(Proof::Dialog), &authorisation(Decision::Allow, ""), Instant(0));
 
         cache.shorten(Duration::from_secs(90), Instant(0));
@@ -195,7 +235,7 @@ mod tests {
 
     #[test]
     fn forgetting_an_account_removes_all_of_its_answers_and_no_others() {
-        let mut cache = AuthorisationCache::new(10);
+        let mut cache = cache_of_ten();
         for account in ["bo@lab.test", "bob@lab.test", "bob@lab.test2"] {
             cache.put(&asks(account, digest("1")), &authorisation(Decision::Verify, "aa"), Instant(0));
         }
@@ -204,17 +244,17 @@ mod tests {
 
         let left = ["bo@lab.test", "bob@lab.test", "bob@lab.test2"]
             .map(|account| cache.get(&asks(account, Proof::Dialog), Instant(0)).is_some());
-        assert_eq!((left, cache.0.len()), ([true, false, true], 4));
+        assert_eq!((left, cache.answers.len()), ([true, false, true], 4));
     }
 
     #[test]
     fn the_cache_does_not_grow_beyond_its_capacity() {
-        let mut cache = AuthorisationCache::new(10);
+        let mut cache = cache_of_ten();
         for n in 0..100 {
             let question = asks(&format!("u{n}@lab.test"), Proof::Dialog);
             cache.put(&question, &authorisation(Decision::Allow, ""), Instant(0));
         }
 
-        assert!(cache.0.len() <= 10);
+        assert!(cache.answers.len() <= 10);
     }
 }
