@@ -30,7 +30,7 @@ pub use tenants::{Tenant, Tenants};
 use crate::auth::{Authorisation, Decision};
 use crate::config::Config;
 use crate::mutants::{Mutant, broken};
-use crate::shard::Shard;
+use crate::shard::{Presentity, Shard};
 use presence::compositor::Contribution;
 use presence::package::Facts;
 
@@ -207,21 +207,15 @@ impl Gate<'_> {
         presentity: &str,
         package: &'static Package,
     ) -> Arc<Composed> {
-        let permit = self.permit(watcher, addresses, presentity);
+        let state = self.shard.presentity_of(presentity);
+        let permit = self.permit_in(watcher, addresses, presentity, state);
         let sight = match self.may_ask(watcher, presentity, package) {
             _ if self.shares_mailbox(watcher, addresses, presentity, package) => Sight::Everything,
             _ if broken(Mutant::RulesIgnored) => Sight::Everything,
             true => rules::sight(permit.as_ref()),
             false => Sight::Nothing,
         };
-        self.caches.documents.shown_to(
-            watcher,
-            presentity,
-            package,
-            self.shard.presentity_of(presentity),
-            sight,
-            self.now,
-        )
+        self.caches.documents.shown_to(watcher, presentity, package, state, sight, self.now)
     }
 
     /// Returns what a watcher gets, without the locations that the watcher may see, for a third party.
@@ -360,7 +354,16 @@ impl Gate<'_> {
     }
 
     fn permit(&mut self, watcher: &str, addresses: &[PresentityKey], presentity: &str) -> Option<Permit> {
-        let state = self.shard.presentity_of(presentity);
+        self.permit_in(watcher, addresses, presentity, self.shard.presentity_of(presentity))
+    }
+
+    fn permit_in(
+        &mut self,
+        watcher: &str,
+        addresses: &[PresentityKey],
+        presentity: &str,
+        state: Option<&Presentity>,
+    ) -> Option<Permit> {
         if watcher == presentity || !self.shard.may_have_rules(state) {
             return None;
         }
