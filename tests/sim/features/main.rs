@@ -116,6 +116,16 @@ fn a_list_from_below_level_3_shows_the_lamp_of_a_number_whose_owner_is_in_anothe
 }
 
 #[test]
+fn a_list_asks_again_if_its_question_about_the_former_owner_of_an_address_is_lost() {
+    assert!(world::run(22, Options { has_relays: true, ..Options::default() }).violation.is_none());
+}
+
+#[test]
+fn a_group_learns_from_other_managers_that_a_number_may_be_a_further_address() {
+    assert!(world::run(142, Options { has_relays: true, ..Options::default() }).violation.is_none());
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run() {
     let [one, other] = [0, 1].map(|_| world::run(11, Options::default()));
 

@@ -1,5 +1,5 @@
-//! Groups at different managers. Each replica counts as a manager of its own, so a node is a zone of three. It hears of each other group
-//! only through one stream to a replica of that group at any node. Streams break, and lose what was on its way.
+//! Groups at different managers. Each replica counts as a manager of its own, so a node is a zone of three. It gets the reports of each other
+//! group only through one stream to a replica of that group at any node. Streams break, and lose what was on its way.
 
 use std::collections::BTreeMap;
 
@@ -32,23 +32,23 @@ struct Stream {
     holder: Place,
     incarnations: [u64; 2],
     delay: u64,
-    heard_at: u64,
+    served_at: u64,
 }
 
 impl World {
     /// Ends the streams that have failed, and opens the missing ones.
     pub fn follow_groups(&mut self) {
         for (number, stream) in self.relays.streams.clone() {
-            let heard_at =
-                if self.is_served(stream.follower, stream.holder) { self.now } else { stream.heard_at };
+            let served_at =
+                if self.is_served(stream.follower, stream.holder) { self.now } else { stream.served_at };
             let breaks = self.faults.contains(&self.now) && self.rng.percent(1);
-            if breaks || self.now > heard_at + SILENCE || !self.both_live(&stream) {
+            if breaks || self.now > served_at + SILENCE || !self.both_live(&stream) {
                 self.seen.count(Seen::StreamBroke);
                 self.trace(|| format!("{:?} loses {:?}", stream.follower, stream.holder));
                 self.relays.streams.remove(&number);
                 self.set_followers(stream.holder, None);
             } else {
-                self.relays.streams.insert(number, Stream { heard_at, ..stream });
+                self.relays.streams.insert(number, Stream { served_at, ..stream });
             }
         }
         let groups = self.groups.len();
@@ -102,7 +102,7 @@ impl World {
             let incarnations = [follower, holder].map(|end| self.nodes[end.node].incarnation);
             self.relays
                 .streams
-                .insert(number, Stream { follower, holder, incarnations, delay, heard_at: self.now });
+                .insert(number, Stream { follower, holder, incarnations, delay, served_at: self.now });
             self.set_followers(holder, Some(number));
         }
     }

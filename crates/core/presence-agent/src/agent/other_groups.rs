@@ -61,10 +61,14 @@ impl Agent {
     pub(crate) fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
         let mut message = self.notifier.lists_mut().take_message_for(group);
         message.accounts = self.account_counts.take_news_for(group);
+        message.has_addresses = self.knows_further_addresses();
         message
     }
 
     pub(crate) fn handle_group_message(&mut self, message: GroupMessage, now: Now) {
+        if message.has_addresses {
+            self.config.accounts.note_address();
+        }
         self.notifier.lists_mut().handle_group_message(&mut context!(self, now), message);
         self.finish_input(now);
     }

@@ -258,8 +258,11 @@ impl Agent {
         self.authoriser.is_billing_silent(now.monotonic)
             && !key.is_domain()
             && self.shard.presentity(key).is_none()
-            && (self.config.accounts.has_met_addresses()
-                || self.shard.all_further_addresses().next().is_some())
+            && self.knows_further_addresses()
+    }
+
+    pub(super) fn knows_further_addresses(&self) -> bool {
+        self.config.accounts.has_met_addresses() || self.shard.all_further_addresses().next().is_some()
     }
 
     fn repeat_key(&mut self, write: &Write) -> Bytes {

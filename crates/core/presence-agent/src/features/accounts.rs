@@ -86,7 +86,7 @@ impl Drop for RemoteAccounts {
 }
 
 impl SharedAccounts {
-    /// Returns whether an answer of billing had a further address.
+    /// Returns whether an answer of billing had a further address, or another group knows of one.
     pub(crate) fn has_met_addresses(&self) -> bool {
         self.0.has_met_addresses.load(Ordering::Relaxed)
     }

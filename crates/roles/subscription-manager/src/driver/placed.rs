@@ -14,7 +14,7 @@ use crate::relay::holder::RelaySender;
 const LISTS_WAIT: Duration = Duration::from_secs(5);
 
 impl Driver {
-    /// After any change of the routes an agent of this manager may be new, or may have heard of this group from another source.
+    /// After any change of the routes an agent of this manager may be new, or may have got the reports of this group from another holder.
     pub(super) fn follow_placement(&mut self) {
         self.shell.record.keep_recent();
         self.set_listeners();

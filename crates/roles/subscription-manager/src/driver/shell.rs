@@ -193,7 +193,7 @@ impl Shell for ManagerShell {
 }
 
 impl ManagerShell {
-    /// Returns whether the other agents of this manager hear of this group from another holder. Two sources would overtake each other.
+    /// Returns whether the other agents of this manager get the reports of this group from another holder. Two sources would overtake each other.
     pub fn is_relayed(&self) -> bool {
         self.routes.relays.contains_key(&self.group.id())
     }

@@ -155,7 +155,7 @@ impl Relay {
         inputs: &mut mpsc::Receiver<Input>,
         stop: &CancellationToken,
     ) -> Result<(), Status> {
-        let (mut directory, mut heard_by) =
+        let (mut directory, mut next_by) =
             (self.neighbours.directory.clone(), Instant::now() + FIRST_SILENCE);
         let is_former = |directory: &placement::Directory, (group, holder)| {
             directory.withdrawn_from(group).any(|node| node == holder)
@@ -196,10 +196,10 @@ impl Relay {
                         silence = SILENCE;
                     }
                     self.take(connection, kind).await?;
-                    heard_by = Instant::now() + silence;
+                    next_by = Instant::now() + silence;
                 }
                 _ = outgoing.reserve(), if !has_room => {}
-                () = sleep_until(heard_by) => return Err(Status::deadline_exceeded("the holder is silent")),
+                () = sleep_until(next_by) => return Err(Status::deadline_exceeded("the holder is silent")),
             }
         }
     }

@@ -17,7 +17,7 @@ use proto::v1::{self, SubscriptionState};
 use serde::{Deserialize, Serialize};
 
 use super::stored::Stored;
-use super::{List, Lists, Place, SOURCE};
+use super::{Lists, Place, SOURCE};
 use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
@@ -32,6 +32,8 @@ pub struct GroupMessage {
     complete: BTreeSet<u16>,
     /// Only for another manager.
     pub(crate) accounts: Option<AccountNews>,
+    /// The sender knows of a user with a further address.
+    pub(crate) has_addresses: bool,
     /// The sender has started or loaded a snapshot, or rules of a domain have changed: all its presentities may differ.
     all_changed: Option<GroupId>,
     changed: BTreeSet<PresentityKey>,
@@ -108,6 +110,7 @@ impl GroupMessage {
     pub fn part_for(&self, has: impl Fn(Slot) -> bool) -> GroupMessage {
         GroupMessage {
             complete: self.complete.clone(),
+            has_addresses: self.has_addresses,
             all_changed: self.all_changed,
             changed: self.changed.clone(),
             watchers: self.watchers.clone(),
@@ -227,11 +230,7 @@ impl Lists {
         for id in self.watchers.lists().filter(|id| is_meant(id.slot())) {
             message.subscriptions.entry(id).or_default();
         }
-        for List { awaited, watches, .. } in self.lists.values_mut() {
-            let main =
-                |place: &Place| watches[usize::from(*place)].decision.as_ref().map(|decision| &decision.main);
-            awaited.retain(|place| main(place).is_some_and(|main| !is_meant(Slot::of(main))));
-        }
+        self.lists.values_mut().for_each(|list| list.awaited.retain(|_, slot| !is_meant(*slot)));
     }
 
     pub fn handle_group_message(&mut self, cx: &mut Context<'_>, mut message: GroupMessage) {

@@ -18,7 +18,7 @@ use body::Fresh;
 pub use groups::GroupMessage;
 use groups::{Groups, Question};
 use people::{RosterNews, Served};
-use placement::PresentityKey;
+use placement::{PresentityKey, Slot};
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence::position::Position;
 pub(crate) use rights::EntryId;
@@ -75,8 +75,8 @@ struct List {
     addresses: Vec<PresentityKey>,
     rights: rights::Progress,
     stale: BTreeSet<Place>,
-    /// The watches for whose state another group was asked.
-    awaited: BTreeSet<Place>,
+    /// The watches for whose state another group was asked, each with the slot of the main address at that time.
+    awaited: BTreeMap<Place, Slot>,
     fresh: BTreeMap<Place, Fresh>,
     /// While the next NOTIFY is to have the full state: until when it waits for unknown watches.
     full_by: Option<Instant>,
@@ -297,7 +297,7 @@ impl Lists {
             else {
                 continue;
             };
-            if list.awaited.contains(&place) {
+            if list.awaited.contains_key(&place) {
                 // The answer may be about a former owner of the address.
                 list.stale.insert(place);
             } else if cx.config.peer_of(main.domain()).is_some() {
@@ -320,7 +320,7 @@ impl Lists {
                     watch::state(cx, &list.subscription.dialog, &list.addresses, main.as_str(), billing);
                 list.set_state(place, state);
             } else {
-                list.awaited.insert(place);
+                list.awaited.insert(place, Slot::of(&main));
                 elsewhere.push((place, main, billing));
             }
         }
@@ -393,7 +393,7 @@ impl Lists {
         for (id, place) in self.indexed(key) {
             let Some(list) = self.lists.get_mut(&id).filter(|_| place != SOURCE) else { continue };
             // An answer that arrives after the report of a change includes that change.
-            if !list.awaited.contains(&place) {
+            if !list.awaited.contains_key(&place) {
                 list.mark(place);
                 self.woken.insert(id);
             }
@@ -417,7 +417,7 @@ impl List {
             addresses: Vec::new(),
             rights: rights::Progress::default(),
             stale: BTreeSet::new(),
-            awaited: BTreeSet::new(),
+            awaited: BTreeMap::new(),
             fresh: BTreeMap::new(),
             full_by: None,
             needs_full: true,
@@ -457,7 +457,7 @@ impl List {
         self.tag = body::TAG_OF_NOTHING;
         let unread: Vec<_> = self
             .places()
-            .filter(|place| !self.fresh.contains_key(place) && !self.awaited.contains(place))
+            .filter(|place| !self.fresh.contains_key(place) && !self.awaited.contains_key(place))
             .collect();
         self.stale.extend(unread);
         *self.full_by.get_or_insert(now + MAX_WAIT)
