@@ -144,9 +144,13 @@ impl Group {
         self.raft.leader_state().lease_until(applied).map(Into::into)
     }
 
-    /// Returns whether this node leads in `term` and has the lease, so that no other node leads.
+    /// Returns whether this node leads in `term` and has the lease, so that no other node leads the slots that the consumer has.
     pub fn leads_with_lease(&self, term: u64) -> bool {
-        self.raft.leader_state().leads_with_lease(term)
+        let (state, progress) = (self.raft.leader_state(), self.raft.progress());
+        // An earlier leader may have written a split.
+        state.lease_until(progress.applied()).is_some()
+            && state.has_performed(progress.announced_child())
+            && state.leads_with_lease(term)
     }
 
     /// Returns `None` unless this node leads. Take from a member what it owns only after it was silent for longer

@@ -17,6 +17,7 @@ use super::restore::NotRestored;
 use crate::atomic_file::existing;
 use crate::directory::copy;
 use crate::membership::data_folder::{self, Identity, RECORD};
+use crate::raft::disk::Disk;
 use crate::raft::log_files::LogFiles;
 use crate::raft::tail;
 use crate::raft::watermark::Watermark;
@@ -55,7 +56,7 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     {
         return Err(NotRestored::NotHeld { group, name });
     }
-    let log = LogFiles::open_copy(&folder.join("log"), &scratch.join("log")).map_err(NotRestored::Unread)?;
+    let log = open_log(folder, scratch).map_err(NotRestored::Unread)?;
 
     let mut lacks = Vec::from_iter((directory.members.len() > 1).then(|| super::lack_of_majority(&name)));
     let marks = Watermark::read_marks(folder).unwrap_or_else(|error| {
@@ -65,7 +66,7 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     let mut groups = Vec::new();
     for id in directory.slots.groups() {
         let snapshot = open_snapshot(folder, id)?;
-        let tail = tail::read(&log, id, snapshot.as_ref()).map_err(NotRestored::Unread)?;
+        let tail = tail::read(&*log, id, snapshot.as_ref()).map_err(NotRestored::Unread)?;
         let written = marks.get(&id).and_then(|mark| mark.last).map_or(0, |last| last.index);
         if written > tail.last {
             if snapshot.is_none() && tail.last == 0 {
@@ -93,6 +94,14 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
         }),
         None => Ok(Survivor { name, begin, contents }),
     }
+}
+
+fn open_log(folder: &Path, scratch: &Path) -> io::Result<Arc<dyn Disk>> {
+    #[cfg(test)]
+    if let Some(machine) = crate::simulation::Machine::current() {
+        return Ok(machine.disk());
+    }
+    Ok(Arc::new(LogFiles::open_copy(&folder.join("log"), &scratch.join("log"))?))
 }
 
 fn is_arriving(directory: &Directory, folder: &Path, group: GroupId) -> bool {

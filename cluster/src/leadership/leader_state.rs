@@ -210,10 +210,14 @@ impl LeaderState {
     /// Call it before this leader writes a split into the log.
     pub fn split_proposed(&self, child: GroupId) {
         let mut known = self.known.lock();
-        let (leader_id, lease_ends) = (known.role.leader_id, Instant::now() + known.lease.length());
-        if known.split.as_ref().is_none_or(|split| (split.child, split.leader_id) != (child, leader_id)) {
-            known.split = Some(OwnSplit { child, leader_id, lease_ends });
-        }
+        // The consumer may still lag behind the split before this one.
+        let lease_ends = known.lease_cap().unwrap_or(Instant::now() + known.lease.length());
+        known.split = Some(OwnSplit { child, leader_id: known.role.leader_id, lease_ends });
+    }
+
+    /// Returns whether the consumer has removed the state of this new group.
+    pub fn has_performed(&self, child: GroupId) -> bool {
+        child <= self.known.lock().last_child || Planted::LeaseBeyondSplit.is_on()
     }
 
     /// Records that the consumer has removed the state of this new group.

@@ -86,6 +86,8 @@ pub struct Progress {
     /// See [`Position::last_child`]. It advances after the [`NewChild`] was sent.
     last_child: AtomicU32,
     split_index: AtomicU64,
+    /// The child of the last [`Event::Split`] since the start.
+    announced_child: AtomicU32,
     /// The members as of `applied`. Set before that advances.
     members: Mutex<Arc<Membership>>,
     /// Notified when the log since the last snapshot is long enough for another one.
@@ -134,7 +136,7 @@ impl Tail {
 impl Progress {
     /// Returns the index of the last entry handed over; 0 before the first.
     pub fn applied(&self) -> u64 {
-        self.applied.load(Ordering::Relaxed)
+        self.applied.load(Ordering::Acquire)
     }
 
     /// Returns the last applied members; `None` until the entry at `index` is applied.
@@ -145,6 +147,10 @@ impl Progress {
     /// Returns whether the state is from after the split that made this group.
     pub fn has_split_off(&self, child: GroupId) -> bool {
         self.last_child.load(Ordering::Acquire) >= child.0
+    }
+
+    pub fn announced_child(&self) -> GroupId {
+        GroupId(self.announced_child.load(Ordering::Relaxed))
     }
 
     /// Returns the entry of the last split; 0 before the first.
@@ -162,7 +168,7 @@ impl Progress {
     }
 
     fn advance(&self, applied: u64) {
-        self.applied.store(applied, Ordering::Relaxed);
+        self.applied.store(applied, Ordering::Release);
         self.advanced.notify_waiters();
     }
 
@@ -250,6 +256,7 @@ impl Applier {
             Position { last, members, stamp: self.position.stamp, ..Position::default() }.header(id.0);
         let (reply, chunks) = events::capture();
         (self.position.last_child, self.position.split_index) = (id.0, index);
+        self.progress.announced_child.store(id.0, Ordering::Relaxed);
         self.send(Event::Split { entry, split, reply }).await?;
         // Without a receiver the node is stopping.
         let _ = self.splits.children.send(NewChild { id, parent: self.proposals.group, header, chunks });

@@ -74,6 +74,21 @@ impl History {
         matches!(self.0.lock().swaps[number as usize].outcome, Outcome::Acknowledged { .. })
     }
 
+    /// Allows the loss of the swaps that were acknowledged since this time.
+    pub fn allow_loss_since(&self, since: u64) {
+        for swap in &mut self.0.lock().swaps {
+            if matches!(swap.outcome, Outcome::Acknowledged { at, .. } if at >= since) {
+                swap.outcome = Outcome::Unknown;
+            }
+        }
+    }
+
+    /// Checks that no group has applied an entry above this index.
+    pub fn check_unused(&self, index: u64) -> Result<(), String> {
+        let used = self.0.lock().entries.keys().copied().find(|(_, used)| *used > index);
+        used.map_or(Ok(()), |(group, used)| Err(format!("group {group} has used position {used}")))
+    }
+
     pub fn apply(&self, group: GroupId, entry: &Entry, host: usize) {
         let State { entries, births, violation, .. } = &mut *self.0.lock();
         if births.get(&group).is_some_and(|(_, born_at, _)| entry.index <= *born_at) {

@@ -24,14 +24,14 @@ use tracing_subscriber::fmt::time::FormatTime;
 
 use super::history::History;
 use super::network::{Dialer, Network};
-use super::replica::Replica;
+use super::replica::{self, Replica};
 use crate::leadership::log_clock::millis;
 use crate::raft::crash_test::crash_disk::{CrashDisk, Fault};
 use crate::raft::disk::Disk;
 use crate::raft::log_writer::LogWriter;
 use crate::raft::watermark::Watermark;
 use crate::random::SeededRandom;
-use crate::{Group, Members, NodeConfig, Splits, Startup};
+use crate::{Founder, Group, GroupStart, LostGroup, Members, NodeConfig, NotRestored, Splits, Startup};
 
 /// The wall clocks at the start of the world, besides their errors.
 const WALL: u64 = 1_800_000_000_000;
@@ -187,6 +187,21 @@ impl Host {
         self.folder = tempfile::tempdir().expect("a folder");
     }
 
+    /// Ends the process, and replaces the data by the first state of a new cluster.
+    pub fn found_cluster(&mut self, now: u64) -> Result<(), NotRestored> {
+        self.kill(now);
+        let (data, Parts { wall_error, history, state, .. }) = (self.folder.path(), &*self.machine.0);
+        let founder = Founder { data, replace: true, name: None, now: WALL + wall_error + now };
+        let convert = |lost: LostGroup, start: &GroupStart<'_>| {
+            history.check_unused(start.index).map(|()| replica::carry_over(&lost))
+        };
+        CURRENT.set(Some(self.machine.clone()));
+        let founded = crate::restore_folder(data, founder, convert, |_| {});
+        CURRENT.set(None);
+        state.lock().disk = CrashDisk::new(Fault::None);
+        founded.map(drop)
+    }
+
     pub fn slow_disk(&self, sync: u64, until: u64) {
         self.machine.0.state.lock().slow_disk = (sync, until);
     }
@@ -265,6 +280,10 @@ impl Machine {
     pub async fn blocking<T>(self, work: impl FnOnce() -> T) -> T {
         sleep(self.sync_time()).await;
         work()
+    }
+
+    pub fn disk(&self) -> Arc<dyn Disk> {
+        self.0.state.lock().disk.clone()
     }
 
     /// A log whose folder is gone is empty.

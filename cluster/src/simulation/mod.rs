@@ -10,7 +10,7 @@
 //! | `history` | what clients and owners saw, and the checks |
 //!
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
-//! and those from 2000 on move them between the hosts.
+//! those from 2000 on also move them between the hosts, and those from 3000 on end with the promotion of a second site.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -44,6 +44,8 @@ const USUAL_SEEDS: u64 = 5;
 const SPLITS_FROM: u64 = 1_000;
 /// These also move groups.
 const MOVES_FROM: u64 = 2_000;
+/// These also lose their first site.
+const PROMOTIONS_FROM: u64 = 3_000;
 /// Begins the line of a run that has the result.
 const RESULT: &str = "result: ";
 
@@ -82,8 +84,15 @@ fn groups_that_move_during_the_faults_keep_the_promises() {
 }
 
 #[test]
+fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_its_standby() {
+    let (result, report) = play(PROMOTIONS_FROM, None);
+
+    assert!(result.starts_with("ok") && report.contains("the first site returns"), "{report}");
+}
+
+#[test]
 fn seeds_that_found_overlapping_leases_keep_the_promises() {
-    for seed in [38, 53] {
+    for seed in [38, 53, 3_003, 3_005] {
         let (result, report) = play(seed, None);
 
         assert!(result.starts_with("ok"), "seed {seed}:\n{report}");

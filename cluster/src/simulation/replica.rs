@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::history::LeaseKind;
 use super::host::Machine;
-use crate::{Entry, Event, Group, GroupEvents, SnapshotChunks};
+use crate::{Entry, Event, Group, GroupEvents, LostGroup, SnapshotChunks};
 
 /// As in a manager: the silence after which an owner is replaced, and the longest silence of its successor.
 const SILENT: Duration = Duration::from_millis(750);
@@ -46,6 +46,15 @@ struct State {
 }
 
 impl State {
+    fn of(applied: u64, chunks: &[Bytes]) -> State {
+        match decode(&chunks.concat())[..] {
+            [owner, last_child, ref swapped @ ..] => {
+                State { applied, owner, last_child, swapped: swapped.to_vec() }
+            }
+            _ => State::default(),
+        }
+    }
+
     fn chunks(&self, last_child: u64) -> SnapshotChunks {
         let chunks = [encode(&[self.owner, last_child]), encode(&self.swapped)];
         Box::new(chunks.into_iter().filter(|chunk| !chunk.is_empty()))
@@ -108,15 +117,7 @@ impl Replica {
             match event {
                 Event::Committed(entry) => self.apply(&mut state, &entry),
                 Event::Failed { ticket } if ticket < OWN_TICKETS => self.machine.history().fail(ticket),
-                Event::Restore { index, chunks, .. } => {
-                    let numbers = decode(&chunks.concat());
-                    *state = State {
-                        applied: index,
-                        owner: numbers[0],
-                        last_child: numbers[1],
-                        swapped: numbers[2..].to_vec(),
-                    };
-                }
+                Event::Restore { index, chunks, .. } => *state = State::of(index, &chunks),
                 Event::Capture(reply) => reply.send(state.chunks(state.last_child)),
                 Event::Split { entry, split, reply } => {
                     self.apply(&mut state, &entry);
@@ -179,6 +180,18 @@ impl Replica {
             let _ = self.group.propose(ticket, encode(&[leading.term, owner.0, successor.0]));
         }
     }
+}
+
+/// Returns the state of a lost group for a new cluster, in which no lease covers a part that was split off.
+pub fn carry_over(lost: &LostGroup) -> SnapshotChunks {
+    let mut state = State { owner: 0, ..State::of(lost.index, &lost.chunks) };
+    for submitted in lost.entries.iter().flat_map(|(entry, _)| &entry.commands) {
+        match decode(&submitted.command)[..] {
+            [number] if !state.swapped.contains(&number) => state.swapped.push(number),
+            _ => {}
+        }
+    }
+    state.chunks(u64::MAX)
 }
 
 fn encode(numbers: &[u64]) -> Bytes {

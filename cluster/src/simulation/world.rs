@@ -1,5 +1,7 @@
 //! One run: founds a cluster, makes faults while clients swap, heals all faults, and checks that the cluster serves with all its data.
 
+mod promotion;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -36,13 +38,17 @@ pub struct World {
     removed: BTreeSet<usize>,
     splits_groups: bool,
     moves_groups: bool,
+    loses_site: bool,
+    /// The second site serves.
+    is_promoted: bool,
 }
 
 impl World {
     pub fn new(seed: u64) -> World {
         let mut random = SeededRandom::new(seed);
         let (founders, groups) = ([3, 3, 5][random.position(3)], 1 + u32::from(random.one_in(4)));
-        let first = founders + usize::from(seed % 4 == 3);
+        let loses_site = seed >= super::PROMOTIONS_FROM;
+        let first = founders + usize::from(seed % 4 == 3 || loses_site);
         let site = |host| if host < founders { String::new() } else { SECOND_SITE.to_owned() };
         let member =
             |host| DeclaredMember { name: name(host), grpc: Network::address(host), site: site(host) };
@@ -58,6 +64,8 @@ impl World {
             removed: BTreeSet::new(),
             splits_groups: seed >= super::SPLITS_FROM,
             moves_groups: seed >= super::MOVES_FROM,
+            loses_site,
+            is_promoted: false,
         };
         (0..first).for_each(|_| world.add_host());
         world
@@ -92,23 +100,31 @@ impl World {
                         self.random.below(longest_pause)
                     };
             }
-            if self.random.one_in(10) {
-                let host = self.random.position(self.hosts.len());
-                self.swap_at(host);
-            }
-            self.step()?;
+            self.step_with_clients()?;
         }
         println!("{:6} all faults end", self.now);
         self.network.heal();
         self.until_all_serve()?;
         let recovery = self.now - end;
-        let acknowledged = self.check_data()?;
+        let mut acknowledged = self.check_data()?;
+        if self.loses_site {
+            self.lose_site()?;
+            acknowledged = self.check_data()?;
+        }
         Ok(format!(
             "{} hosts, {} splits, {} copies removed, {acknowledged} swaps acknowledged, all served after {recovery} ms",
             self.hosts.len(),
             self.history.splits(),
             self.history.removed_copies()
         ))
+    }
+
+    fn step_with_clients(&mut self) -> Result<(), String> {
+        if self.random.one_in(10) {
+            let host = self.random.position(self.hosts.len());
+            self.swap_at(host);
+        }
+        self.step()
     }
 
     fn step(&mut self) -> Result<(), String> {
@@ -208,8 +224,12 @@ impl World {
         println!("{:6} host {host} is asked to split group {}", self.now, split.parent);
         self.hosts[host].enter(|| tokio::spawn(async move { splits.begin(split).await }));
         let until = self.now + self.random.below(900);
+        self.run_until(until, World::step)
+    }
+
+    fn run_until(&mut self, until: u64, step: fn(&mut World) -> Result<(), String>) -> Result<(), String> {
         while self.now < until {
-            self.step()?;
+            step(self)?;
         }
         Ok(())
     }
@@ -218,6 +238,7 @@ impl World {
     fn change_members(&mut self, host: usize, at: usize, until: u64) -> String {
         // Newcomers find the cluster through a founder, so the first host stays.
         let can_go = host > 0
+            && !(self.loses_site && self.is_standby(host))
             && (self.is_standby(host) || self.staying().filter(|host| !self.is_standby(*host)).count() > 3);
         let action = match self.random.below(6) {
             0 | 1 if self.hosts.len() < MAX_HOSTS => {
@@ -275,7 +296,7 @@ impl World {
     }
 
     fn is_standby(&self, host: usize) -> bool {
-        self.declared.members.get(host).is_some_and(|member| member.site == SECOND_SITE)
+        self.declared.members.get(host).is_some_and(|member| member.site == SECOND_SITE) != self.is_promoted
     }
 
     /// A standby has no vote and no lease.
@@ -308,8 +329,12 @@ impl World {
 
     /// Waits until every host that stays votes, and has acknowledged a swap in every group.
     fn until_all_serve(&mut self) -> Result<(), String> {
+        self.until_serving(self.staying().collect())
+    }
+
+    fn until_serving(&mut self, hosts: Vec<usize>) -> Result<(), String> {
         let deadline = self.now + RECOVERY;
-        for host in self.staying().collect::<Vec<_>>() {
+        for host in hosts {
             let mut swaps = Vec::new();
             while swaps.is_empty() || !swaps.iter().all(|number| self.history.is_acknowledged(*number)) {
                 if self.now > deadline {
@@ -352,7 +377,9 @@ impl World {
                 _ => self.step()?,
             }
         };
-        if let Some(host) = self.staying().find(|host| self.hosts[*host].has_quarantine()) {
+        if let Some(host) =
+            self.staying().find(|host| self.hosts[*host].has_quarantine() && !self.is_promoted)
+        {
             return Err(format!("host {host} has set a sound store aside"));
         }
         orders.iter().map(|(group, order)| self.history.check_order(*group, order)).sum()
@@ -383,7 +410,8 @@ impl World {
             },
             limits: Limits {
                 snapshot_every: 40,
-                log_kept: 10,
+                // As with the default, a standby without faults needs no snapshot.
+                log_kept: if self.loses_site { 40 } else { 10 },
                 leaderless_wait: Duration::from_secs(1),
                 ..Limits::default()
             },
