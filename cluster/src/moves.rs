@@ -14,6 +14,7 @@ use metrics::gauge;
 use placement::directory::{DirectoryChange, SPLIT_LEVEL};
 use placement::plan::{Planner, Step};
 use placement::{Directory, NodeId};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -33,6 +34,8 @@ pub struct Moves {
     pub system: Group,
     pub read: AppliedPosition,
     pub spread: Spread,
+    /// See [`Planner::steps_left`]. 0 unless this node leads the system group.
+    pub steps_left: watch::Sender<usize>,
 }
 
 impl Moves {
@@ -41,6 +44,7 @@ impl Moves {
     pub async fn run(self, settle: Duration) {
         let (mut known, mut not_before) = (self.splits.local.directory(), Instant::now());
         let first = if known.is_bootstrapped() { 0 } else { self.spread.initial_copies };
+        let mut counted = None;
         self.show(&known);
         loop {
             sleep(LOOK_EVERY).await;
@@ -55,6 +59,18 @@ impl Moves {
                 .into_iter()
                 .find(|copies| *copies > 0)
                 .unwrap_or(0);
+            let leading = self.system.leading().filter(|_| directory.is_placed());
+            let absent = leading.map(|leading| self.absent(&directory, &leading.silences));
+            let planner = absent.as_ref().map(|[silent, away]| Planner {
+                directory: &directory,
+                common: self.spread.common,
+                piece: self.spread.piece,
+                silent,
+                away,
+            });
+            if counted.replace((directory.version, absent.clone())) != counted {
+                self.steps_left.send_replace(planner.as_ref().map_or(0, Planner::steps_left));
+            }
             if copies == 0 || !self.read.is_current(self.system.raft()) {
                 continue;
             }
@@ -64,8 +80,10 @@ impl Moves {
             }
             if copies != directory.copies && directory.level >= SPLIT_LEVEL {
                 self.commit(DirectoryChange::CopiesSet(copies)).await;
-            } else if directory.is_placed() && Instant::now() >= not_before {
-                self.take_step(&directory).await;
+            } else if Instant::now() >= not_before
+                && let Some(step) = planner.and_then(|planner| planner.next_step())
+            {
+                self.take_step(&directory, step).await;
             }
         }
     }
@@ -90,32 +108,26 @@ impl Moves {
         }
     }
 
-    async fn take_step(&self, directory: &Directory) {
-        let Some(leading) = self.system.leading() else { return };
-        let silence =
-            |node: NodeId| leading.silences.iter().find(|(of, _)| *of == node).map(|(_, lasted)| *lasted);
+    /// Returns the members that are silent, and those of them that are away.
+    fn absent(&self, directory: &Directory, silences: &[(NodeId, Duration)]) -> [BTreeSet<NodeId>; 2] {
+        let silence = |node: NodeId| silences.iter().find(|(of, _)| *of == node).map(|(_, lasted)| *lasted);
         let others = || directory.active().filter(|node| *node != self.system.node());
         let silent: BTreeSet<_> =
             others().filter(|node| silence(*node).is_none_or(|lasted| lasted >= SILENT)).collect();
         let is_away = |node: &NodeId| {
             self.spread.rebuild_after.is_some_and(|after| silence(*node) >= Some(after.max(SILENT)))
         };
-        let away = others().filter(is_away).collect();
-        match (Planner {
-            directory,
-            common: self.spread.common,
-            piece: self.spread.piece,
-            silent: &silent,
-            away: &away,
-        })
-        .next_step()
-        {
-            Some(Step::Split(split)) => {
+        [silent, others().filter(is_away).collect()]
+    }
+
+    async fn take_step(&self, directory: &Directory, step: Step) {
+        match step {
+            Step::Split(split) => {
                 if let Err(reason) = self.splits.begin(split).await {
                     debug!(%reason, "Cannot split a group yet");
                 }
             }
-            Some(Step::Place(group, voters)) => {
+            Step::Place(group, voters) => {
                 let managers = if voters.is_empty() { "all".to_owned() } else { names(directory, &voters) };
                 if self
                     .commit(DirectoryChange::GroupPlaced { version: directory.version, group, voters })
@@ -124,7 +136,6 @@ impl Moves {
                     info!(%group, managers, "Placed a group; the first manager should lead it");
                 }
             }
-            None => {}
         }
     }
 
@@ -136,8 +147,8 @@ impl Moves {
     }
 
     fn show(&self, directory: &Directory) {
-        let held = directory.slots.iter().filter(|group| directory.holds(self.system.node(), *group));
-        gauge!(SLOTS_HELD).set(held.count() as f64);
+        let own = directory.slots.iter().filter(|group| directory.holds(self.system.node(), *group));
+        gauge!(SLOTS_HELD).set(own.count() as f64);
         gauge!(GROUPS_MOVING)
             .set(directory.holders.values().filter(|holders| holders.is_moving()).count() as f64);
     }

@@ -40,6 +40,7 @@ pub struct Node {
     backups: Backups,
     members: Members,
     splits: Splits,
+    steps_left: watch::Receiver<usize>,
     stop: oneshot::Sender<()>,
     supervisor: JoinHandle<GroupStarter>,
     /// Why this node must not continue.
@@ -107,7 +108,9 @@ impl Node {
             system: system.clone(),
             read: read.clone(),
             spread: config.spread.clone(),
+            steps_left: watch::Sender::new(0),
         };
+        let steps_left = moves.steps_left.subscribe();
         tasks.spawn(moves.run(config.timings.settle));
         let members = Members::new(local.clone(), requests, groups.clone());
         tasks.spawn(members.clone().remove_departed(directory_group, read));
@@ -120,7 +123,20 @@ impl Node {
         let opener = Opener { made, guide, opened: sender };
         let supervisor = tokio::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
         let opened = Mutex::new(opened);
-        Node { local, system, groups, opened, upgrade, backups, members, splits, stop, supervisor, ended }
+        Node {
+            local,
+            system,
+            groups,
+            opened,
+            upgrade,
+            backups,
+            members,
+            splits,
+            steps_left,
+            stop,
+            supervisor,
+            ended,
+        }
     }
 
     /// Waits for the next group that a split or a move has brought to this node. The caller must read its events.
@@ -135,6 +151,11 @@ impl Node {
     /// Returns the handle that splits groups.
     pub fn splits(&self) -> Splits {
         self.splits.clone()
+    }
+
+    /// Returns the number of splits and moves that are planned after those in progress; 0 unless this node leads the system group.
+    pub fn steps_left(&self) -> watch::Receiver<usize> {
+        self.steps_left.clone()
     }
 
     pub fn id(&self) -> NodeId {

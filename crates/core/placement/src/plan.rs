@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::directory::Holders;
+use crate::directory::{DirectoryChange, Holders};
 use crate::{Directory, GroupId, NodeId, Slot, Split};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,8 +28,10 @@ pub struct Planner<'a> {
     pub away: &'a BTreeSet<NodeId>,
 }
 
-/// Eight groups of this size spread well over up to nine members.
-pub const PIECE: usize = 128;
+/// Three copies of six groups spread evenly over six and over nine members, the usual numbers for three zones.
+pub const PIECE: usize = Slot::COUNT.div_ceil(6) as usize;
+/// [`Planner::steps_left`] counts no further.
+const MAX_COUNTED: usize = 200;
 /// The busiest member may carry this much of the average, in percent, before a group is halved.
 const TOLERATED: usize = 120;
 
@@ -50,6 +52,37 @@ impl Planner<'_> {
             Some(holders) => self.isolate_common().filter(|_| !holders.is_moving()),
             None => self.best_move().or_else(|| self.halve()).or_else(|| self.better_leader()),
         }
+    }
+
+    /// Returns the number of splits and moves that will follow those in progress, if the members stay as they are.
+    pub fn steps_left(&self) -> usize {
+        let (mut directory, mut count) = (self.directory.clone(), 0);
+        while count < MAX_COUNTED {
+            let moving = directory.holders.iter().find(|(_, holders)| holders.is_moving());
+            let change = match (&directory.splitting, moving) {
+                (Some(split), _) => DirectoryChange::SplitEnded(split.child),
+                (_, Some((&group, holders))) => {
+                    DirectoryChange::MoveSettled { group, moving_since: holders.moving_since }
+                }
+                _ => match (Planner { directory: &directory, ..*self }).next_step() {
+                    Some(Step::Split(split)) => {
+                        count += 1;
+                        DirectoryChange::SplitBegun(split)
+                    }
+                    Some(Step::Place(group, voters)) => {
+                        // Another leader is no move.
+                        let before = BTreeSet::from_iter(&directory.holders[&group].voters);
+                        count += usize::from(before != BTreeSet::from_iter(&voters));
+                        DirectoryChange::GroupPlaced { version: directory.version, group, voters }
+                    }
+                    None => break,
+                },
+            };
+            if directory.apply(directory.version + 1, change).is_err() {
+                break;
+            }
+        }
+        count
     }
 
     /// Replaces voters that leave or are away, and corrects the number of copies.
@@ -130,8 +163,8 @@ impl Planner<'_> {
         let loads = self.loads();
         let (busiest, load) = loads.iter().max_by_key(|(_, load)| **load)?;
         let average = loads.values().sum::<usize>() / loads.len();
-        let held = self.movable().filter(|(_, holders)| holders.voters.contains(busiest));
-        let (group, _) = held.max_by_key(|(group, _)| self.size(*group))?;
+        let of_busiest = self.movable().filter(|(_, holders)| holders.voters.contains(busiest));
+        let (group, _) = of_busiest.max_by_key(|(group, _)| self.size(*group))?;
         let is_coarse = 100 * load > TOLERATED * average && load - average <= self.size(group);
         let split = self.directory.slots.halve(group, self.common).filter(|_| is_coarse)?;
         self.directory.check_split(&split).is_ok().then_some(Step::Split(split))

@@ -31,6 +31,8 @@ struct Groups {
     splitting: Option<GroupSplit>,
     /// The groups whose copies are moving between managers.
     moving: Vec<u32>,
+    /// The splits and moves that are planned after these.
+    steps_left: u32,
     #[serde(skip)]
     progress: Vec<String>,
 }
@@ -45,6 +47,8 @@ struct GroupRow {
     leader: Option<String>,
     /// The managers that answer and have it.
     managers: Vec<String>,
+    /// Its holders that do not answer.
+    away: Vec<String>,
 }
 
 /// The split of a million subscriptions takes about 10 s on two cores.
@@ -95,7 +99,9 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
                     .then(|| format!("not served: group {} is at {}", holders.group, voters.join(", ")))
             },
         );
-    split.into_iter().chain(moves).chain(lost).map(|line| printable(&line)).collect()
+    let left = Some(steps_left(cluster)).filter(|count| *count > 0);
+    let left = left.map(|count| format!("splits and moves still to come: {count}"));
+    split.into_iter().chain(moves).chain(left).chain(lost).map(|line| printable(&line)).collect()
 }
 
 async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus, Failure> {
@@ -132,6 +138,8 @@ impl Groups {
             let leaders = copies.iter().filter(|(node, group)| group.leader == node.node);
             let mut managers: Vec<_> = copies.iter().map(|(node, _)| node.name.clone()).collect();
             managers.sort();
+            let holders = newest(cluster)?.holders_of(furthest.group);
+            let away = holders.filter(|holder| nodes(cluster).all(|node| node.node != holder.node));
             Some(GroupRow {
                 group: furthest.group,
                 slots: furthest.slots,
@@ -139,12 +147,19 @@ impl Groups {
                 subscriptions: furthest.counts.subscriptions,
                 leader: leaders.max_by_key(|(_, group)| group.term).map(|(node, _)| node.name.clone()),
                 managers,
+                away: away.map(|holder| holder.name.clone()).collect(),
             })
         });
         let moving =
             newest(cluster).into_iter().flat_map(NodeStatus::moves).map(|(group, _)| group).collect();
         let splitting = newest(cluster).and_then(|node| node.splitting);
-        Groups { groups: rows.collect(), splitting, moving, progress: progress(cluster) }
+        Groups {
+            groups: rows.collect(),
+            splitting,
+            moving,
+            steps_left: steps_left(cluster),
+            progress: progress(cluster),
+        }
     }
 
     fn view(&self) -> String {
@@ -160,15 +175,21 @@ impl Groups {
             let slots = if row.slots == 0 { "-".to_owned() } else { row.slots.to_string() };
             let leader = row.leader.clone().unwrap_or_else(|| "none".to_owned());
             let counts = [row.presentities, row.subscriptions].map(|count| count.to_string());
+            let away =
+                if row.away.is_empty() { String::new() } else { format!(" (away: {})", row.away.join(" ")) };
             table.row(
                 [row.group.to_string(), slots]
                     .into_iter()
                     .chain(counts)
-                    .chain([leader, row.managers.join(" ")]),
+                    .chain([leader, row.managers.join(" ") + &away]),
             );
         }
         table.render() + &self.progress.iter().map(|line| format!("\n{line}")).collect::<String>()
     }
+}
+
+fn steps_left(cluster: &ClusterStatus) -> u32 {
+    nodes(cluster).map(|node| node.steps_left).max().unwrap_or(0)
 }
 
 /// Returns the answer with the newest directory.
@@ -181,4 +202,24 @@ fn has(node: &NodeStatus, group: u32) -> bool {
     let is_elsewhere =
         |holders: &GroupHolders| holders.group == group && !holders.voters.contains(&node.node);
     node.groups.iter().any(|own| own.group == group) || node.holders.iter().any(is_elsewhere)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::tests::{away, up};
+
+    #[test]
+    fn the_list_names_holders_that_are_away_and_counts_the_steps_to_come() {
+        let mut leader = up(1, "leader");
+        leader.status.as_mut().unwrap().steps_left = 4;
+        let cluster = ClusterStatus { managers: vec![leader, up(2, "follower"), away(3)], work: vec![] };
+
+        let expected = "\
+GROUP  SLOTS  PRESENTITIES  SUBSCRIPTIONS  LEADER  MANAGERS
+    1   1024             3              5  m1      m1 m2 (away: m3)
+
+splits and moves still to come: 4";
+        assert_eq!(Groups::of(&cluster).view(), expected);
+    }
 }

@@ -127,6 +127,7 @@ impl Admin for ApiLink {
                 .map(|split| SplitInProgress { group: split.parent.0, child: split.child.0 }),
             copies: directory.copies as u32,
             holders: cluster::holders(&directory),
+            steps_left: *api.steps_left.borrow() as u32,
             uptime: self.started.elapsed().as_secs(),
             groups,
             members: members.collect(),

@@ -95,6 +95,7 @@ pub struct Api {
     pub demux: Demux,
     pub links: Links,
     pub splits: Splits,
+    pub steps_left: watch::Receiver<usize>,
     /// `None` if no record is kept, or if it could not be opened.
     pub record: Option<RecordReader>,
     /// Whether `history.keep_days` is not 0.

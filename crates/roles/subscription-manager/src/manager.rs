@@ -250,6 +250,7 @@ impl ActiveManager {
             demux: self.demux.clone(),
             links: links.clone(),
             splits: self.node.splits(),
+            steps_left: self.node.steps_left(),
             record: record.clone(),
             keeps_record: self.config.record.keep_days > 0,
             connectors: connectors.clone(),

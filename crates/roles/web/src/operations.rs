@@ -1,5 +1,7 @@
 //! The operations about the cluster: its status, members, upgrades, backups and the promotion of a site.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use futures_util::future::try_join_all;
 use proto::v1;
@@ -11,8 +13,11 @@ use crate::managers::ManagerClients;
 use crate::service::Service;
 use crate::throttle::RequestKind;
 
+/// More than a leader needs to hand a group over.
+const HANDOVER: Duration = Duration::from_millis(600);
+
 impl Service {
-    /// Returns the status of every manager.
+    /// Returns the status of every manager. Asks twice if all answer and a group has no leader, because a planned handover is no fault.
     pub async fn status(
         &self,
         caller: &Caller,
@@ -20,6 +25,13 @@ impl Service {
         self.count(RequestKind::Read, caller)?;
         self.access.may_operate(caller)?;
         let mut managers = self.managers.status().await;
+        let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
+        let lacks_leader =
+            |node: &&v1::NodeStatus| !node.is_standby && node.groups.iter().any(|group| group.leader == 0);
+        if nodes.len() == managers.len() && nodes.iter().any(lacks_leader) {
+            tokio::time::sleep(HANDOVER).await;
+            managers = self.managers.status().await;
+        }
         if self.access.may_manage(caller).is_err() {
             for node in managers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok()) {
                 node.work.retain(|work| work.name.is_empty() && !work.is_of_tenant);

@@ -36,6 +36,11 @@ impl Cluster {
     }
 
     fn grow_to(&mut self, members: u64) -> usize {
+        self.admit(members);
+        self.run()
+    }
+
+    fn admit(&mut self, members: u64) {
         for node in self.directory.members.len() as u64 + 1..=members {
             self.apply(DirectoryChange::MemberAdded {
                 seen: self.seen(),
@@ -43,13 +48,15 @@ impl Cluster {
                 member: self.member(node),
             });
         }
-        self.run()
     }
 
     fn next_step(&self) -> Option<Step> {
+        self.planner().next_step()
+    }
+
+    fn planner(&self) -> Planner<'_> {
         let common = Slot::new(7).unwrap();
         Planner { directory: &self.directory, common, piece: PIECE, silent: &self.silent, away: &self.away }
-            .next_step()
     }
 
     /// Returns the number of moves.
@@ -102,13 +109,25 @@ fn a_cluster_of_three_keeps_its_one_group() {
 }
 
 #[test]
-fn six_members_carry_a_half_and_nine_three_eighths_with_the_fewest_moves() {
+fn six_members_carry_a_half_and_nine_a_third_with_the_fewest_moves() {
     let mut cluster = Cluster::found(3, 1, 0);
 
-    assert_eq!((cluster.grow_to(6), cluster.busiest()), (12, 513));
-    assert_eq!((cluster.grow_to(9), cluster.busiest()), (6, 385));
+    assert_eq!((cluster.grow_to(6), cluster.busiest()), (9, 514));
+    assert_eq!((cluster.grow_to(9), cluster.busiest()), (6, 343));
     let leaders: BTreeSet<_> = cluster.directory.holders.values().map(|holders| holders.voters[0]).collect();
-    assert!(leaders.len() >= 7 && cluster.has_copies(3), "{:?}", cluster.directory.holders);
+    assert!(leaders.len() >= 5 && cluster.has_copies(3), "{:?}", cluster.directory.holders);
+}
+
+#[test]
+fn the_steps_that_are_left_are_those_that_follow() {
+    let mut cluster = Cluster::found(3, 1, 0);
+    cluster.admit(9);
+
+    let (left, moves) = (cluster.planner().steps_left(), cluster.run());
+
+    // Each group is split off, or given to every member.
+    assert_eq!(left, moves + cluster.directory.slots.groups().len());
+    assert_eq!(cluster.planner().steps_left(), 0);
 }
 
 #[test]
@@ -141,7 +160,7 @@ fn each_group_has_a_copy_in_each_of_three_zones() {
         let zones =
             |holders: &Holders| BTreeSet::from_iter(holders.voters.iter().map(|node| node.0 % 3)).len();
         assert!(cluster.directory.holders.values().all(|holders| zones(holders) == 3), "{members}");
-        assert_eq!(cluster.directory.slots.groups().len(), 9);
+        assert_eq!(cluster.directory.slots.groups().len(), 7);
     }
 }
 
@@ -155,7 +174,7 @@ fn members_that_leave_give_their_groups_away() {
         cluster.apply(DirectoryChange::MemberWithdrawn { seen: cluster.seen(), node, withdrawal });
     }
 
-    assert!(cluster.run() <= 8, "each group moves once");
+    assert!(cluster.run() <= 6, "each group moves once");
     assert!((4..=9).all(|node| !cluster.directory.holds_placed(NodeId(node))) && cluster.has_copies(3));
 }
 
@@ -193,13 +212,7 @@ fn a_group_without_a_majority_keeps_its_holders() {
 fn a_move_delays_the_next_one_unless_it_waits_for_a_silent_member() {
     let mut cluster = Cluster::found(3, 1, 0);
     cluster.grow_to(4);
-    for node in [5, 6] {
-        cluster.apply(DirectoryChange::MemberAdded {
-            seen: cluster.seen(),
-            node: NodeId(node),
-            member: cluster.member(node),
-        });
-    }
+    cluster.admit(6);
     let Some(Step::Place(group, voters)) = cluster.next_step() else { panic!("no move") };
     let taker = *voters.iter().find(|node| node.0 > 4).unwrap();
 

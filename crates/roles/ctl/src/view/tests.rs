@@ -281,6 +281,7 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
     let status = NodeStatus {
         copies: 0,
         holders: Vec::new(),
+        steps_left: 0,
         node,
         name,
         cluster,

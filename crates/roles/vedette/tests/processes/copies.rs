@@ -102,19 +102,19 @@ fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused()
 
 fn until_spread_over_four(cluster: &Cluster) {
     // Each move has its own time.
-    for slots in (1..=6).map(|groups| groups * 127) {
-        until("a move", || slots_held(cluster).get("manager-4").is_some_and(|held| *held >= slots));
+    for slots in (1..=4).map(|groups| groups * 168) {
+        until("a move", || slots_held(cluster).get("manager-4").is_some_and(|count| *count >= slots));
     }
     until("the last move to end", || cluster.ctl(&["group"])["moving"].as_array().is_some_and(Vec::is_empty));
-    assert!(slots_held(cluster).values().all(|held| *held <= 769), "{}", cluster.ctl(&["group"]));
+    assert!(slots_held(cluster).values().all(|count| *count <= 5 * 171 + 1), "{}", cluster.ctl(&["group"]));
 }
 
 fn slots_held(cluster: &Cluster) -> BTreeMap<String, u64> {
-    let mut held = BTreeMap::new();
+    let mut slots = BTreeMap::new();
     for group in cluster.ctl(&["group"])["groups"].as_array().into_iter().flatten() {
         for manager in group["managers"].as_array().into_iter().flatten().filter_map(|name| name.as_str()) {
-            *held.entry(manager.to_owned()).or_default() += group["slots"].as_u64().unwrap_or_default();
+            *slots.entry(manager.to_owned()).or_default() += group["slots"].as_u64().unwrap_or_default();
         }
     }
-    held
+    slots
 }

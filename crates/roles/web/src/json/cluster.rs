@@ -63,6 +63,9 @@ pub struct NodeStatus {
     /// Every manager holds the groups that are not here. `groups` has only those that this manager serves itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holders: Vec<GroupHolders>,
+    /// The splits and moves that are planned after those in progress. Only the leader of the system group counts them.
+    #[serde(default)]
+    pub steps_left: u32,
 }
 
 /// The managers that hold a group, by their ids.
@@ -77,6 +80,16 @@ pub struct GroupHolders {
 }
 
 impl NodeStatus {
+    /// Returns the members that vote in a group, or will after its move.
+    pub fn holders_of(&self, group: u32) -> impl Iterator<Item = &Member> {
+        let group = self.splitting.filter(|split| split.child == group).map_or(group, |split| split.group);
+        let placed = self.holders.iter().find(|holders| holders.group == group);
+        let votes = move |member: &&Member| {
+            placed.map_or(!member.is_standby, |holders| holders.voters.contains(&member.node))
+        };
+        self.members.iter().filter(votes)
+    }
+
     /// Returns a sentence for each group that is moving.
     pub fn moves(&self) -> impl Iterator<Item = (u32, String)> {
         let names = |nodes: &[u64]| {
@@ -270,6 +283,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             splitting,
             copies,
             holders,
+            steps_left,
             work: _,
             backs_up_record: _,
             issuers: _,
@@ -288,6 +302,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             groups: groups.into_iter().map(Into::into).collect(),
             splitting: splitting.map(Into::into),
             copies,
+            steps_left,
             holders: holders.into_iter().map(Into::into).collect(),
         }
     }

@@ -24,6 +24,7 @@ struct ClusterPage {
     problems: Vec<String>,
     managers: Vec<Manager>,
     groups: Vec<Group>,
+    steps_left: u32,
     work: Vec<Work>,
     level: String,
 }
@@ -33,6 +34,7 @@ pub(super) struct Manager {
     pub name: String,
     /// Empty in a cluster with one site, and at a first site without a name.
     pub site: String,
+    zone: String,
     address: String,
     /// `voter`, `learner`, `drained`, `leaving`, `standby` with its lag, or `no answer`.
     pub state: String,
@@ -54,8 +56,8 @@ pub(super) struct Group {
 struct Replica {
     manager: String,
     role: String,
-    /// Committed entries that the manager has not applied yet.
-    lag: u64,
+    /// Committed entries that the manager has not applied yet; `None` if it does not serve the group.
+    lag: Option<u64>,
 }
 
 pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
@@ -96,7 +98,8 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
             format!("Level {}. `vedette ctl upgrade finish` raises it to {next}; after that no older release can be started.", upgrade.level)
         }
     });
-    Ok(rendered(&ClusterPage { frame: visitor.frame(), problems, managers, groups, work, level })
+    let steps_left = nodes.iter().map(|node| node.steps_left).max().unwrap_or(0);
+    Ok(rendered(&ClusterPage { frame: visitor.frame(), problems, managers, groups, steps_left, work, level })
         .into_response())
 }
 
@@ -120,6 +123,7 @@ pub(super) fn managers(
         let silent = Manager {
             name: member.map_or(address, |member| &member.name).clone(),
             site: member.map(|member| member.site.clone()).unwrap_or_default(),
+            zone: member.map(|member| member.zone.clone()).unwrap_or_default(),
             address: address.clone(),
             state: "no answer".to_owned(),
             ..Manager::default()
@@ -150,9 +154,8 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
     }
     let newest = nodes.iter().max_by_key(|node| node.directory);
     let splitting = newest.and_then(|node| node.splitting);
-    let moves: BTreeMap<_, _> = newest
-        .map(|node| crate::json::NodeStatus::from((*node).clone()).moves().collect())
-        .unwrap_or_default();
+    let directory = newest.map(|node| crate::json::NodeStatus::from((*node).clone()));
+    let moves: BTreeMap<_, _> = directory.iter().flat_map(|node| node.moves()).collect();
     // No holder of such a group may answer.
     newest
         .iter()
@@ -169,8 +172,24 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
             let split = splitting.filter(|split| split.group == number);
             let split = split.map(|split| format!("; a part of it is moving to group {}", split.child));
             let change = split.or_else(|| moves.get(&number).map(|moving| format!("; {moving}")));
-            format!("{} slots, {subscriptions} subscriptions{}", group.slots, change.unwrap_or_default())
+            let plural = |count: u64| if count == 1 { "" } else { "s" };
+            let slots = format!("{} slot{}", group.slots, plural(group.slots.into()));
+            format!(
+                "{slots}, {subscriptions} subscription{}{}",
+                plural(subscriptions),
+                change.unwrap_or_default()
+            )
         });
+        let holders = directory.iter().flat_map(|node| node.holders_of(number));
+        let absent =
+            holders.filter(|holder| copies.iter().all(|(node, _)| node.node != holder.node)).map(|holder| {
+                let role = if nodes.iter().any(|node| node.node == holder.node) {
+                    "catching up"
+                } else {
+                    "no answer"
+                };
+                Replica { manager: holder.name.clone(), role: role.to_owned(), lag: None }
+            });
         Group {
             size,
             name: if number == 0 { "System group".to_owned() } else { format!("Group {number}") },
@@ -181,8 +200,9 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
                 .map(|(node, group)| Replica {
                     manager: node.name.clone(),
                     role: group.role.clone(),
-                    lag: committed.saturating_sub(group.applied),
+                    lag: Some(committed.saturating_sub(group.applied)),
                 })
+                .chain(absent)
                 .collect(),
         }
     });
@@ -244,6 +264,9 @@ mod tests {
         let groups = replicas(&nodes.iter().collect::<Vec<_>>());
 
         assert_eq!((groups.len(), &*groups[0].leader), (1, "m1"));
-        assert_eq!(groups[0].replicas.iter().map(|replica| replica.lag).collect::<Vec<_>>(), [0, 5]);
+        assert_eq!(
+            groups[0].replicas.iter().map(|replica| replica.lag).collect::<Vec<_>>(),
+            [Some(0), Some(5)]
+        );
     }
 }

@@ -4,7 +4,6 @@
 //! from the state of the cluster that phones are refused.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use askama::Template;
 use axum::response::IntoResponse;
@@ -13,8 +12,6 @@ use proto::v1::{self, VitalsSample};
 
 use super::cluster::{Manager, managers, optional, replicas};
 use super::graph::{Graph, Unit, summed};
-use crate::caller::Caller;
-use crate::error::ApiError;
 use crate::json::{StandbyCopy, Work};
 use crate::managers::ManagerClients;
 use crate::pages::session::unix_now;
@@ -26,8 +23,6 @@ use crate::pages::{Pages, Shared};
 const MAX_LAG_MS: u64 = 5_000;
 /// Responses with 503 keep the page red for this many seconds.
 const RECENT: u64 = 60;
-/// More than a leader needs to hand a group over.
-const HANDOVER: Duration = Duration::from_millis(300);
 const MAX_EVENTS: usize = 40;
 /// Managers that report the same text within this many milliseconds have seen one event.
 const SAME_EVENT: u64 = 6_000;
@@ -69,7 +64,7 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
     let caller = visitor.logged_in()?;
     pages.service.access.may_manage(caller)?;
     let (status, members) =
-        tokio::join!(settled_status(&pages, caller), optional(pages.service.members(caller)));
+        tokio::join!(pages.service.status(caller), optional(pages.service.members(caller)));
     let (status, members) = (status?, members.unwrap_or_default().members);
     let nodes: Vec<_> = status.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
     let answering = status.iter().filter(|(_, answer)| answer.is_ok()).map(|(address, _)| &**address);
@@ -100,20 +95,6 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
         events: events(&vitals),
     };
     Ok(rendered(&page).into_response())
-}
-
-/// Asks a second time if a group has no leader, because that is also so while a leader hands the group over.
-async fn settled_status(
-    pages: &Pages,
-    caller: &Caller,
-) -> Result<Vec<(String, Result<v1::NodeStatus, String>)>, ApiError> {
-    let status = pages.service.status(caller).await?;
-    let nodes: Vec<_> = status.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
-    if nodes.len() < status.len() || replicas(&nodes).iter().all(|group| !group.leader.is_empty()) {
-        return Ok(status);
-    }
-    tokio::time::sleep(HANDOVER).await;
-    pages.service.status(caller).await
 }
 
 /// Asks each manager, also one that does not serve, because its events have the reason.
