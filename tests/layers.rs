@@ -40,6 +40,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     (
         "crates/roles/subscription-manager",
         &[
+            "allocator",
             "presence-agent",
             "calendar",
             "call-rules",

@@ -1,6 +1,7 @@
 //! Finds people by name and department. Every department and every tenant is a list that phones can subscribe to.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use placement::PresentityKey;
 use proto::v1::{self, Person};
@@ -33,6 +34,16 @@ pub struct PeopleQuery<'a> {
     pub billing_tenant: &'a str,
     /// Includes the people who are being erased or have no account any more.
     pub has_hidden: bool,
+}
+
+/// A part of the people whom a query finds.
+#[derive(Default)]
+pub struct FoundPage<'a> {
+    pub people: Vec<Found<'a>>,
+    /// The people on all pages.
+    pub count: usize,
+    /// Those that the query finds without its search and its department.
+    pub departments: Vec<v1::Department>,
 }
 
 /// A person who was found. Decoding takes far longer than finding.
@@ -79,12 +90,15 @@ impl Roster {
         )
     }
 
-    /// Returns what [`Self::find`] does, and the departments that it finds without the search and the department. Reads each person once.
-    pub fn find_with_departments<'a>(
+    /// Returns the people at `places` among those whom the query finds and whose main addresses `selects` accepts. Reads each person once.
+    pub fn page<'a>(
         &'a self,
         query: PeopleQuery<'a>,
-    ) -> (Vec<Found<'a>>, Vec<v1::Department>) {
-        let (words, mut people, mut departments) = (self.words(query.search), Vec::new(), BTreeMap::new());
+        selects: impl Fn(&str) -> bool,
+        places: Range<usize>,
+    ) -> FoundPage<'a> {
+        let (words, mut page, mut departments) =
+            (self.words(query.search), FoundPage::default(), BTreeMap::new());
         let mut all = self.find(PeopleQuery { search: "", department: "", ..query }).peekable();
         while let Some(first) = all.peek() {
             let slug = first.key.department;
@@ -93,11 +107,14 @@ impl Roster {
             let is_wanted = query.department.is_empty() || query.department == slug;
             while let Some(found) = all.next_if(|found| found.key.department == slug) {
                 department.people += 1;
-                people
-                    .extend((is_wanted && words.are_in(found.key.text, found.key.address)).then_some(found));
+                if is_wanted && words.are_in(found.key.text, found.key.address) && selects(found.address()) {
+                    page.people.extend(places.contains(&page.count).then_some(found));
+                    page.count += 1;
+                }
             }
         }
-        (people, departments.into_values().filter(|department| !department.slug.is_empty()).collect())
+        page.departments.extend(departments.into_values().filter(|department| !department.slug.is_empty()));
+        page
     }
 
     fn words(&self, search: &str) -> Words {

@@ -383,10 +383,10 @@ impl Driver {
             let deleted = shard.as_ref().map(Shard::deleted_histories).unwrap_or_default();
             (shard, deleted)
         };
-        let decoded = tokio::task::spawn_blocking(decode).await;
+        let decoded = allocator::spawn_large(decode).await;
         let (shard, deleted) = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
         let before = self.agent.replace(shard, index, self.now());
-        tokio::task::spawn_blocking(move || drop(before));
+        allocator::spawn_large(move || drop(before));
         if !self.agent.is_stopped() {
             // A presentity that came from another group has a position of that group's log.
             self.shell.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));

@@ -12,7 +12,7 @@ use presence_agent::api::{ApiReply, ApiRequest, Cause, ChangeRoster, RosterState
 use presence_agent::shard::CommandRefusal;
 use prost::Message as _;
 use proto::v1::roster_change::Kind;
-use proto::v1::{AuditEntry, ConnectorRights, Person, RosterChange};
+use proto::v1::{self, AuditEntry, ConnectorRights, Person, RosterChange};
 use ring::rand::{SecureRandom, SystemRandom};
 use tonic::{Code, Request, Status};
 
@@ -185,15 +185,13 @@ impl ApiLink {
         actor: &AuditEntry,
         mut progress: impl FnMut(usize, u64),
     ) -> Result<(), Status> {
-        let (mut people, mut stored) = (people.into_iter().peekable(), 0);
-        while people.peek().is_some() {
-            let (mut changes, mut audit, mut bytes) = (Vec::new(), Vec::new(), 0);
-            while let Some(change) = people.next_if(|_| bytes < BATCH_BYTES) {
-                let entry = of_person(actor, &change);
-                bytes += change.0.encoded_len() + entry.encoded_len() + 8;
-                changes.push(people::change(Kind::SetPerson(change.0)));
-                audit.push(entry);
-            }
+        let (actor, mut stored) = (actor.clone(), 0);
+        let batches = allocator::spawn_large(move || batches(people, &actor)).await;
+        for batch in batches.map_err(|error| Status::internal(error.to_string()))? {
+            let unreadable = |error: prost::DecodeError| Status::internal(error.to_string());
+            let v1::ChangeRoster { changes, audit, .. } =
+                v1::ChangeRoster::decode(&*batch).map_err(unreadable)?;
+            let audit = v1::AuditEntries::decode(audit).map_err(unreadable)?.entries;
             stored += changes.len();
             progress(stored, self.change_roster(changes, audit).await?);
         }
@@ -210,6 +208,23 @@ impl ApiLink {
             _ => Err(not_serving()),
         }
     }
+}
+
+/// Encodes the commands. Decoded people take three times the memory, and the growing roster would settle in the pages between them.
+fn batches(people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
+    let (mut people, mut batches) = (people.into_iter().peekable(), Vec::new());
+    while people.peek().is_some() {
+        let (mut changes, mut entries, mut bytes) = (Vec::new(), Vec::new(), 0);
+        while let Some(change) = people.next_if(|_| bytes < BATCH_BYTES) {
+            let entry = of_person(actor, &change);
+            bytes += change.0.encoded_len() + entry.encoded_len() + 8;
+            changes.push(people::change(Kind::SetPerson(change.0)));
+            entries.push(entry);
+        }
+        let audit = v1::AuditEntries { entries }.encode_to_vec().into();
+        batches.push(v1::ChangeRoster { changes, audit, ..Default::default() }.encode_to_vec());
+    }
+    batches
 }
 
 /// Refuses a new address of a person that a stored list has: phones would get the list, and an erasure would remove it.

@@ -102,7 +102,7 @@ async fn supply(
         editor.supply(&accounts, is_complete, new_id)
     };
     let mut supply =
-        tokio::task::spawn_blocking(compare).await.map_err(|error| Status::internal(error.to_string()))?;
+        allocator::spawn_large(compare).await.map_err(|error| Status::internal(error.to_string()))?;
     let needs_lists = is_complete || supply.changes.iter().any(|(person, _)| person.erasure > 0);
     let lists = if needs_lists { link.stored_lists().await? } else { Default::default() };
     supply.spare_lists(|address| lists.contains(address));

@@ -22,12 +22,10 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser, Subcommand};
-use nix::sys::prctl;
 use tokio::runtime::{self, Runtime};
 
-/// Replication and SIP allocate many small, short-lived buffers, at which the system's allocator is slower.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator {};
 
 /// A clustered SIP presence service.
 #[derive(Parser)]
@@ -86,7 +84,7 @@ Examples:
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    spare_huge_pages();
+    allocator::spare_huge_pages();
     descriptors::raise_limit();
     match runtime() {
         Ok(runtime) => runtime.block_on(run()),
@@ -133,13 +131,7 @@ fn runtime() -> io::Result<Runtime> {
         true => runtime::Builder::new_current_thread(),
         false => runtime::Builder::new_multi_thread(),
     };
-    builder.enable_all().build()
-}
-
-/// Turns transparent huge pages off. The allocator returns large blocks after a burst, and with huge pages the next burst would
-/// clear 2 MiB for each small allocation. A kernel that does not allow this only makes the process slower.
-fn spare_huge_pages() {
-    let _ = prctl::set_thp_disable(true);
+    builder.enable_all().on_thread_park(allocator::return_free_pages).build()
 }
 
 /// Writes to standard output. A closed pipe is no error: `vedette manual | head`.

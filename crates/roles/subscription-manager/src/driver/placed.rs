@@ -56,7 +56,7 @@ impl Driver {
         self.agent.leave();
         self.gauges.show(&Counts::default(), 0);
         let Driver { agent, events, .. } = self;
-        tokio::task::spawn_blocking(move || drop(agent));
+        allocator::spawn_large(move || drop(agent));
         events
     }
 

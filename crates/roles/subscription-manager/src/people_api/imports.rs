@@ -51,8 +51,7 @@ pub async fn import(
             new_id,
         )
     };
-    let mut plan =
-        tokio::task::spawn_blocking(plan).await.map_err(|error| Status::internal(error.to_string()))?;
+    let mut plan = allocator::spawn_large(plan).await.map_err(|error| Status::internal(error.to_string()))?;
     if api.auth.is_some() && source != ImportSource::Accounts {
         skip_further_addresses(link, &api.limits, &mut plan).await;
     }

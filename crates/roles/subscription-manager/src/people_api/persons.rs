@@ -39,20 +39,23 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
         billing_tenant: own.as_ref().map_or("", |(person, _)| &person.billing_tenant),
         has_hidden: request.reader.is_none(),
     };
-    let (mut found, departments) = served.roster.find_with_departments(query);
-    if !request.status.is_empty() {
-        let addresses = found.iter().map(|found| PresentityKey::restored(found.address())).collect();
-        let with_status = with_status(link, &reader, addresses, &request.status).await?;
-        found.retain(|found| with_status.contains(found.address()));
-    }
+    let addresses =
+        || served.roster.find(query).map(|found| PresentityKey::restored(found.address())).collect();
+    let selected = match &*request.status {
+        "" => None,
+        status => Some(with_status(link, &reader, addresses(), status).await?),
+    };
+    let selects = |address: &str| selected.as_ref().is_none_or(|selected| selected.contains(address));
+    let first = request.offset as usize;
     let limit = if request.limit == 0 { PAGE } else { MAX_PAGE.min(request.limit as usize) };
-    let page = found.iter().skip(request.offset as usize).take(limit).map(|found| match found.person() {
+    let page = served.roster.page(query, selects, first..first.saturating_add(limit));
+    let people = page.people.iter().map(|found| match found.person() {
         person if request.reader.is_none() => people::shown(person),
         Person { address, addresses, name, department, .. } => {
             people::shown(Person { address, addresses, name, department, ..Person::default() })
         }
     });
-    Ok(v1::FoundPeople { people: page.collect(), count: found.len() as u32, departments })
+    Ok(v1::FoundPeople { people: people.collect(), count: page.count as u32, departments: page.departments })
 }
 
 /// Returns the people whom the reader sees with a status. Billing is asked only about those whom the rules alone would show so, and
