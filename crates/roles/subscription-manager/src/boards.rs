@@ -44,6 +44,7 @@ struct Shared {
     inboxes: Mutex<HashMap<PresentityKey, Vec<Arc<Inbox>>>>,
     room: Arc<Semaphore>,
     questions: Semaphore,
+    began: Instant,
 }
 
 /// What has happened since a board has read.
@@ -74,7 +75,7 @@ impl Boards {
     pub fn new(max: usize) -> Boards {
         let (room, questions) =
             (Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS))), Semaphore::new(QUESTIONS));
-        Boards(Arc::new(Shared { inboxes: Mutex::default(), room, questions }))
+        Boards(Arc::new(Shared { inboxes: Mutex::default(), room, questions, began: Instant::now() }))
     }
 
     pub fn handle_change(&self, key: &PresentityKey) {
@@ -104,6 +105,11 @@ impl Boards {
             Invalidated::All => inboxes.values().flatten().for_each(invalidate),
             Invalidated::Gap => {}
         }
+    }
+
+    /// Busy boards read at the same moments, so that the agent takes their requests in batches, and their tiles share writes to the socket.
+    fn until_next_turn(&self) -> Duration {
+        RHYTHM - Duration::from_nanos((self.0.began.elapsed().as_nanos() % RHYTHM.as_nanos()) as u64)
     }
 }
 
@@ -257,7 +263,7 @@ impl Board {
                 Ok(tiles) => drop(sender.send(Ok(v1::BoardChanges { tiles })).await),
                 Err(status) => return status,
             }
-            sleep(RHYTHM).await;
+            sleep(self.boards.until_next_turn()).await;
         }
     }
 
