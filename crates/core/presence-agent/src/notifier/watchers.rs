@@ -18,9 +18,10 @@ use crate::shard::{Dialog, Ended, Subscription, SubscriptionId};
 /// The watches of all lists whose presentities belong to this group.
 #[derive(Debug, Default)]
 pub(crate) struct ListWatchers {
-    /// The live subscriptions to lists, each with billing's decisions by main address.
-    lists: BTreeMap<SubscriptionId, (Arc<Subscription>, BTreeMap<PresentityKey, SubscriptionState>)>,
-    index: BTreeSet<(PresentityKey, SubscriptionId)>,
+    /// The live subscriptions to lists, each with the main addresses of its watches.
+    lists: BTreeMap<SubscriptionId, (Arc<Subscription>, Box<[PresentityKey]>)>,
+    /// Billing's decision about each watch.
+    index: BTreeMap<(PresentityKey, SubscriptionId), SubscriptionState>,
     /// The presentities whose lists have changed since [`Self::take_changed`].
     changed: BTreeSet<PresentityKey>,
 }
@@ -49,7 +50,7 @@ impl ListWatchers {
     pub fn take_changed(&mut self, wants_all: bool) -> Vec<(PresentityKey, bool)> {
         let mut keys = std::mem::take(&mut self.changed);
         if wants_all {
-            keys.extend(self.index.iter().map(|(key, _)| key.clone()));
+            keys.extend(self.index.keys().map(|(key, _)| key.clone()));
         }
         keys.into_iter().map(|key| (key.clone(), self.of(&key).next().is_some())).collect()
     }
@@ -89,16 +90,16 @@ impl ListWatchers {
                 (key, if subscription.is_pending() { SubscriptionState::Pending } else { billing })
             }));
         }
-        let all = before.keys().chain(watches.keys().filter(|key| !before.contains_key(*key)));
-        let changed: Vec<_> = all.filter(|key| before.get(*key) != watches.get(*key)).cloned().collect();
-        for key in &changed {
-            match watches.contains_key(key) {
-                true => self.index.insert((key.clone(), id)),
-                false => self.index.remove(&(key.clone(), id)),
-            };
+        let mut changed: Vec<_> = before.into_iter().filter(|key| !watches.contains_key(key)).collect();
+        changed.iter().for_each(|key| _ = self.index.remove(&(key.clone(), id)));
+        for (key, billing) in &watches {
+            if self.index.insert((key.clone(), id), *billing) != Some(*billing) {
+                changed.push(key.clone());
+            }
         }
         self.changed.extend(changed.iter().cloned());
-        self.lists.extend(subscription.map(|subscription| (id, (subscription, watches))));
+        self.lists
+            .extend(subscription.map(|subscription| (id, (subscription, watches.into_keys().collect()))));
         changed
     }
 
@@ -109,10 +110,7 @@ impl ListWatchers {
     ) -> impl Iterator<Item = (SubscriptionId, &Subscription, SubscriptionState)> {
         let found =
             self.index.range((key.clone(), SubscriptionId(0))..=(key.clone(), SubscriptionId(u64::MAX)));
-        found.filter_map(|(key, id)| {
-            let (subscription, watches) = self.lists.get(id)?;
-            Some((*id, &**subscription, *watches.get(key)?))
-        })
+        found.filter_map(|((_, id), billing)| Some((*id, &*self.lists.get(id)?.0, *billing)))
     }
 }
 
