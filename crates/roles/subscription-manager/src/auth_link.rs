@@ -129,7 +129,10 @@ impl AuthLink {
                 }
                 Err(error) => {
                     counter!(QUESTIONS_FAILED).increment(1);
-                    if !link.is_silent.swap(true, Ordering::Relaxed) {
+                    // Under overload answers and failures alternate.
+                    static SILENCES: LogLimit<Arc<str>> = LogLimit::new();
+                    if !link.is_silent.load(Ordering::Relaxed) && SILENCES.admits(link.urls.clone()) {
+                        link.is_silent.store(true, Ordering::Relaxed);
                         let adapters = &*link.urls;
                         warn!(%error, adapters, "No answer from the auth-adapter: this manager refuses new requests with 503");
                     }

@@ -22,6 +22,7 @@ use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState, Rost
 use presence_agent::driver::{self, Shell};
 use presence_agent::shard::{Shard, ShardSnapshot};
 use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -59,6 +60,13 @@ pub struct Driver {
     serves_since: Option<tokio::time::Instant>,
     last_ticket: ApiTicket,
     gauges: Gauges,
+}
+
+enum Wakeup {
+    Log(Option<Event>),
+    Input(Option<Input>),
+    Seldom(Seldom),
+    Timer,
 }
 
 /// What wakes a driver besides its log, its inputs and the timeouts of its agent.
@@ -121,6 +129,11 @@ const RECORD_SYNC: Duration = Duration::from_secs(60);
 const DRAIN: Duration = Duration::from_secs(3);
 /// The number of inputs that are handled before the outputs are performed, so that log events are not delayed.
 const BATCH: usize = 64;
+/// The NOTIFYs between two looks at the queues of the dispatchers.
+const NOTIFIES: usize = 256;
+/// After working for this long a driver lets the runtime read its sockets. tokio counts polls and not time, so a few busy drivers would delay
+/// the heartbeats of all groups.
+const TURN: Duration = Duration::from_millis(10);
 
 impl Driver {
     /// Returns `None` if the manager has no queue for this group, or has a driver for it.
@@ -149,8 +162,9 @@ impl Driver {
         let (own, mut routes) = (demux.driver(id)?, demux.routes());
         let (inputs, known) = (own.take_queue()?, routes.borrow().clone());
         own.set_started(&group);
-        // Only the queue of a group that a split has just made counts as served before its driver starts.
-        if own.serves() {
+        // Only the queue of a group that a split has just made counts as served before its driver starts. A standby gets no
+        // requests, and no lease that would end the wait.
+        if own.serves() && !directory.borrow().standby.contains(&group.node()) {
             agent.await_opening(clock.now(&group, 0));
         }
         routes.mark_changed();
@@ -202,7 +216,12 @@ impl Driver {
         let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
         self.follow_directory();
         self.follow_routes();
+        self.agent.allow_notifies(NOTIFIES, self.now());
+        let (mut woken_at, mut worked) = (tokio::time::Instant::now(), Duration::ZERO);
         loop {
+            if self.agent.allowed_notifies() == 0 && self.shell.links.have_room() {
+                self.agent.allow_notifies(NOTIFIES, self.now());
+            }
             self.perform();
             for input in
                 self.shell.jobs.inputs(&self.agent).into_iter().chain(self.shell.pbxs.inputs(&self.agent))
@@ -217,27 +236,40 @@ impl Driver {
             if stop_at.is_some_and(|at| is_done() || tokio::time::Instant::now() >= at) {
                 return Ok(self.events);
             }
-            let timeout = self.agent.poll_timeout();
+            worked += woken_at.elapsed();
+            if worked >= TURN {
+                worked = Duration::ZERO;
+                tokio::task::yield_now().await;
+            }
+            let timeout = match self.agent.allowed_notifies() {
+                0 => self.now().monotonic,
+                _ => self.agent.poll_timeout(),
+            };
             if timer_at.replace(timeout) != Some(timeout) || timer.is_elapsed() {
                 timer.as_mut().reset(tokio::time::Instant::now() + self.shell.clock.until(timeout));
             }
-            tokio::select! {
-                event = self.events.next() => match event {
-                    Some(event) => self.take_events(event).await,
-                    None if self.shell.group.has_left() => return Ok(self.leave()),
-                    None => bail!("the log of group {group} failed; the messages before this one have the reason"),
-                },
-                input = self.inputs.recv() => match input {
-                    Some(input) => self.take_inputs(input),
-                    None => return Ok(self.events),
-                },
-                Some(event) = seldom.next() => {
+            let wakeup = tokio::select! {
+                event = self.events.next() => Wakeup::Log(event),
+                input = self.inputs.recv() => Wakeup::Input(input),
+                Some(event) = seldom.next() => Wakeup::Seldom(event),
+                () = &mut timer => Wakeup::Timer,
+            };
+            woken_at = tokio::time::Instant::now();
+            match wakeup {
+                Wakeup::Log(Some(event)) => self.take_events(event).await,
+                Wakeup::Log(None) if self.shell.group.has_left() => return Ok(self.leave()),
+                Wakeup::Log(None) => {
+                    bail!("the log of group {group} failed; the messages before this one have the reason")
+                }
+                Wakeup::Input(Some(input)) => self.take_inputs(input),
+                Wakeup::Input(None) => return Ok(self.events),
+                Wakeup::Seldom(event) => {
                     if event == Seldom::Shutdown {
-                        stop_at = Some(tokio::time::Instant::now() + DRAIN);
+                        stop_at = Some(woken_at + DRAIN);
                     }
                     self.take_seldom(event);
                 }
-                () = &mut timer => {}
+                Wakeup::Timer => {}
             }
             let now = self.now();
             if now.monotonic >= self.agent.poll_timeout() {
@@ -359,7 +391,7 @@ impl Driver {
             Event::Split { entry, split, reply } => {
                 self.apply(entry, now);
                 self.shell.demux.split(&split);
-                reply.send(Box::new(self.agent.split(&split, now).chunks()));
+                reply.send(Box::new(in_place(|| self.agent.split(&split, now)).chunks()));
                 self.perform();
             }
             // The leaders of several groups are different managers.
@@ -511,5 +543,13 @@ impl Driver {
         self.shell.own.set_opening(self.agent.is_opening());
         self.shell.own.erased.store(self.agent.erased(), Ordering::Relaxed);
         self.note_readiness();
+    }
+}
+
+/// Does work of up to seconds while another thread takes over the tasks and sockets of this one, if the runtime has several.
+fn in_place<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }

@@ -126,6 +126,10 @@ struct Outgoing {
 
 /// The time to connect, and to write the last bytes to a closed connection.
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
+/// A connection that takes nothing for this long ends, because NOTIFYs through other dispatchers wait for it too.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// NOTIFYs wait while the queue of a dispatcher has more than this part of its limit. The rest is for responses.
+const NOTIFY_PART: usize = 16;
 
 impl Links {
     pub fn new(limits: LinkLimits, internal_tls: InternalTls, flow_key: Secret, demux: Demux) -> Links {
@@ -217,6 +221,15 @@ impl Links {
                 self.connect(next_hop, bytes);
             }
         }
+    }
+
+    /// Returns whether all dispatchers keep up. A queue that overflows is sent again whole, so a burst of NOTIFYs would never end.
+    pub fn have_room(&self) -> bool {
+        let (table, limits) = (self.0.table.lock(), &self.0.limits);
+        table.queues.values().filter(|open| open.listeners.is_some() && !open.queue.is_closed()).all(|open| {
+            open.queue.max_capacity() - open.queue.capacity() <= limits.link_queue / NOTIFY_PART
+                && open.waiting.load(Ordering::Relaxed) <= limits.link_bytes / NOTIFY_PART
+        })
     }
 
     fn enqueue(&self, table: &mut Table, link: LinkId, bytes: Bytes) {
@@ -401,7 +414,8 @@ async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
     while outgoing.queue.recv_many(&mut batch, 64).await > 0 {
         buffer.clear();
         batch.drain(..).for_each(|bytes| buffer.extend_from_slice(&bytes));
-        if writer.write_all(&buffer).await.is_err() || writer.flush().await.is_err() {
+        let written = async { writer.write_all(&buffer).await.is_ok() && writer.flush().await.is_ok() };
+        if timeout(WRITE_TIMEOUT, written).await != Ok(true) {
             return;
         }
         outgoing.waiting.fetch_sub(buffer.len(), Ordering::Relaxed);
@@ -463,6 +477,24 @@ mod tests {
         for name in [&silent.local_addr().unwrap().to_string(), "10.0.0.2:7000"] {
             assert!(line.contains(name), "{name} in {line}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_dispatcher_that_lags_has_no_room_until_it_reads_and_loses_nothing() {
+        let links =
+            links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let manager = listener.local_addr().unwrap();
+        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
+        let mut lagging = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
+
+        let sent = (0..2 * LinkLimits::default().link_queue).take_while(|_| links.have_room());
+        let sent =
+            sent.inspect(|_| links.send("10.0.0.2:7000".parse().unwrap(), Bytes::from_static(b"x"))).count();
+
+        assert!(sent < LinkLimits::default().link_queue);
+        lagging.read_exact(&mut vec![0; sent]).await.unwrap();
+        assert!(links.have_room());
     }
 
     #[tokio::test]

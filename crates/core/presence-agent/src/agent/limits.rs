@@ -14,7 +14,7 @@ use proto::v1;
 use sip::{SourceNetwork, TooOften};
 
 use crate::agent::pending::{ClientRequest, Intent};
-use crate::agent::{Agent, Now};
+use crate::agent::{Agent, Now, context};
 use crate::api::SetSource;
 use crate::auth::{AuthorisationRequest, Proof};
 use crate::bound::Bound;
@@ -115,6 +115,18 @@ impl Agent {
         self.status.shortage = bound;
     }
 
+    /// Lets the agent compose or retransmit this many NOTIFYs. Further ones wait for the next call, and then have the newest state. There is
+    /// no limit before the first call.
+    pub fn allow_notifies(&mut self, count: usize, now: Now) {
+        self.notifier.set_allowance(&mut context!(self, now), count);
+        self.finish_input(now);
+    }
+
+    /// Returns what is left of [`Self::allow_notifies`].
+    pub fn allowed_notifies(&self) -> usize {
+        self.notifier.allowance()
+    }
+
     /// Refuses a request that adds state while a resource is short.
     pub(super) fn check_shortage(&self, client: &ClientRequest, intent: &Intent) -> Result<(), Refusal> {
         match self.status.shortage {
@@ -192,11 +204,32 @@ mod tests {
     use presence::status::Status;
 
     use super::*;
-    use crate::agent::testing::{Manager, config};
+    use crate::agent::testing::{Manager, config, now};
     use crate::api::ApiReply;
 
     const BODY: &str = "<presence xmlns=\"urn:ietf:params:xml:ns:pidf\" entity=\"sip:bob@lab.test\">\
         <tuple id=\"a\"><status><basic>open</basic></status></tuple></presence>";
+
+    #[test]
+    fn a_notify_and_its_retransmission_wait_until_they_are_allowed() {
+        let mut manager = Manager::start(config(true), None);
+        let allow = |manager: &mut Manager, count, now| {
+            manager.agent.handle_timeout(now, None);
+            manager.agent.allow_notifies(count, now);
+            manager.perform();
+            std::mem::take(&mut manager.sent)
+        };
+        allow(&mut manager, 0, now());
+        assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+        assert_eq!(manager.request("PUBLISH sip:bob@lab.test", "", BODY), 200);
+        let later = Now { monotonic: now().monotonic + std::time::Duration::from_millis(500), ..now() };
+
+        let sent = [(0, now()), (1, now()), (0, later), (1, later)]
+            .map(|(count, now)| allow(&mut manager, count, now));
+
+        assert!(sent[1].contains("<basic>open</basic>"), "{sent:?}");
+        assert_eq!(sent, ["", &sent[1], "", &sent[1]]);
+    }
 
     #[test]
     fn during_a_shortage_existing_state_can_be_refreshed_changed_and_removed_but_not_added() {

@@ -109,7 +109,7 @@ impl AccountCounts {
     pub fn begin(&mut self, config: &Config, shard: &Shard) {
         if !self.is_counted && config.slots.groups().len() > 1 {
             self.is_counted = true;
-            config.accounts.add(scope(config, shard), shard.accounts().map(|account| (account, 1)));
+            config.accounts.add(scope(config, shard), counts(shard, 1));
             for follower in std::mem::take(&mut self.unsent).into_keys() {
                 self.introduce(config, shard, follower);
             }
@@ -119,7 +119,7 @@ impl AccountCounts {
     /// Reports all counts to a follower, and from then on their changes.
     pub fn introduce(&mut self, config: &Config, shard: &Shard, follower: GroupId) {
         let mut news = AccountNews { begins: Some(scope(config, shard)), changes: BTreeMap::new() };
-        add(&mut news.changes, shard.accounts().map(|account| (account, 1)));
+        add(&mut news.changes, counts(shard, 1));
         self.unsent.insert(follower, news);
     }
 
@@ -139,7 +139,7 @@ impl AccountCounts {
     /// Removes them, before the shard is replaced or split.
     pub fn end(&mut self, config: &Config, shard: &Shard) {
         if std::mem::take(&mut self.is_counted) {
-            config.accounts.add(scope(config, shard), shard.accounts().map(|account| (account, -1)));
+            config.accounts.add(scope(config, shard), counts(shard, -1));
         }
     }
 
@@ -161,6 +161,18 @@ impl AccountCounts {
         let own = shard.subscriptions_of(account).count() as i64;
         u32::try_from(all.unwrap_or(0) - own).unwrap_or(0)
     }
+}
+
+/// Returns the subscriptions of each account, each counted as `sign`. They are summed here, because other agents wait for the shared counts.
+fn counts(shard: &Shard, sign: i64) -> impl Iterator<Item = (u64, i64)> {
+    let mut counts = Vec::new();
+    for account in shard.accounts() {
+        match counts.last_mut() {
+            Some((last, count)) if *last == account => *count += sign,
+            _ => counts.push((account, sign)),
+        }
+    }
+    counts.into_iter()
 }
 
 fn add<K: Ord>(counts: &mut BTreeMap<K, i64>, changes: impl Iterator<Item = (K, i64)>) {

@@ -52,6 +52,8 @@ use crate::shard::{Dialog, Effect, NodeState, Shard, Subscription, SubscriptionI
 /// The subscriptions that this node owns, and their NOTIFYs.
 pub(crate) struct Notifier {
     clients: ClientTransactions<NotifyTarget>,
+    /// See [`crate::Agent::allow_notifies`].
+    allowance: usize,
     deliveries: Deliveries,
     /// The last subscription that a scan has checked, while it runs; see [`Notifier::scan`].
     scan: Option<Option<SubscriptionId>>,
@@ -94,6 +96,7 @@ impl Notifier {
     pub fn new(config: &Config) -> Notifier {
         Notifier {
             clients: ClientTransactions::new(config.limits.client_transactions),
+            allowance: usize::MAX,
             deliveries: Deliveries::default(),
             scan: None,
             rules_walk: None,
@@ -114,6 +117,15 @@ impl Notifier {
             .into_iter()
             .flatten()
             .min()
+    }
+
+    pub fn allowance(&self) -> usize {
+        self.allowance
+    }
+
+    pub fn set_allowance(&mut self, cx: &mut Context<'_>, notifies: usize) {
+        self.allowance = notifies;
+        self.handle_client_outputs(cx);
     }
 
     /// Returns the numbers of the owned subscriptions, and of those whose watchers lack the newest state.
@@ -274,7 +286,9 @@ impl Notifier {
 
     /// Sends the retransmissions of client transactions and handles their time-outs.
     pub fn handle_client_outputs(&mut self, cx: &mut Context<'_>) {
-        while let Some(output) = self.clients.poll_output() {
+        while self.allowance > 0
+            && let Some(output) = self.clients.poll_output()
+        {
             match output {
                 ClientOutput::Retransmit(bytes, tag) => {
                     let tag = tag.clone();
@@ -282,6 +296,7 @@ impl Notifier {
                         continue;
                     }
                     if let Some(next_hop) = self.next_hop_of(cx, tag) {
+                        self.allowance -= 1;
                         cx.outbox.push(Output::Send { next_hop, bytes });
                     }
                 }

@@ -46,11 +46,12 @@ impl Notifier {
             } else if let Some(id) = self.lists.next_woken() {
                 self.deliveries.compare_again(id);
                 self.continue_fetch(cx, id);
-            } else if !cx.now.has_lease() || !self.deliveries.is_queued() {
+            } else if !cx.now.has_lease() || !self.deliveries.is_queued() || self.allowance == 0 {
                 return;
             } else if !self.clients.has_room() {
                 return cx.outbox.note_full(Bound::ClientTransactions);
             } else if let Some(id) = self.deliveries.next_in_queue() {
+                self.allowance -= 1;
                 self.notify(cx, id);
             }
         }

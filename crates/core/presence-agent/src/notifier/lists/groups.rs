@@ -16,6 +16,7 @@ use proto::v1::command::Kind;
 use proto::v1::{self, SubscriptionState};
 use serde::{Deserialize, Serialize};
 
+use super::rights::Decision;
 use super::stored::Stored;
 use super::{Lists, Place, SOURCE};
 use crate::agent::pending::Waiting;
@@ -180,7 +181,7 @@ impl Lists {
         self.groups.have_started()
     }
 
-    /// Adds the groups that splits have made, and asks again about all watches, which may have moved. A new group gets the lists of this group
+    /// Adds the groups that splits have made, and asks again about the watches that have moved. A new group gets the lists of this group
     /// if `has_scanned`, and what this agent knows of the new group's own lists, to correct that.
     pub fn add_groups(&mut self, config: &Config, new: &[GroupId], has_scanned: bool) {
         for &group in new {
@@ -196,7 +197,21 @@ impl Lists {
             self.groups.all.push(group);
             self.groups.unsent.insert(group, message);
         }
-        self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
+        self.mark_groups(config, new);
+    }
+
+    /// Reads the state of the watches in these groups again.
+    fn mark_groups(&mut self, config: &Config, groups: &[GroupId]) {
+        let is_meant =
+            |decision: &Decision| groups.contains(&config.slots.group_of(Slot::of(&decision.main)));
+        for (id, list) in &mut self.lists {
+            for place in list.places() {
+                if list.watches[usize::from(place)].decision.as_ref().is_some_and(is_meant) {
+                    list.mark(place);
+                }
+            }
+            self.woken.insert(*id);
+        }
     }
 
     /// Sets the groups and the followers that get reports.
@@ -259,7 +274,7 @@ impl Lists {
             if self.groups.starting.remove(&group) && self.groups.have_started() {
                 self.timers.extend(self.lists.keys().map(|id| (cx.now.monotonic, *id)));
             }
-            self.lists.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.mark_all(id));
+            self.mark_groups(cx.config, &[group]);
         }
         for (group, question) in message.questions {
             // A read that is already proposed may come before the change that the watcher has.
