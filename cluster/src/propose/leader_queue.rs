@@ -16,6 +16,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -81,6 +82,7 @@ impl LeaderQueue {
             return ProposeOutcome::Full;
         };
         bytes.forget();
+        self.proposals.is_writing.fetch_or(!batch.is_empty(), Ordering::Relaxed);
         for (room, item) in room.zip(batch) {
             room.send(item);
         }
@@ -114,6 +116,8 @@ impl Proposer {
         let mut gather = Batcher::new(self.limits.gather);
         let mut leadership = Leadership::default();
         loop {
+            let is_idle = gathered.is_empty() && in_flight.is_empty() && self.items.is_empty();
+            self.proposals.is_writing.store(!is_idle, Ordering::Relaxed);
             let room = in_flight.len() < self.limits.entries_in_flight.max(1);
             let full = gathered.len() >= self.limits.entry_commands;
             let until = gather.until(gathered.len(), Instant::now()).filter(|_| !full);

@@ -7,6 +7,8 @@ pub mod forwarder;
 pub mod leader_queue;
 pub mod pending_proposals;
 
+use std::sync::atomic::AtomicBool;
+
 use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
@@ -26,6 +28,8 @@ pub struct Proposals {
     pub node: NodeId,
     pub incarnation: u64,
     pub metrics: GroupMetrics,
+    /// This leader has accepted commands that are not applied yet, so its log may still grow.
+    pub is_writing: AtomicBool,
     entry_bytes: usize,
     pending: Mutex<PendingProposals>,
     /// Free bytes in the leader's queue.
@@ -45,6 +49,7 @@ impl Proposals {
             node,
             incarnation,
             metrics: GroupMetrics::new(group),
+            is_writing: AtomicBool::new(false),
             entry_bytes: limits.entry_bytes,
             pending: Mutex::new(PendingProposals::new(limits.proposals, limits.proposal_bytes, timeouts)),
             waiting: Notify::new(),

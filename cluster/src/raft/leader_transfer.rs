@@ -194,8 +194,11 @@ impl RaftGroup {
         self.0.network.peers.local.directory().withdrawn_from(self.id()).all(|withdrawn| withdrawn != node)
     }
 
-    /// The reachable voters with the whole log: a voter without it would not be elected.
+    /// The reachable voters with the whole log: a voter without it would not be elected, and its candidacy would depose this leader.
     fn successors(&self) -> BTreeSet<NodeId> {
+        if self.0.network.proposals.is_writing.load(Ordering::Relaxed) {
+            return BTreeSet::new();
+        }
         let metrics = self.0.raft.data_metrics();
         let metrics = metrics.borrow();
         let matching = |node: &NodeId| metrics.replication.as_ref().and_then(|all| *all.get(&node.0)?);
