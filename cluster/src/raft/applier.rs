@@ -92,6 +92,8 @@ pub struct Progress {
     members: Mutex<Arc<Membership>>,
     /// Notified when the log since the last snapshot is long enough for another one.
     pub snapshot_due: Notify,
+    /// The last entry of the newest snapshot that this node has begun to write.
+    pub snapshot_begun: watch::Sender<Option<LogId>>,
 }
 
 #[derive(Clone, Default)]
@@ -330,6 +332,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         let (reply, capture) = events::capture();
         self.since_snapshot = Tail::default();
+        self.progress.snapshot_begun.send_replace(self.position.last);
         // If the consumer has ended, the reply is dropped with the event, and the builder fails.
         let _ = self.events.send(Event::Capture(reply)).await;
         SnapshotBuilder {

@@ -99,7 +99,7 @@ impl RaftGroup {
         limits: &Limits,
         tasks: &mut JoinSet<()>,
     ) -> Result<RaftGroup, String> {
-        let config = config(network.group, timings, limits).validate().map_err(|error| error.to_string())?;
+        let config = config(network.group, timings).validate().map_err(|error| error.to_string())?;
         // openraft 0.9 uses this only as the time-out of appends, once its own heartbeats are off, but validates it against the lease.
         // `GroupLink` applies the shorter time-out of voters.
         let config = openraft::Config { heartbeat_interval: millis(2 * FAR_WAIT), ..config };
@@ -107,6 +107,11 @@ impl RaftGroup {
         let log = network.log.clone();
         let raft = Raft::new(node.0, Arc::new(config), network.clone(), log.clone(), applier).await;
         let raft = raft.map_err(|error| error.to_string())?;
+        tasks.spawn(purge_after_snapshots(
+            raft.clone(),
+            network.progress.snapshot_begun.subscribe(),
+            limits.log_kept,
+        ));
         tasks.spawn(snapshot_when_due(raft.clone(), network.progress.clone()));
         let [appends, votes, installs] =
             [CALLS_AT_ONCE, CALLS_AT_ONCE, 1].map(|n| Arc::new(Semaphore::new(n)));
@@ -361,7 +366,20 @@ async fn snapshot_when_due(raft: Raft, progress: Arc<Progress>) {
     }
 }
 
-fn config(group: GroupId, timings: &Timings, limits: &Limits) -> openraft::Config {
+/// Purges the log up to `kept` entries before each new snapshot. openraft's own policy would take back the further purge of an erasure while
+/// a leader postpones it.
+async fn purge_after_snapshots(raft: Raft, mut begun: watch::Receiver<Option<LogId>>, kept: u64) {
+    while begun.changed().await.is_ok() {
+        let last = *begun.borrow_and_update();
+        let is_written = raft.data_metrics().wait_for(|now| now.snapshot >= last).await.is_ok();
+        if let Some(upto) = last.filter(|_| is_written).and_then(|last| last.index.checked_sub(kept)) {
+            // It fails only if openraft has ended.
+            let _ = raft.trigger().purge_log(upto).await;
+        }
+    }
+}
+
+fn config(group: GroupId, timings: &Timings) -> openraft::Config {
     openraft::Config {
         cluster_name: format!("group-{group}"),
         heartbeat_interval: millis(timings.heartbeat),
@@ -376,8 +394,8 @@ fn config(group: GroupId, timings: &Timings, limits: &Limits) -> openraft::Confi
         max_payload_entries: APPEND_RECORDS as u64,
         // `applier` decides.
         snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: limits.log_kept,
-        purge_batch_size: 1,
+        // See `purge_after_snapshots`.
+        max_in_snapshot_log_to_keep: u64::MAX,
         ..openraft::Config::default()
     }
 }
