@@ -44,6 +44,7 @@ EOF
 
 readonly GROUP=1     # `leader` is the leader of this group
 readonly START_TIME=60 # the longest time for a start, in seconds
+readonly JOIN_TIME=300 # for a new manager, which may wait for splits
 readonly GRACE=10    # seconds from SIGTERM to SIGKILL
 readonly MOST=9      # the most managers of a cluster
 readonly DIR=${DIR:-${XDG_RUNTIME_DIR:-/tmp}/vedette-local-$UID}
@@ -181,7 +182,7 @@ add() {
   keep
   write_toml "manager-$number" >"$DIR/manager-$number.toml"
   launch "manager-$number"
-  await_manager "$number"
+  await_manager "$number" "$JOIN_TIME"
   echo "manager-$number has joined"
 }
 
@@ -221,10 +222,10 @@ resume_manager() {
   await_manager "$1"
 }
 
-await_manager() { # NUMBER
+await_manager() { # NUMBER [SECONDS]
   waiting_for=manager-$1
   goal=()
-  until_true has_caught_up "manager-$1 did not catch up" || exit 1
+  until_true has_caught_up "manager-$1 did not catch up" "${2-}" || exit 1
 }
 
 # --- the settings of the cluster --------------------------------------------------------------------------------------
@@ -484,8 +485,9 @@ until_gone() { # PROCESS
 }
 
 # Waits until a condition holds. Fails at once if a process has exited.
-until_true() { # CONDITION MESSAGE
-  local deadline=$((SECONDS + START_TIME)) process
+until_true() { # CONDITION MESSAGE [SECONDS]
+  local seconds=${3:-$START_TIME}
+  local deadline=$((SECONDS + seconds)) process
   until "$1"; do
     for process in $(processes); do
       if [[ -f $DIR/$process.pid && -z $(pid_of "$process") ]]; then
@@ -495,7 +497,7 @@ until_true() { # CONDITION MESSAGE
       fi
     done
     if ((SECONDS >= deadline)); then
-      report_failure "$2 within $START_TIME s, waiting for $waiting_for" "$waiting_for"
+      report_failure "$2 within $seconds s, waiting for $waiting_for" "$waiting_for"
       return 1
     fi
     sleep 0.1

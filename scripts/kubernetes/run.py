@@ -120,6 +120,13 @@ def backup() -> str:
     return max(re.findall(r"vedette-\w+\.backup", job_log(job)))
 
 
+def are_spread(managers: int) -> bool:
+    """Returns whether no group moves, and each manager holds about its part of three copies."""
+    found = ctl("group")
+    slots = [sum(group["slots"] for group in found["groups"] if f"vedette-manager-{n}" in group["managers"]) for n in range(managers)]
+    return not (found["moving"] or found["splitting"] or found["steps_left"]) and 0 < min(slots) and max(slots) <= 1.2 * 3 * 1024 / managers
+
+
 def members():
     """Returns the managers that answer, and the leader of group 1."""
     found = [manager["status"] for manager in ctl("status")["managers"] if manager.get("status")]
@@ -293,6 +300,15 @@ class Trial:
         else:
             lost = total(self.phones.step(row), "lost")
             self.report.line(row, lost == 0, f"{lost} lost; the list of members was correct {took:.0f} s later")
+
+    def grow(self) -> None:
+        """6, 9 and 3 managers by helm upgrade alone: the groups follow"""
+        for number in [6, 9, 3]:
+            began = time.monotonic()
+            helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=number)
+            until(lambda: all_ready(number, MANAGERS), f"{number} ready managers")
+            until(lambda: len(self.directory()) == number and are_spread(number), f"groups that are spread over {number} managers")
+            self.noticed(f"{number} managers by helm", note=f"; the groups were in place after {time.monotonic() - began:.0f} s")
 
     def scale_and_upgrade(self) -> None:
         """helm upgrade keeps the numbers of kubectl scale, and a changed value replaces them"""
@@ -524,7 +540,8 @@ def termination(pod):
 NEW_INSTALLATIONS = ["disk_full", "two_disks", "restore", "from_release", "platform"]
 ROWS = [
     "install", "helm_test", "leader", "roll_managers", "settings", "wrong_setting", "roll_dispatchers", "roll_api", "all_managers",
-    "scale", "scale_and_upgrade", "disk", "secret", "wrong_secret", "tls", "certificate", "drain", "memory_full", "end", *NEW_INSTALLATIONS,
+    "grow", "scale", "scale_and_upgrade", "disk", "secret", "wrong_secret", "tls", "certificate", "drain", "memory_full", "end",
+    *NEW_INSTALLATIONS,
 ]
 
 

@@ -20,8 +20,8 @@ from typing import Any
 
 LOCAL_SH = Path(__file__).resolve().parents[1] / "cluster/local.sh"
 SIZES = [3, 6, 9]
-# The groups have settled if they stay at their managers for this long.
-QUIET_SECONDS = 12
+# The groups have settled if no step is in progress or planned for this long. Also the time for which idle processes are measured.
+QUIET_SECONDS = 6
 
 
 class Cluster:
@@ -49,7 +49,7 @@ class Cluster:
             time.sleep(1)
             answer = self.groups()
             places = [group["managers"] for group in answer["groups"]]
-            if places != last or answer["moving"] or answer.get("splitting"):
+            if places != last or answer["moving"] or answer["splitting"] or answer["steps_left"]:
                 last, changed = places, time.monotonic()
         return changed
 
@@ -130,8 +130,12 @@ def growth(options: argparse.Namespace) -> bool:
                 break
         for command, count in [("add", 3), ("add", 3), ("remove", 6)]:
             begun = time.monotonic()
-            for _ in range(count):
-                cluster.local(command)
+            try:
+                for _ in range(count):
+                    cluster.local(command)
+            except subprocess.CalledProcessError:
+                generator.kill()
+                sys.exit(f"local.sh could not {command} a manager")
             taken, groups = cluster.settle() - begun, len(cluster.groups()["groups"])
             print(f"to {len(cluster.managers())} managers with {groups} groups: {taken:.0f} s", flush=True)
         if generator.poll() is not None:
