@@ -16,7 +16,7 @@ use placement::plan::{Planner, Step};
 use placement::{Directory, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use crate::config::Spread;
 use crate::directory::{self, AppliedPosition, ChangeOutcome};
@@ -39,20 +39,22 @@ pub struct Moves {
 }
 
 impl Moves {
-    /// Steps are a tenth of `settle` apart, and wait for three tenths after a change of the members, who often come or go together. Never
-    /// returns.
+    /// Steps are a tenth of `settle` apart, and wait for three tenths after a change of the members, who often come or go together. A split is
+    /// followed by a pause of its own length, up to `settle`, for the requests that have waited. Never returns.
     pub async fn run(self, settle: Duration) {
         let (mut known, mut not_before) = (self.splits.local.directory(), Instant::now());
         let first = if known.is_bootstrapped() { 0 } else { self.spread.initial_copies };
-        let mut counted = None;
+        let (mut counted, mut changed_at) = (None, Instant::now());
         self.show(&known);
         loop {
             sleep(LOOK_EVERY).await;
             let directory = self.splits.local.directory();
             if directory.version != known.version {
                 let pause = if directory.members_version == known.members_version { 1 } else { 3 };
-                not_before = not_before.max(Instant::now() + settle * pause / 10);
-                known = directory.clone();
+                let split =
+                    known.splitting.as_ref().map_or(Duration::ZERO, |_| changed_at.elapsed().min(settle));
+                (known, changed_at) = (directory.clone(), Instant::now());
+                not_before = not_before.max(changed_at + split.max(settle * pause / 10));
                 self.show(&directory);
             }
             let copies = [self.spread.copies, directory.copies, first]
@@ -79,7 +81,13 @@ impl Moves {
                 continue;
             }
             if copies != directory.copies && directory.level >= SPLIT_LEVEL {
-                self.commit(DirectoryChange::CopiesSet(copies)).await;
+                if self.commit(DirectoryChange::CopiesSet(copies)).await && directory.copies > 0 {
+                    warn!(
+                        copies,
+                        before = directory.copies,
+                        "Changed the number of copies. Set the same `manager.copies` at every manager, or the next leader changes it back"
+                    );
+                }
             } else if Instant::now() >= not_before
                 && let Some(step) = planner.and_then(|planner| planner.next_step())
             {

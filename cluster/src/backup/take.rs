@@ -116,10 +116,15 @@ impl Backups {
     async fn write(&self, order: BackupOrder, output: &mut Output) -> Result<Vec<String>, Ended> {
         let BackupOrder { reached, release, mut lacks, open_record } = order;
         let without_majority = reached.is_none();
-        if without_majority {
-            lacks.insert(0, super::lack_of_majority(&self.peers.local.identity().name));
-        }
         let known = self.peers.local.directory();
+        if without_majority {
+            let source = if known.is_placed() {
+                "the furthest running holder of each group"
+            } else {
+                &self.peers.local.identity().name
+            };
+            lacks.insert(0, super::lack_of_majority(source));
+        }
         let has_state = |id| match &reached {
             Some(reached) => reached.contains_key(&id),
             None if known.holders.contains_key(&id) => true,

@@ -20,7 +20,7 @@ use proto::v1::{self, SubscriptionState};
 use serde::{Deserialize, Serialize};
 
 use crate::bound::Bound;
-use crate::shard::{Capability, CommandRefusal, HistoryEntry};
+use crate::shard::{Capability, CommandRefusal, HistoryEntry, SubscriptionId};
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +69,8 @@ pub enum ApiRequest {
         package: &'static Package,
         is_owner: bool,
     },
+    /// See [`ExplainedSubscription::last_notify`].
+    LastNotify(SubscriptionId),
     /// The state for a token.
     State(PresentityKey),
     /// Whether there is any state besides watchers.
@@ -104,6 +106,7 @@ impl ApiRequest {
             | Self::Admit(..)
             | Self::Glance(..)
             | Self::Lists
+            | Self::LastNotify(_)
             | Self::StoredIn(_)
             | Self::CatchUp
             | Self::LogIn(_)
@@ -255,11 +258,12 @@ pub struct Explanation {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ExplainedSubscription {
+    pub id: SubscriptionId,
     pub state: Cow<'static, str>,
     pub owner: NodeId,
     pub seconds_left: u32,
     pub call_id: String,
-    /// Empty if another manager owns the subscription.
+    /// Empty if another agent owns the subscription.
     pub last_notify: String,
     pub is_list: bool,
 }
@@ -294,6 +298,7 @@ pub enum ApiReply {
     Explained(Explanation),
     State(PresentityState),
     HasState(bool),
+    LastNotify(String),
     Sources(Vec<LiveSource>),
     Watchers(Vec<WatcherState>),
     History(Vec<HistoryEntry>),
@@ -317,7 +322,7 @@ pub enum Cause {
     NotServing,
     #[error("this manager does not reach a majority of the managers")]
     NoMajority,
-    #[error("the managers have no leader: is a majority of them running?")]
+    #[error("the managers have no leader, so a majority of them may be down")]
     NoLeader,
     #[error("this manager has too many waiting requests (`limits.pending`)")]
     Overloaded,

@@ -1,6 +1,6 @@
 //! `vedette ctl group`: lists the Raft groups of the presentities, and splits one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::client::Client;
 use super::failure::Failure;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
-use super::view::{Names, nodes};
+use super::view::nodes;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
@@ -28,6 +28,8 @@ pub enum Step {
 #[derive(Debug, PartialEq, Serialize)]
 struct Groups {
     groups: Vec<GroupRow>,
+    /// The number of managers that hold each group; 0: all.
+    copies: u32,
     splitting: Option<GroupSplit>,
     /// The groups whose copies are moving between managers.
     moving: Vec<u32>,
@@ -49,6 +51,8 @@ struct GroupRow {
     managers: Vec<String>,
     /// Its holders that do not answer.
     away: Vec<String>,
+    /// The standbys that answer and have it.
+    standbys: Vec<String>,
 }
 
 /// The split of a million subscriptions takes about 10 s on two cores.
@@ -75,7 +79,7 @@ pub async fn run(
     super::answer(out, as_json, &Groups::of(&cluster), Groups::view)
 }
 
-/// Returns a line for each split or move in progress, and for each group without a manager that answers.
+/// Returns a line for each split or move in progress, and for each group without a leader.
 pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
     let Some(newest) = newest(cluster) else { return Vec::new() };
     let count =
@@ -89,16 +93,25 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
         )
     });
     let moves = newest.moves().map(|(_, text)| format!("moving: {text}"));
-    let names = Names::of(cluster);
-    let lost =
-        newest.holders.iter().filter(|holders| !holders.is_moving && count(holders.group) == 0).filter_map(
-            |holders| {
-                let answers = |voter: &u64| nodes(cluster).any(|node| node.node == *voter);
-                let voters: Vec<_> = holders.voters.iter().map(|voter| names.name(*voter)).collect();
-                (!holders.voters.iter().any(answers))
-                    .then(|| format!("not served: group {} is at {}", holders.group, voters.join(", ")))
-            },
-        );
+    let is_led = |group| {
+        nodes(cluster).any(|node| node.groups.iter().any(|own| own.group == group && own.leader == node.node))
+    };
+    let mut lost: Vec<_> = newest
+        .holders
+        .iter()
+        .filter(|holders| !is_led(holders.group))
+        .map(|holders| {
+            let mut names: Vec<_> =
+                newest.holders_of(holders.group).map(|member| member.name.as_str()).collect();
+            names.sort_unstable();
+            format!("not served: group {} has no leader; it is at {}", holders.group, names.join(", "))
+        })
+        .collect();
+    if !newest.holders.is_empty() && !is_led(0) {
+        lost.push("not served: every group, until more than half of all managers run".to_owned());
+    } else if !lost.is_empty() {
+        lost.push("if this lasts, start these managers; if most have lost their disks, take a backup and restore it".to_owned());
+    }
     let left = Some(steps_left(cluster)).filter(|count| *count > 0);
     let left = left.map(|count| format!("splits and moves still to come: {count}"));
     split.into_iter().chain(moves).chain(left).chain(lost).map(|line| printable(&line)).collect()
@@ -136,8 +149,10 @@ impl Groups {
         let rows = copies.into_values().filter_map(|copies| {
             let (_, furthest) = copies.iter().max_by_key(|(_, group)| group.applied)?;
             let leaders = copies.iter().filter(|(node, group)| group.leader == node.node);
-            let mut managers: Vec<_> = copies.iter().map(|(node, _)| node.name.clone()).collect();
-            managers.sort();
+            let [managers, standbys] = [false, true].map(|is_standby| {
+                let meant = copies.iter().filter(|(node, _)| node.is_standby == is_standby);
+                Vec::from_iter(BTreeSet::from_iter(meant.map(|(node, _)| node.name.clone())))
+            });
             let holders = newest(cluster)?.holders_of(furthest.group);
             let away = holders.filter(|holder| nodes(cluster).all(|node| node.node != holder.node));
             Some(GroupRow {
@@ -147,6 +162,7 @@ impl Groups {
                 subscriptions: furthest.counts.subscriptions,
                 leader: leaders.max_by_key(|(_, group)| group.term).map(|(node, _)| node.name.clone()),
                 managers,
+                standbys,
                 away: away.map(|holder| holder.name.clone()).collect(),
             })
         });
@@ -155,6 +171,7 @@ impl Groups {
         let splitting = newest(cluster).and_then(|node| node.splitting);
         Groups {
             groups: rows.collect(),
+            copies: newest(cluster).map_or(0, |node| node.copies),
             splitting,
             moving,
             steps_left: steps_left(cluster),
@@ -175,13 +192,16 @@ impl Groups {
             let slots = if row.slots == 0 { "-".to_owned() } else { row.slots.to_string() };
             let leader = row.leader.clone().unwrap_or_else(|| "none".to_owned());
             let counts = [row.presentities, row.subscriptions].map(|count| count.to_string());
-            let away =
-                if row.away.is_empty() { String::new() } else { format!(" (away: {})", row.away.join(" ")) };
+            let others = [("away", &row.away), ("standby", &row.standbys)]
+                .into_iter()
+                .filter(|(_, names)| !names.is_empty());
+            let others: String =
+                others.map(|(what, names)| format!(" ({what}: {})", names.join(" "))).collect();
             table.row(
                 [row.group.to_string(), slots]
                     .into_iter()
                     .chain(counts)
-                    .chain([leader, row.managers.join(" ") + &away]),
+                    .chain([leader, row.managers.join(" ") + &others]),
             );
         }
         table.render() + &self.progress.iter().map(|line| format!("\n{line}")).collect::<String>()
@@ -221,5 +241,17 @@ GROUP  SLOTS  PRESENTITIES  SUBSCRIPTIONS  LEADER  MANAGERS
 
 splits and moves still to come: 4";
         assert_eq!(Groups::of(&cluster).view(), expected);
+    }
+
+    #[test]
+    fn a_group_without_a_leader_is_named_with_its_holders_although_they_answer() {
+        let mut leader = up(1, "leader");
+        let holders = GroupHolders { group: 2, voters: vec![3, 1, 2], former: vec![], is_moving: false };
+        leader.status.as_mut().unwrap().holders.push(holders);
+
+        let lines = progress(&ClusterStatus { managers: vec![leader], work: vec![] });
+
+        assert_eq!(lines[0], "not served: group 2 has no leader; it is at m1, m2, m3");
+        assert!(lines[1].contains("take a backup"), "{lines:?}");
     }
 }

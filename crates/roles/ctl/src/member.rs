@@ -40,6 +40,7 @@ pub enum Step {
 const REMOVAL: Duration = Duration::from_secs(60);
 /// Subscriptions that wait for the response to a NOTIFY move last.
 const DRAIN: Duration = Duration::from_secs(60);
+const REPORT_EVERY: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 pub async fn run(
@@ -83,8 +84,8 @@ async fn until_removed(client: &Client, name: &str, mut members: Members) -> Res
         }
         if Instant::now() >= deadline {
             return Err(Failure::NotDone(format!(
-                "{name} is still leaving: it is removed when a majority of the others answers; `vedette ctl member list` \
-                 shows them"
+                "{name} is still leaving: it is removed when a majority of the others answers, in each of its groups; \
+                 `vedette ctl group` shows them"
             )));
         }
         tokio::time::sleep(LOOK_EVERY).await;
@@ -100,7 +101,7 @@ async fn until_removed(client: &Client, name: &str, mut members: Members) -> Res
 
 /// Waits until the others own all subscriptions of a manager.
 async fn until_idle(client: &Client, name: &str) -> Result<(), Failure> {
-    let deadline = Instant::now() + DRAIN;
+    let (deadline, mut report_at) = (Instant::now() + DRAIN, Instant::now() + REPORT_EVERY);
     loop {
         let owned: u64 = match client.status().await {
             Ok(status) => {
@@ -111,6 +112,10 @@ async fn until_idle(client: &Client, name: &str) -> Result<(), Failure> {
             Err(failure) if failure.may_pass() => 1,
             Err(failure) => return Err(failure),
         };
+        if owned > 0 && Instant::now() >= report_at {
+            eprintln!("vedette: subscriptions left at {name}: {owned}");
+            report_at = Instant::now() + REPORT_EVERY;
+        }
         match owned {
             0 => return Ok(()),
             _ if Instant::now() < deadline => tokio::time::sleep(LOOK_EVERY).await,

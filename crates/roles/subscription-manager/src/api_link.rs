@@ -447,12 +447,25 @@ impl Presence for ApiLink {
 
     async fn get_document(&self, request: Request<GetDocumentRequest>) -> Result<Response<Document>, Status> {
         let GetDocumentRequest { presentity, name } = request.into_inner();
-        let (fact, owner, group) = self.fact(&presentity, &name).await?;
-        // The client may just have changed it at another manager.
-        self.catch_up(group).await?;
-        let (mut document, position) = self.document(group, owner.main.clone(), fact).await?;
-        if fact == Fact::List && document.is_empty() {
-            document = self.api()?.list_of_roster(&owner.main)?;
+        let api = self.api()?;
+        let stored = async {
+            let (fact, owner, group) = self.fact(&presentity, &name).await?;
+            // The client may just have changed it at another manager.
+            self.catch_up(group).await?;
+            Ok::<_, Status>((self.document(group, owner.main.clone(), fact).await?, owner.main))
+        };
+        let is_list = Fact::of_public(&name).is_ok_and(|fact| fact == Fact::List);
+        let ((mut document, position), owner) = match stored.await {
+            // Pages ask this about each person, and every group knows the addresses of all stored lists.
+            Err(error) if is_list && api.demux.is_of_lost_group(&error) => {
+                let owner = codec::owner(&presentity, &api.domains()?).map_err(Status::invalid_argument)?;
+                let is_stored = self.stored_lists().await?.contains(&owner);
+                (!is_stored).then(|| (Default::default(), owner)).ok_or(error)?
+            }
+            stored => stored?,
+        };
+        if is_list && document.is_empty() {
+            document = api.list_of_roster(&owner)?;
         }
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
@@ -501,13 +514,24 @@ impl Presence for ApiLink {
             PresentityKey::read(&watcher).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let watcher = self.resolve(watcher).await?.main;
         let (presentity, group) = self.key(&presentity).await?;
-        let explained = call!(
+        let mut explained = call!(
             self,
             group,
             ApiRequest::Explain { watcher, presentity, package, is_owner },
             Explained(explained)
         );
-        let directory = self.api()?.directory.borrow().clone();
+        let api = self.api()?;
+        // A list is in the group of its own address.
+        for list in
+            explained.subscriptions.iter_mut().filter(|one| one.is_list && one.owner == api.system.node())
+        {
+            let group = api.demux.slots().group_of(list.id.slot());
+            if let Ok(ApiReply::LastNotify(result)) = self.call(group, ApiRequest::LastNotify(list.id)).await
+            {
+                list.last_notify = result;
+            }
+        }
+        let directory = api.directory.borrow().clone();
         Ok(Response::new(codec::explanation(explained, &directory)))
     }
 

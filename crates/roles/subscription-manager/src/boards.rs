@@ -179,7 +179,7 @@ impl ApiLink {
         })
     }
 
-    /// Asks billing about each watch.
+    /// Asks billing about each watch. Those in a lost group get the state `Unspecified`.
     pub(crate) async fn admissions(
         &self,
         reader: &BoardReader,
@@ -203,6 +203,14 @@ impl ApiLink {
                 Admitted(admission)
             ))
         };
+        let admit = |main: PresentityKey| async move {
+            admit(main.clone()).await.or_else(|error| match api.demux.is_lost(api.demux.group_of(&main)) {
+                true => {
+                    Ok(Admission { main, billing: SubscriptionState::Unspecified, addresses: Vec::new() })
+                }
+                false => Err(error),
+            })
+        };
         stream::iter(addresses.to_vec()).map(admit).buffered(QUESTIONS / 2).try_collect().await
     }
 
@@ -213,6 +221,18 @@ impl ApiLink {
         watches: &[Admission],
     ) -> Result<Vec<Glance>, Status> {
         let (api, mut unread, mut glances) = (self.api()?, Vec::from_iter(0..watches.len()), Vec::new());
+        let unknown = |position| {
+            (
+                position,
+                Glance {
+                    granted: SubscriptionState::Unspecified,
+                    status: None,
+                    notes: Vec::new(),
+                    since: None,
+                },
+            )
+        };
+        glances.extend(unread.extract_if(.., |position| is_undecided(&watches[*position])).map(unknown));
         while let Some(first) = unread.first() {
             let slots = api.demux.slots();
             let group_of = |position: usize| slots.group_of(Slot::of(&watches[position].main));
@@ -227,6 +247,7 @@ impl ApiLink {
                 {
                     unread.extend(part)
                 }
+                _ if api.demux.is_lost(group) => glances.extend(part.into_iter().map(unknown)),
                 other => return Err(failure(other)),
             }
         }
@@ -245,7 +266,10 @@ impl Board {
                 () = sleep_until(read_at) => {}
             }
             let now = Instant::now();
-            if self.inbox.is_invalid.swap(false, Ordering::Relaxed) || authorise_at <= now {
+            if self.inbox.is_invalid.swap(false, Ordering::Relaxed)
+                || authorise_at <= now
+                || read_at <= now && self.watches.iter().any(is_undecided)
+            {
                 // While billing is silent its last decisions hold, as for subscriptions.
                 let wait = if self.authorise().await.is_ok() { AUTHORISE_AGAIN } else { READ_ALL };
                 (read_at, authorise_at) = (now, now + wait);
@@ -327,7 +351,7 @@ impl Board {
     fn tile(&self, served: &Served, position: usize, glance: Glance) -> Tile {
         let (main, mut tile) = (&self.watches[position].main, Tile::default());
         (tile.place, tile.subscription_state) = (self.places[position], state_name(glance.granted));
-        if glance.granted == SubscriptionState::Rejected {
+        if matches!(glance.granted, SubscriptionState::Rejected | SubscriptionState::Unspecified) {
             return tile;
         }
         let is_known = match &self.reader {
@@ -342,6 +366,11 @@ impl Board {
             (glance.status.map_or("", |status| status.name()).to_owned(), glance.since.map_or(0, |at| at.0));
         Tile { owner: main.to_string(), status, notes: glance.notes, since, ..tile }
     }
+}
+
+/// Such a watch must not reach the gate.
+pub(crate) fn is_undecided(watch: &Admission) -> bool {
+    watch.billing == SubscriptionState::Unspecified
 }
 
 fn shows(tile: &Tile, glance: &Glance) -> bool {

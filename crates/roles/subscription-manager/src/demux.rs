@@ -17,6 +17,7 @@ use presence_agent::driver;
 use sip::Message;
 use sip::remote::SubscriberTag;
 use tokio::sync::{mpsc, watch};
+use tonic::{Code, Status};
 
 use crate::driver::Input;
 
@@ -195,6 +196,25 @@ impl Demux {
         let has_roster = !routes.is_placed || routes.home().is_some_and(|home| home.is_ready());
         has_roster
             && routes.groups.iter().all(|(id, driver)| driver.serves() || routes.relays.contains_key(id))
+    }
+
+    /// Returns whether this manager serves the roster, in a cluster whose groups can fail one by one.
+    pub fn serves_some(&self) -> bool {
+        let routes = self.0.routes.borrow();
+        routes.is_placed && routes.home().is_some_and(|home| home.is_ready() && home.serves())
+    }
+
+    /// Returns whether this manager serves, but finds no majority of this group. A request about many users then goes on without the group.
+    pub fn is_lost(&self, group: GroupId) -> bool {
+        let is_served = |routes: &Routes| {
+            routes.relays.get(&group).or(routes.groups.get(&group)).is_some_and(|driver| driver.serves())
+        };
+        self.serves_some() && !is_served(&self.0.routes.borrow())
+    }
+
+    /// Returns whether an error may come from a lost group.
+    pub fn is_of_lost_group(&self, error: &Status) -> bool {
+        error.code() == Code::Unavailable && self.ids().into_iter().any(|group| self.is_lost(group))
     }
 
     /// Returns the driver for a message. A message without a presentity goes to a group that does not serve, if there

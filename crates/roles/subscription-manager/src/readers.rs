@@ -10,7 +10,7 @@ use bytes::Bytes;
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::PresentityKey;
-use presence_agent::api::{ApiReply, ApiRequest, BoardReader, LogIn};
+use presence_agent::api::{ApiReply, ApiRequest, BoardReader, Cause, LogIn};
 use prost::Message as _;
 use proto::v1::readers_server::Readers;
 use proto::v1::{self, SubscriptionState};
@@ -52,9 +52,8 @@ impl ApiLink {
         if !api.domains()?.contains(&realm) {
             return Err(Status::invalid_argument(format!("the domain {realm:?} is not served here")));
         }
-        let group = api.demux.group_of(&PresentityKey::of_domain(&realm));
         let request = LogIn { authorization, method, realm, source, is_of_session };
-        self.call(group, ApiRequest::LogIn(request)).await
+        self.call(api.home(), ApiRequest::LogIn(request)).await
     }
 
     /// Asks billing again about the digest with which a session began.
@@ -77,6 +76,9 @@ impl ApiLink {
         let Some(watch) = self.admissions(&reader, address.as_slice()).await?.pop() else {
             return Ok(view(SubscriptionState::Rejected, None));
         };
+        if crate::boards::is_undecided(&watch) {
+            return Err(failure(ApiReply::Unavailable(Cause::NoLeader)));
+        }
         let (granted, state) = call!(
             self,
             api.demux.group_of(&watch.main),
@@ -138,11 +140,17 @@ impl Readers for ApiLink {
             )));
         }
         let watcher = &if colleague_of.is_empty() { Some(self.key(&watcher).await?.0) } else { None };
-        let domains = &colleague_of;
+        let (api, domains, is_one) = (self.api()?, &colleague_of, presentities.len() == 1);
         let views = stream::iter(presentities).map(|presentity| async move {
-            match watcher {
+            let viewed = match watcher {
                 Some(watcher) => self.view_of(watcher, presentity).await,
                 None => self.view_of_colleague(domains, presentity).await,
+            };
+            match viewed {
+                Err(error) if !is_one && api.demux.is_of_lost_group(&error) => {
+                    Ok(view(SubscriptionState::Unspecified, None))
+                }
+                viewed => viewed,
             }
         });
         Ok(Response::new(v1::ViewResponse { views: views.buffered(VIEWS_AT_ONCE).try_collect().await? }))
@@ -155,9 +163,11 @@ impl Readers for ApiLink {
         let (api, request) = (self.api()?, request.into_inner());
         let id = session_id(&request.id)?;
         let key = facts::sessions_key(id);
-        let (ended, _) = self.document(api.demux.group_of(&key), key, Fact::EndedSessions).await?;
-        if ended_sessions(&ended).contains_key(&id) {
-            return Err(has_ended());
+        match self.document(api.demux.group_of(&key), key, Fact::EndedSessions).await {
+            Ok((ended, _)) if ended_sessions(&ended).contains_key(&id) => return Err(has_ended()),
+            // A stored session ends in the roster.
+            Err(error) if !(request.is_stored && api.demux.is_of_lost_group(&error)) => return Err(error),
+            _ => {}
         }
         let (mut served, now) = (api.roster()?.served, api.roster_time());
         if request.is_stored && served.roster.pass(&request.id, now).is_none() {
@@ -218,9 +228,8 @@ pub(crate) fn state_name(granted: SubscriptionState) -> String {
     match granted {
         SubscriptionState::Active => "active",
         SubscriptionState::Pending => "pending",
-        SubscriptionState::Rejected | SubscriptionState::Deactivated | SubscriptionState::Unspecified => {
-            "rejected"
-        }
+        SubscriptionState::Rejected | SubscriptionState::Deactivated => "rejected",
+        SubscriptionState::Unspecified => "unavailable",
     }
     .to_owned()
 }

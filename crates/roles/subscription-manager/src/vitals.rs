@@ -157,6 +157,8 @@ fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) 
         .groups()
         .iter()
         .filter(|_| !api.members.is_standby())
+        // Requests wait out a handover or an election.
+        .filter(|group| group.status().leader.is_some() || !api.demux.serves(group.id()))
         .map(|group| of_group(group, &directory))
         .collect();
     all.extend(dispatchers.iter().map(|address| {

@@ -75,6 +75,8 @@ struct Manager {
     serving: AtomicBool,
     /// Whether it last answered as a member of another cluster than ours. It then gets no calls.
     is_foreign: AtomicBool,
+    /// Its cluster has groups that can fail one by one, so a refusal says nothing about other requests.
+    is_placed: AtomicBool,
 }
 
 /// The gRPC clients for one manager, which share a connection.
@@ -366,7 +368,7 @@ impl Failures {
         let reason = proto::reason(&status);
         debug!(manager = manager.address, reason, "Asking the next manager");
         ::metrics::counter!(metrics::FAILOVERS).increment(1);
-        if is_outage {
+        if is_outage && (status.source().is_some() || !manager.is_placed.load(Ordering::Relaxed)) {
             manager.set_serving(false);
         }
         match status.source().is_none() && status.code() != Code::DeadlineExceeded {
@@ -412,6 +414,7 @@ impl Manager {
             channel,
             serving: AtomicBool::new(false),
             is_foreign: AtomicBool::new(false),
+            is_placed: AtomicBool::new(false),
         })
     }
 

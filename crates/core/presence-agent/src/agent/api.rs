@@ -60,6 +60,7 @@ impl Agent {
                 );
             }
             ApiRequest::State(key) => ApiReply::State(self.presentity(&key)),
+            ApiRequest::LastNotify(id) => ApiReply::LastNotify(self.notifier.last_notify(id)),
             ApiRequest::HasState(key) => ApiReply::HasState(self.holds(&key)),
             ApiRequest::Sources(key) => ApiReply::Sources(self.sources(&key, now)),
             ApiRequest::Watchers(key) => ApiReply::Watchers(self.watchers(&key, now)),

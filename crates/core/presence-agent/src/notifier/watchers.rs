@@ -143,14 +143,19 @@ impl Notifier {
         };
         let meant = self.watches(cx, presentity).into_iter().filter(is_meant);
         let explained = |Found { id, subscription, is_pending }| ExplainedSubscription {
+            id,
             state: if is_pending { "pending" } else { "active" }.into(),
             owner: subscription.owner,
             seconds_left: subscription.expires_at.seconds_after(cx.now.log),
             call_id: subscription.dialog.call_id().to_owned(),
-            last_notify: self.deliveries.last_notify(id).unwrap_or_default(),
+            last_notify: self.last_notify(id),
             is_list: subscription.dialog.is_list(),
         };
         meant.map(explained).collect()
+    }
+
+    pub fn last_notify(&self, id: SubscriptionId) -> String {
+        self.deliveries.last_notify(id).unwrap_or_default()
     }
 
     /// Composes the watcherinfo document for a subscription to it.

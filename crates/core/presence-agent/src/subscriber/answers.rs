@@ -106,9 +106,9 @@ impl<K: Clone + Ord> Subscriber<K> {
             _ => RemoteEvent::Active { notify: notify.clone(), is_first: wanted.active_since.is_none() },
         };
         let key = key.clone();
-        if link.health.active == 0 {
-            link.health.failure = None;
-        }
+        link.health.failure.take_if(|failure| {
+            link.health.active == 0 || *failure == super::requests::missing_notify(&wanted.topic.to)
+        });
         link.health.active += usize::from(wanted.active_since.is_none());
         link.health.absent -= usize::from(std::mem::take(&mut wanted.is_absent));
         wanted.active_since.get_or_insert(now);

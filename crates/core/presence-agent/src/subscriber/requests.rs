@@ -92,10 +92,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         if !wanted.awaits_notify {
             return self.send(cx, number, None);
         }
-        link.health.failure = Some(format!(
-            "no NOTIFY for {}; check that it reaches the dispatcher's advertised address",
-            wanted.topic.to
-        ));
+        link.health.failure = Some(missing_notify(&wanted.topic.to));
         // If earlier NOTIFYs have arrived, that of the next dialog probably will.
         let event = wanted.active_since.is_none().then_some(RemoteEvent::Lost);
         self.restart(number, AFTER_END, event, cx.now.monotonic);
@@ -168,4 +165,8 @@ impl<K: Clone + Ord> Subscriber<K> {
         self.set_step(number, Step::Open { branch, challenges: challenged.map_or(0, |(_, count)| count) });
         cx.outbox.push(Output::Send { next_hop: dispatcher, bytes });
     }
+}
+
+pub(super) fn missing_notify(to: &str) -> String {
+    format!("no NOTIFY for {to}; check that it reaches the dispatcher's advertised address")
 }

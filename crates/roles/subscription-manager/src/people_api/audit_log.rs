@@ -25,8 +25,11 @@ pub async fn read(link: &ApiLink, request: AuditRequest) -> Result<Pieces<AuditP
     let place = record.reserve()?;
     for group in api.demux.ids() {
         // The client may just have made a change at another manager.
-        link.catch_up(group).await?;
-        link.ask(group, Input::ReportRecord).await?;
+        match link.catch_up(group).await {
+            Ok(_) => link.ask(group, Input::ReportRecord).await?,
+            Err(_) if api.demux.is_lost(group) => {}
+            Err(error) => return Err(error),
+        }
     }
     let state = api.roster()?;
     let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited };

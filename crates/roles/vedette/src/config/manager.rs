@@ -211,6 +211,9 @@ impl Settings {
 }
 
 fn spread(own: &Manager) -> anyhow::Result<Spread> {
+    if own.zone.trim().contains(char::is_whitespace) {
+        bail!("`manager.zone` is {:?}, which has a space: write one word", own.zone);
+    }
     let checked = |key, copies| match copies {
         None | Some(3 | 5) => Ok(copies.unwrap_or(0)),
         Some(other) => Err(anyhow::anyhow!(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::{Cluster, is_ready, until};
 use crate::kill::{number, until_granted};
 use crate::office::Office;
 use crate::phone::{Dialog, Phone, pidf, tag};
@@ -72,7 +72,7 @@ fn phones_and_lists_continue_while_a_manager_takes_its_part_and_gives_it_back() 
     };
 
     cluster.add_manager();
-    change_while(&cluster, until_spread_over_four);
+    change_while(&cluster, |cluster| until_spread(cluster, 4));
     change_while(&cluster, |cluster| assert!(!cluster.ctl(&["member", "remove", "manager-2"]).is_null()));
 
     assert_eq!(slots_held(&cluster).into_values().collect::<Vec<_>>(), [1_024; 3]);
@@ -89,7 +89,7 @@ fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused()
     let mut office = Office::fill(&mut cluster);
     cluster.start_manager(2);
     cluster.add_manager();
-    until_spread_over_four(&cluster);
+    until_spread(&cluster, 4);
     (1..=4).for_each(|manager| until("the record", || cluster.backs_up_record(manager)));
 
     let backup = cluster.backup();
@@ -100,13 +100,56 @@ fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused()
     office.assert_whole(&cluster);
 }
 
-fn until_spread_over_four(cluster: &Cluster) {
-    // Each move has its own time.
-    for slots in (1..=4).map(|groups| groups * 168) {
-        until("a move", || slots_held(cluster).get("manager-4").is_some_and(|count| *count >= slots));
+#[test]
+fn the_api_serves_the_other_users_while_a_group_has_no_majority() {
+    let mut cluster = Cluster::start_with_copies();
+    cluster.add_manager();
+    cluster.add_manager();
+    until_spread(&cluster, 5);
+    let users: Vec<_> = (100..118).map(|number| format!("{number}@vedette.test")).collect();
+    for user in &users {
+        until("a person", || !cluster.ctl(&["people", "add", user]).is_null());
+        until("a status", || !cluster.ctl(&["publish", user, "away"]).is_null());
     }
-    until("the last move to end", || cluster.ctl(&["group"])["moving"].as_array().is_some_and(Vec::is_empty));
-    assert!(slots_held(cluster).values().all(|count| *count <= 5 * 171 + 1), "{}", cluster.ctl(&["group"]));
+    let (api, groups) = (cluster.start_api(), cluster.ctl(&["group"]));
+    let lost = groups["groups"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .max_by_key(|group| group["presentities"].as_u64())
+        .unwrap();
+
+    for holder in &lost["managers"].as_array().unwrap()[..2] {
+        cluster.kill_role(holder.as_str().unwrap());
+    }
+
+    until("a search that finds the users who are served", || {
+        let served = users.iter().filter(|user| !cluster.ctl(&["presence", user]).is_null()).count();
+        (1..users.len()).contains(&served)
+            && cluster.ctl(&["people", "list", "--status", "away"])["count"] == served
+    });
+    until("the audit log", || !cluster.ctl(&["audit"]).is_null());
+    until("a ready API after refusals", || {
+        users
+            .iter()
+            .all(|user| cluster.asking(api).args(["presence", user]).output().is_ok() && is_ready(api))
+    });
+}
+
+/// Waits until each manager has its part of the 18 copies of six groups. Each step has its own time.
+fn until_spread(cluster: &Cluster, managers: u64) {
+    let part = 168 * (18 / managers)..=171 * 18_u64.div_ceil(managers) + 1;
+    let mut slots = BTreeMap::new();
+    for _ in 0..200 {
+        until("a split or a move", || std::mem::replace(&mut slots, slots_held(cluster)) != slots);
+        if slots.values().filter(|count| part.contains(count)).count() as u64 == managers {
+            return until("the last move to end", || {
+                let groups = cluster.ctl(&["group"]);
+                groups["steps_left"] == 0 && groups["moving"].as_array().is_some_and(Vec::is_empty)
+            });
+        }
+    }
+    panic!("the groups do not come to rest: {slots:?}");
 }
 
 fn slots_held(cluster: &Cluster) -> BTreeMap<String, u64> {

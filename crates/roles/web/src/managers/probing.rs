@@ -168,6 +168,8 @@ impl Manager {
     /// not serving in this result, and gets calls again from now on.
     pub(super) fn record(&self, status: Result<NodeStatus, Status>) -> (Option<NodeStatus>, ProbeResult) {
         let serves = status.as_ref().is_ok_and(|status| has_leaders(status) && !status.refuses_requests);
+        self.is_placed
+            .store(status.as_ref().is_ok_and(|status| !status.holders.is_empty()), Ordering::Relaxed);
         let failed = !self.set_serving(serves);
         let problem = match &status {
             Err(status) => Some(proto::reason(status)),
@@ -205,8 +207,10 @@ fn cluster_of(id: u64) -> Option<ClusterId> {
     (id != 0).then_some(ClusterId(id))
 }
 
+/// Only the groups that every manager holds count.
 fn has_leaders(status: &NodeStatus) -> bool {
-    !status.groups.is_empty() && status.groups.iter().all(|group| group.leader != 0)
+    let is_placed = |group| status.holders.iter().any(|holders| holders.group == group);
+    !status.groups.is_empty() && status.groups.iter().all(|group| group.leader != 0 || is_placed(group.group))
 }
 
 /// Returns the status with the newest directory, of standbys and of those whose groups have leaders.

@@ -159,6 +159,8 @@ impl Sight {
         match (self, &*tile.subscription_state) {
             (Sight::Rules, "active") => Some(Shown::of_tile(person, tile)),
             (Sight::Rules, "pending") => Some(Shown::unknown(person, "not allowed yet").named(tile)),
+            (Sight::Token(rights), "unavailable") if !rights.cover(person) => None,
+            (_, "unavailable") => Some(Shown::unknown(person, "no connection")),
             (Sight::Rules, _) => None,
             (Sight::Token(rights), "active") => {
                 Some(owner()).filter(|owner| rights.cover(owner)).map(|owner| Shown::of_tile(&owner, tile))

@@ -119,7 +119,7 @@ fn refusals(nodes: &[&v1::NodeStatus], vitals: &[v1::NodeVitals], now: u64) -> V
     let leaderless = replicas(nodes).into_iter().filter(|group| group.leader.is_empty());
     let mut all: Vec<_> = leaderless
         .map(|group| {
-            format!("{} has no leader. Bring back a majority of the managers{or_promote}.", group.name)
+            format!("{} has no leader. Bring back a majority of its managers with their disks, or restore a backup{or_promote}.", group.name)
         })
         .collect();
     // A manager lists its dispatchers from its first sample on.
