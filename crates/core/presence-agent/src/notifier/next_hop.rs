@@ -13,6 +13,8 @@ pub(crate) struct NextHop {
     pub address: SocketAddr,
     /// Whether the transport of the phone's own hop is reliable. The hop to the dispatcher always is.
     pub reliable: bool,
+    /// The flow is known to be signed with the present secret, so further NOTIFYs need not check that.
+    pub is_signed: bool,
 }
 
 impl NextHop {
@@ -26,7 +28,11 @@ impl NextHop {
             None => (dialog.remote_target(), None),
         };
         let address = Uri::parse(uri).ok()?.socket_addr()?;
-        Some(NextHop { address, reliable: flow.is_some_and(|flow| flow.transport.reliable()) })
+        Some(NextHop {
+            address,
+            reliable: flow.is_some_and(|flow| flow.transport.reliable()),
+            is_signed: false,
+        })
     }
 }
 
@@ -61,8 +67,8 @@ mod tests {
     fn the_first_route_has_the_dispatcher_and_the_reliability_of_the_flow() {
         let address = "10.0.0.1:7060".parse().unwrap();
 
-        assert_eq!(hop_over(Transport::Udp), Some(NextHop { address, reliable: false }));
-        assert_eq!(hop_over(Transport::Tls), Some(NextHop { address, reliable: true }));
+        assert_eq!(hop_over(Transport::Udp), Some(NextHop { address, reliable: false, is_signed: false }));
+        assert_eq!(hop_over(Transport::Tls), Some(NextHop { address, reliable: true, is_signed: false }));
     }
 
     #[test]

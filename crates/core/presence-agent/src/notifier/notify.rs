@@ -9,7 +9,7 @@ use sip::digits::push_decimal;
 use sip::{FlowToken, Secret};
 
 use crate::requests::common::{route_uri, route_user};
-use crate::shard::Subscription;
+use crate::shard::{Dialog, Subscription};
 
 /// The content of a NOTIFY without its document.
 pub(super) struct Notify<'a> {
@@ -52,12 +52,12 @@ impl Notify<'_> {
     /// The most bytes of the lines written here, without the values copied into them.
     const OWN_LINES: usize = 256;
 
-    /// Writes the NOTIFY. `sent_by` is this manager's SIP address; `flow_key` signs flow tokens; `rates` are parameters of
+    /// Writes the NOTIFY. `sent_by` is this manager's SIP address; `flow_key` signs a flow that may need it; `rates` are parameters of
     /// Subscription-State; `tag` is the entity-tag of the state (RFC 5839), or 0.
     pub fn write(
         &self,
         sent_by: &str,
-        flow_key: &Secret,
+        flow_key: Option<&Secret>,
         rates: &str,
         tag: u64,
         body: Option<&Body>,
@@ -109,11 +109,9 @@ impl Notify<'_> {
 
     /// Writes Route, From, To and Call-ID. Dispatchers refuse a flow signed with a replaced secret, so such a flow
     /// is signed again.
-    fn parties(&self, bytes: &mut Vec<u8>, flow_key: &Secret) {
+    fn parties(&self, bytes: &mut Vec<u8>, flow_key: Option<&Secret>) {
         let lines = self.subscription.dialog.route_lines();
-        let first = self.subscription.dialog.route_set().next();
-        let recorded = first.and_then(|route| route_user(route_uri(route.as_bytes())?));
-        let renewed = recorded.and_then(|token| Some((token, FlowToken::resealed(token, flow_key)?)));
+        let renewed = flow_key.and_then(|key| renewed_flow(&self.subscription.dialog, key));
         match renewed.as_ref().and_then(|(token, renewed)| Some((lines.split_once(token)?, renewed))) {
             Some(((before, behind), renewed)) => push(bytes, &[before, renewed, behind]),
             None => push(bytes, &[lines]),
@@ -135,6 +133,12 @@ impl Notify<'_> {
         };
         push(bytes, &["Subscription-State: terminated;reason=", reason, "\r\n"]);
     }
+}
+
+/// Returns the recorded flow token with its successor, if another key has signed it.
+pub(super) fn renewed_flow<'a>(dialog: &'a Dialog, key: &Secret) -> Option<(&'a str, String)> {
+    let recorded = route_user(route_uri(dialog.route_set().next()?.as_bytes())?)?;
+    Some((recorded, FlowToken::resealed(recorded, key)?))
 }
 
 fn push(bytes: &mut Vec<u8>, texts: &[&str]) {
@@ -200,7 +204,7 @@ mod tests {
             branch: &"z9hG4bK-1".into(),
         };
         let body = shown.map(|shown| Body { document: Arc::new(shown), is_deflated: false });
-        let bytes = notify.write("127.0.0.1:7101", &Secret::new("new"), "", 0, body.as_ref());
+        let bytes = notify.write("127.0.0.1:7101", Some(&Secret::new("new")), "", 0, body.as_ref());
         String::from_utf8(bytes.to_vec()).unwrap()
     }
 

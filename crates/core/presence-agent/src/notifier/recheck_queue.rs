@@ -23,6 +23,8 @@ pub(crate) struct RecheckQueue {
     count: u64,
     /// The accounts reported lately, each with its last report.
     reported: BTreeMap<String, Report>,
+    /// When the old reports are dropped next.
+    next_sweep: Instant,
     all: Option<Report>,
     due: BTreeSet<SubscriptionId>,
     walk: Option<Walk>,
@@ -137,7 +139,11 @@ impl RecheckQueue {
     where
         I: Iterator<Item = SubscriptionId>,
     {
-        self.reported.retain(|_, reported| now - reported.at < Self::LATELY);
+        // An import reports hundreds of times a second.
+        if self.next_sweep <= now {
+            self.next_sweep = now + Duration::from_secs(1);
+            self.reported.retain(|_, reported| now - reported.at < Self::LATELY);
+        }
         if now < self.not_before {
             return Vec::new();
         }

@@ -12,7 +12,7 @@ use proto::v1::command::Kind;
 use super::deliveries::NextNotify;
 use super::lists::Readiness;
 use super::next_hop::NextHop;
-use super::notify::{Body, Condition, Notify};
+use super::notify::{Body, Condition, Notify, renewed_flow};
 use super::watch::WatchState;
 use super::{Notifier, NotifyTarget, is_of_peer, watch};
 use crate::agent::pending::Waiting;
@@ -194,7 +194,13 @@ impl Notifier {
             Some(NextNotify::DialogUsedUp) => return self.propose_end(cx, id, epoch),
             None => return,
         };
-        let hop = hop.or_else(|| NextHop::of(dialog).inspect(|hop| self.deliveries.set_next_hop(id, *hop)));
+        // A request may have brought another token.
+        let hop = hop.filter(|_| !is_due).or_else(|| {
+            let is_signed = renewed_flow(dialog, &cx.keys.flow).is_none();
+            let hop = NextHop { is_signed, ..hop.or_else(|| NextHop::of(dialog))? };
+            self.deliveries.set_next_hop(id, hop);
+            Some(hop)
+        });
         let ended = subscription.ended.map(Ended::as_str);
         let notify = Notify { subscription, cseq, version, ended, now: cx.now.log, branch: &branch };
         if !hop.is_some_and(|hop| {
@@ -304,7 +310,13 @@ impl Notifier {
         };
         self.conditions.remove(&id);
         let rates = self.pacing.parameters(id, notify.subscription);
-        let bytes = notify.write(&cx.config.sent_by, &cx.keys.flow, &rates, tag, body.as_ref());
+        let bytes = notify.write(
+            &cx.config.sent_by,
+            (!hop.is_signed).then_some(&cx.keys.flow),
+            &rates,
+            tag,
+            body.as_ref(),
+        );
         let started = self
             .clients
             .start(notify.branch.clone(), bytes.clone(), hop.reliable, target, cx.now.monotonic)
