@@ -60,6 +60,8 @@ pub struct Managers {
     used: RwLock<Arc<[Arc<Manager>]>>,
     internal_tls: InternalTls,
     turn: AtomicUsize,
+    /// The probes that have followed each other since the start.
+    probes: AtomicU64,
     /// The id of the cluster; 0 before the first answer.
     cluster: AtomicU64,
     /// The cluster's level and log time, from the latest status of a manager with leaders.
@@ -125,6 +127,7 @@ impl Managers {
             configured,
             internal_tls,
             turn: AtomicUsize::new(0),
+            probes: AtomicU64::new(0),
             cluster: AtomicU64::new(0),
             level: AtomicU32::new(0),
             clock: Mutex::default(),

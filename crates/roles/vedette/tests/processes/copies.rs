@@ -92,6 +92,9 @@ fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused()
     until_spread(&cluster, 4);
     (1..=4).for_each(|manager| until("the record", || cluster.backs_up_record(manager)));
 
+    let status = cluster.ctl_as("manager-1", &["status"]);
+    assert_eq!(status["managers"].as_array().map(Vec::len), Some(4), "also those that the settings lack");
+
     let backup = cluster.backup();
     cluster.lose();
 

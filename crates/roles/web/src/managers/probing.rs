@@ -28,6 +28,13 @@ impl Managers {
     /// Returns the status of every member, the configured managers first, in their order. While the members are
     /// unknown: the result of each address.
     pub async fn status(&self) -> Vec<(String, Result<NodeStatus, String>)> {
+        // The first probe learns of the members that are not configured, and the second one reaches them. `ctl` asks right after its start.
+        for _ in self.probes.load(Ordering::Relaxed)..2 {
+            self.probe_all().await;
+            if self.known.lock().len() == self.configured.len() {
+                break;
+            }
+        }
         let used = self.used();
         let mut answers = join_all(used.iter().map(async |manager| {
             let answer = manager.status(READ_TIMEOUT).await.and_then(|status| self.own(manager, status));
@@ -79,6 +86,7 @@ impl Managers {
     }
 
     async fn probe_all(&self) {
+        let number = self.probes.load(Ordering::Relaxed) + 1;
         let known = self.known.lock().clone();
         let probes = known.iter().map(async |manager| {
             let status = manager.status(PROBE_TIMEOUT).await;
@@ -102,6 +110,7 @@ impl Managers {
         let used = self.update_members(&known, &answers);
         let results: Vec<_> =
             results.into_iter().zip(&used).filter(|(_, used)| **used).map(|(result, _)| result).collect();
+        self.probes.fetch_max(number, Ordering::Relaxed);
         let changes = self.outages.lock().record(&results);
         changes.iter().for_each(|changes| log(changes, &results));
     }
