@@ -40,7 +40,7 @@ class Cluster:
     def __init__(self, hosts, folder, binary, limits):
         self.hosts, self.folder, self.binary, self.processes = hosts, folder, binary, {}
         os.makedirs(folder)
-        for host in MANAGERS + DISPATCHERS:
+        for host in (*MANAGERS, *DISPATCHERS):
             with open(f"{folder}/{host}.toml", "w") as file:
                 file.write(self.configuration(host) + limits)
             self.start(host)
@@ -69,8 +69,6 @@ class Cluster:
 
     def signal(self, host, number):
         self.processes[host].send_signal(number)
-        if number in (signal.SIGKILL, signal.SIGTERM):
-            self.processes.pop(host).wait()
 
     def ended(self):
         """Restarts the processes that have exited, as managers do after a fatal error. Returns their hosts."""
@@ -179,8 +177,11 @@ class Faults:
         return self.hosts.heal
 
     def killed(self, *hosts, how=signal.SIGKILL):
-        for host in hosts:
-            self.cluster.signal(host, how)
+        stopping = [self.cluster.processes.pop(host) for host in hosts]
+        for process in stopping:
+            process.send_signal(how)
+        for process in stopping:
+            process.wait()
         return lambda: [self.cluster.start(host) for host in hosts]
 
     def manager_killed(self):

@@ -202,7 +202,8 @@ class Trial:
     def begin(self, chart=CHART, **values):
         """Installs the chart and waits until all nine pods are ready. Returns the seconds."""
         began = time.monotonic()
-        values = {"managers__persistence__size": "1Gi", **values}
+        # Nine managers must fit on a node with two cores.
+        values = {"managers__persistence__size": "1Gi", "managers__resources__requests__cpu": "100m", **values}
         values = {"image__repository": self.repository, "image__tag": self.tag, **values}
         if ":" in kubectl("get", "nodes", "-o", "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}").split()[0]:
             values["ipFamily"] = "IPv6"

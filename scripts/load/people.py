@@ -54,7 +54,7 @@ def main() -> None:
     imported, seconds = ask("POST", "/v1/people/import", sheet())
     if imported["stored"] != PEOPLE:
         sys.exit(f"only {imported['stored']} people were stored")
-    print(f"import of {PEOPLE} people: {seconds:.1f} s, {sum(map(cpu, MANAGERS)) - cpu_before:.1f} s of the managers' CPU")
+    print(f"import of {PEOPLE} people: {seconds:.2f} s, {sum(map(cpu, MANAGERS)) - cpu_before:.2f} s of the managers' CPU")
     queries = {
         "first page": "",
         "last page": f"offset={max(0, PEOPLE - 50)}",

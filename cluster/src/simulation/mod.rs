@@ -122,7 +122,7 @@ fn a_lease_that_an_old_append_renews_is_found() {
 
 #[test]
 fn a_lease_that_outlasts_a_split_is_found() {
-    assert_found(Planted::LeaseBeyondSplit, SPLITS_FROM, "lease");
+    assert_found(Planted::LeaseBeyondSplit, SPLITS_FROM + 1, "lease");
 }
 
 #[test]
