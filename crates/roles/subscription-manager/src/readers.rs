@@ -57,7 +57,7 @@ impl ApiLink {
     }
 
     /// Asks billing again about the digest with which a session began.
-    async fn account_of(&self, proof: &[u8]) -> Result<PresentityKey, Status> {
+    async fn account_of(&self, proof: &[u8], stored: Option<&v1::Pass>) -> Result<PresentityKey, Status> {
         let (api, domains) = (self.api()?, self.api()?.domains()?);
         let credentials =
             unseal(&api.session_key, proof).and_then(|plain| v1::LogInRequest::decode(&*plain).ok());
@@ -66,8 +66,25 @@ impl ApiLink {
         match self.check_credentials(credentials, true).await? {
             ApiReply::LoggedIn(account) => Ok(account),
             reply @ ApiReply::Unavailable(_) => Err(failure(reply)),
-            _ => Err(has_ended()),
+            reply => {
+                if let Some(session) = stored.filter(|_| reply == ApiReply::WrongCredentials) {
+                    // The next check repeats a removal that fails.
+                    let _ = self.remove_outdated(session).await;
+                }
+                Err(has_ended())
+            }
         }
+    }
+
+    /// Removes a session whose account has another password, so that the former password does not revive it. The session of an account that
+    /// is blocked or missing stays.
+    async fn remove_outdated(&self, session: &v1::Pass) -> Result<(), Status> {
+        let owner = ApiLink::resolve(self, PresentityKey::restored(&session.address)).await?;
+        if owner.is_account && !owner.is_denied {
+            let removal = v1::roster_change::Kind::RemovePass(session.key.clone());
+            self.change_roster(vec![people::change(removal)], Vec::new()).await?;
+        }
+        Ok(())
     }
 
     async fn view_of_colleague(&self, domains: &[String], presentity: String) -> Result<v1::View, Status> {
@@ -188,7 +205,7 @@ impl Readers for ApiLink {
                 (account, Some(holder))
             }
             (false, _) => {
-                let account = self.account_of(&request.proof).await?;
+                let account = self.account_of(&request.proof, served.roster.pass(&request.id, now)).await?;
                 let person = served.roster.present(account.as_str());
                 let holder =
                     person.map(|person| served.holder_of(&person).ok_or_else(has_ended)).transpose()?;

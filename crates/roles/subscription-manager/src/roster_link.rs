@@ -76,10 +76,10 @@ impl Api {
         if people.len() > MAX_ENTRIES {
             let fault =
                 format!("{address} has {} people, and a list has at most {MAX_ENTRIES}", people.len());
-            return Err(refusal(
-                BadChangeKind::Invalid
-                    .because(fault, "use the lists of its departments, or page through the people"),
-            ));
+            return Err(refusal(BadChangeKind::Invalid.because(
+                fault,
+                "use smaller lists, or page through the people, as the reception page does",
+            )));
         }
         Ok(people.iter().map(PresentityKey::as_str).collect::<Vec<_>>().join(" ").into())
     }

@@ -172,7 +172,7 @@ impl Site {
         invited["link"].as_str().unwrap().to_owned()
     }
 
-    fn sessions(&self, address: &str) -> usize {
+    pub fn sessions(&self, address: &str) -> usize {
         self.request("GET", &format!("people/{address}/sessions"), Value::Null)["sessions"]
             .as_array()
             .unwrap()

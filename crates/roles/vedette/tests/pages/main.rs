@@ -248,6 +248,7 @@ fn the_wallboard_of_a_user_needs_no_phone_and_ends_with_the_account() {
     site.server.ctl(&["publish", "bob@vedette.test", "away", "--note", "Mittagspause"]);
     site.server.ctl(&["policy", &format!("{LONG}@vedette.test"), "confirm", "alice@vedette.test"]);
     site.log_in();
+    assert_eq!(site.sessions("alice@vedette.test"), 1);
 
     // A page without an origin is another site.
     let link = format!("<a href='http://{}/wall?of=bob+{LONG}'>The board</a>", site.server.http);
@@ -265,6 +266,7 @@ fn the_wallboard_of_a_user_needs_no_phone_and_ends_with_the_account() {
     site.browser.waits_until("location.pathname === '/login'");
     site.browser.shows(&["Your session has ended"]);
     site.browser.look_at("login-ended");
+    assert_eq!(site.sessions("alice@vedette.test"), 0, "the former password must not revive it");
     assert_eq!(site.browser.flaws(), [""; 0]);
 }
 

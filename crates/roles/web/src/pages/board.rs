@@ -198,6 +198,9 @@ struct Live {
 impl Live {
     /// Returns the next event; `None` at the end. The browser then reconnects, and loads the page again if its people differ.
     async fn next(&mut self) -> Option<String> {
+        if self.ends_at <= Instant::now() {
+            return None;
+        }
         loop {
             tokio::select! {
                 biased;
@@ -215,7 +218,9 @@ impl Live {
                     // The stream lasts while the check fails, as a subscription does.
                     let Visitor { caller, session, .. } = &self.visitor;
                     if !lasts(&self.pages, RequestKind::Read, caller, session).await.unwrap_or(true) {
-                        return None;
+                        // The browser learns of the end when it reconnects.
+                        self.ends_at = now;
+                        return Some("retry: 100\n\n".to_owned());
                     }
                     self.recheck_at = Instant::now() + RECHECK;
                 }

@@ -483,8 +483,12 @@ if (main.dataset.reload) {
     if (answer.redirected) return location.reload();
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
     warn("");
+    const stops = () => all("a, button, summary, [tabindex]", main);
+    const [focused, scrolled] = [stops().indexOf(document.activeElement), all(".scroll", main).map((part) => part.scrollLeft)];
     main.replaceChildren(...page.getElementById("main").childNodes);
     prepare(main);
+    stops()[focused]?.focus({ preventScroll: true });
+    all(".scroll", main).forEach((part, place) => { part.scrollLeft = scrolled[place] ?? 0; });
   }, main.dataset.reload * 1000);
 }
 

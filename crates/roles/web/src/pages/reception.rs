@@ -40,6 +40,7 @@ const COOKIE_AGE: u64 = 400 * 86_400;
 #[template(path = "reception.html")]
 struct ReceptionPage {
     frame: Frame,
+    has_directory: bool,
     search: Search,
     departments: Vec<v1::Department>,
     statuses: Vec<(&'static str, &'static str)>,
@@ -86,6 +87,7 @@ pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fi
     let end = search.offset.saturating_add(PAGE);
     let page = ReceptionPage {
         frame: Frame { events: format!("/reception/events?{}", search.query()), ..visitor.frame() },
+        has_directory: pages.service.managers.has_level_3(),
         groups: found.groups(),
         statuses: Status::names()
             .filter_map(Status::parse)
@@ -93,7 +95,8 @@ pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fi
             .collect(),
         count: found.count,
         departments: found.departments,
-        previous: (search.offset > 0).then(|| at(search.offset.saturating_sub(PAGE))),
+        previous: (search.offset > 0)
+            .then(|| at(search.offset.min(found.count.next_multiple_of(PAGE)).saturating_sub(PAGE))),
         next: (end < found.count).then(|| at(end)),
         search,
     };

@@ -105,6 +105,7 @@ impl Selection {
         }
         for address in others {
             match pages.entries(caller, &address).await? {
+                Some(entries) if entries.len() > MAX_PEOPLE => return Err(too_many()),
                 None => named.add("", address),
                 Some(entries) => {
                     pages.add_list(caller, &mut named, &address, &entries).await?;
@@ -113,8 +114,7 @@ impl Selection {
             }
         }
         if named.people.len() > MAX_PEOPLE {
-            let error = format!("these are more people than the {MAX_PEOPLE} that a page shows at most");
-            return Err(ApiError::bad_request(error, "name a department, or use the reception page"));
+            return Err(too_many());
         }
         let Groups { mut groups, people, .. } = named;
         let board = Board::open(pages, caller, people.as_slice().into()).await?;
@@ -133,6 +133,11 @@ impl Selection {
         let visible = people.into_iter().enumerate().filter(|(place, _)| !board.hidden.contains(place));
         Ok(Selection { groups, people: visible.map(|(_, person)| person).collect(), hidden, lists, board })
     }
+}
+
+fn too_many() -> ApiError {
+    let error = format!("these are more people than the {MAX_PEOPLE} that a page shows at most");
+    ApiError::bad_request(error, "name fewer people, or use the reception page, which has all of them")
 }
 
 /// Returns the numbers of a range, as far as a page may have them, and a number without its spaces. Any other text is one name.
