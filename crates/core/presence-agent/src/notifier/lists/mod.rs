@@ -297,7 +297,8 @@ impl Lists {
             else {
                 continue;
             };
-            if list.awaited.contains_key(&place) {
+            let is_awaited = list.awaited.contains_key(&place);
+            if is_awaited {
                 // The answer may be about a former owner of the address.
                 list.stale.insert(place);
             } else if cx.config.peer_of(main.domain()).is_some() {
