@@ -131,6 +131,8 @@ const DRAIN: Duration = Duration::from_secs(3);
 const BATCH: usize = 64;
 /// The NOTIFYs between two looks at the queues of the dispatchers.
 const NOTIFIES: usize = 256;
+/// The time between those looks while a dispatcher lags.
+const LAG_CHECK: Duration = Duration::from_millis(2);
 /// After working for this long a driver lets the runtime read its sockets. tokio counts polls and not time, so a few busy drivers would delay
 /// the heartbeats of all groups.
 const TURN: Duration = Duration::from_millis(10);
@@ -216,11 +218,11 @@ impl Driver {
         let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
         self.follow_directory();
         self.follow_routes();
-        self.agent.allow_notifies(NOTIFIES, self.now());
+        let mut lag_check = self.allow_notifies();
         let (mut woken_at, mut worked) = (tokio::time::Instant::now(), Duration::ZERO);
         loop {
-            if self.agent.allowed_notifies() == 0 && self.shell.links.have_room() {
-                self.agent.allow_notifies(NOTIFIES, self.now());
+            if self.agent.allowed_notifies() == 0 || lag_check.is_some_and(|at| at <= self.now().monotonic) {
+                lag_check = self.allow_notifies();
             }
             self.perform();
             for input in
@@ -243,7 +245,7 @@ impl Driver {
             }
             let timeout = match self.agent.allowed_notifies() {
                 0 => self.now().monotonic,
-                _ => self.agent.poll_timeout(),
+                _ => lag_check.into_iter().fold(self.agent.poll_timeout(), Ord::min),
             };
             if timer_at.replace(timeout) != Some(timeout) || timer.is_elapsed() {
                 timer.as_mut().reset(tokio::time::Instant::now() + self.shell.clock.until(timeout));
@@ -276,6 +278,14 @@ impl Driver {
                 self.handle_timeout(now);
             }
         }
+    }
+
+    /// Allows further NOTIFYs through the dispatchers that keep up. Returns when to look at the others again.
+    fn allow_notifies(&mut self) -> Option<sip::Instant> {
+        let (lagging, now) = (self.shell.links.lagging(), self.now());
+        let check_at = (!lagging.is_empty()).then(|| now.monotonic + LAG_CHECK);
+        self.agent.allow_notifies(NOTIFIES, lagging, now);
+        check_at
     }
 
     /// Returns one stream for all these events. It polls only the sources that have woken it, so they cost the loop nothing.

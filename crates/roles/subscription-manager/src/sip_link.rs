@@ -4,7 +4,7 @@
 //! requests for that address then use the same connection (RFC 5923). Without a connection, another dispatcher may
 //! send the request (see [`stand_in`]); otherwise the manager connects to the dispatcher.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -53,6 +53,8 @@ struct Table {
     queues: HashMap<LinkId, Open>,
     /// The connection for each internal address of a dispatcher.
     by_dispatcher: HashMap<SocketAddr, LinkId>,
+    /// The connection that last sent a request in place of each lost dispatcher.
+    stand_ins: HashMap<SocketAddr, LinkId>,
 }
 
 /// The writing side of an open connection.
@@ -98,6 +100,7 @@ impl Table {
             open.closed.cancel();
         }
         self.by_dispatcher.retain(|_, known| *known != link);
+        self.stand_ins.retain(|_, known| *known != link);
     }
 }
 
@@ -126,8 +129,6 @@ struct Outgoing {
 
 /// The time to connect, and to write the last bytes to a closed connection.
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
-/// A connection that takes nothing for this long ends, because NOTIFYs through other dispatchers wait for it too.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// NOTIFYs wait while the queue of a dispatcher has more than this part of its limit. The rest is for responses.
 const NOTIFY_PART: usize = 16;
 
@@ -212,6 +213,10 @@ impl Links {
         let mut table = self.0.table.lock();
         if let Some(holder) = listener.and_then(|listener| table.holder_of(listener)) {
             counter!(STOOD_IN).increment(1);
+            if table.stand_ins.len() >= self.0.limits.links {
+                table.stand_ins.clear();
+            }
+            table.stand_ins.insert(next_hop, holder);
             return self.enqueue(&mut table, holder, bytes);
         }
         match table.connection_to(next_hop) {
@@ -223,13 +228,15 @@ impl Links {
         }
     }
 
-    /// Returns whether all dispatchers keep up. A queue that overflows is sent again whole, so a burst of NOTIFYs would never end.
-    pub fn have_room(&self) -> bool {
+    /// Returns the next hops whose NOTIFYs have to wait. A queue that overflows is sent again whole, so a burst of NOTIFYs would never end.
+    pub fn lagging(&self) -> BTreeSet<SocketAddr> {
         let (table, limits) = (self.0.table.lock(), &self.0.limits);
-        table.queues.values().filter(|open| open.listeners.is_some() && !open.queue.is_closed()).all(|open| {
-            open.queue.max_capacity() - open.queue.capacity() <= limits.link_queue / NOTIFY_PART
-                && open.waiting.load(Ordering::Relaxed) <= limits.link_bytes / NOTIFY_PART
-        })
+        let lags = |open: &Open| {
+            open.queue.max_capacity() - open.queue.capacity() > limits.link_queue / NOTIFY_PART
+                || open.waiting.load(Ordering::Relaxed) > limits.link_bytes / NOTIFY_PART
+        };
+        let routes = table.by_dispatcher.iter().chain(&table.stand_ins);
+        routes.filter(|(_, link)| table.queues.get(link).is_some_and(lags)).map(|(hop, _)| *hop).collect()
     }
 
     fn enqueue(&self, table: &mut Table, link: LinkId, bytes: Bytes) {
@@ -371,6 +378,7 @@ impl Links {
         let is_moved = table.by_dispatcher.get(&address) != Some(&link);
         if is_moved {
             table.by_dispatcher.insert(address, link);
+            table.stand_ins.remove(&address);
         }
         if let (Some(listeners), Some(open)) = (listeners, table.queues.get_mut(&link)) {
             let is_first = open.listeners.replace(listeners).is_none();
@@ -414,8 +422,7 @@ async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
     while outgoing.queue.recv_many(&mut batch, 64).await > 0 {
         buffer.clear();
         batch.drain(..).for_each(|bytes| buffer.extend_from_slice(&bytes));
-        let written = async { writer.write_all(&buffer).await.is_ok() && writer.flush().await.is_ok() };
-        if timeout(WRITE_TIMEOUT, written).await != Ok(true) {
+        if writer.write_all(&buffer).await.is_err() || writer.flush().await.is_err() {
             return;
         }
         outgoing.waiting.fetch_sub(buffer.len(), Ordering::Relaxed);
@@ -480,21 +487,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dispatcher_that_lags_has_no_room_until_it_reads_and_loses_nothing() {
+    async fn a_dispatcher_lags_with_those_that_it_replaces_until_it_reads_and_loses_nothing() {
         let links =
             links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let manager = listener.local_addr().unwrap();
         tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
         let mut lagging = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
+        let _other = dispatcher(manager, "10.0.0.3:7000", "192.0.2.9:5060").await;
+        let (own, lost) = ("10.0.0.2:7000".parse().unwrap(), "127.0.0.1:1".parse().unwrap());
+        let request = notify(Transport::Udp, 0, &Secret::new("lab"));
 
-        let sent = (0..2 * LinkLimits::default().link_queue).take_while(|_| links.have_room());
-        let sent =
-            sent.inspect(|_| links.send("10.0.0.2:7000".parse().unwrap(), Bytes::from_static(b"x"))).count();
+        let sent = (0..2 * LinkLimits::default().link_queue).take_while(|_| links.lagging().is_empty());
+        let sent = sent.inspect(|_| links.send(lost, request.clone())).count();
 
-        assert!(sent < LinkLimits::default().link_queue);
-        lagging.read_exact(&mut vec![0; sent]).await.unwrap();
-        assert!(links.have_room());
+        assert_eq!(links.lagging(), [own, lost].into());
+        lagging.read_exact(&mut vec![0; sent * request.len()]).await.unwrap();
+        assert!(links.lagging().is_empty());
     }
 
     #[tokio::test]

@@ -6,6 +6,7 @@
 //! accepted, so the existing state stays correct and shrinks. Each manager checks its own resources: all replicas
 //! fill up together, and a replica that the system kills for lack of memory would be killed again at each start.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use placement::PresentityKey;
@@ -115,10 +116,10 @@ impl Agent {
         self.status.shortage = bound;
     }
 
-    /// Lets the agent compose or retransmit this many NOTIFYs. Further ones wait for the next call, and then have the newest state. There is
-    /// no limit before the first call.
-    pub fn allow_notifies(&mut self, count: usize, now: Now) {
-        self.notifier.set_allowance(&mut context!(self, now), count);
+    /// Lets the agent compose or retransmit this many NOTIFYs, to other next hops than those in `lagging`. Further NOTIFYs wait for a later
+    /// call, and then have the newest state. There is no limit before the first call.
+    pub fn allow_notifies(&mut self, count: usize, lagging: BTreeSet<SocketAddr>, now: Now) {
+        self.notifier.set_allowance(&mut context!(self, now), count, lagging);
         self.finish_input(now);
     }
 
@@ -215,7 +216,7 @@ mod tests {
         let mut manager = Manager::start(config(true), None);
         let allow = |manager: &mut Manager, count, now| {
             manager.agent.handle_timeout(now, None);
-            manager.agent.allow_notifies(count, now);
+            manager.agent.allow_notifies(count, BTreeSet::new(), now);
             manager.perform();
             std::mem::take(&mut manager.sent)
         };
@@ -229,6 +230,25 @@ mod tests {
 
         assert!(sent[1].contains("<basic>open</basic>"), "{sent:?}");
         assert_eq!(sent, ["", &sent[1], "", &sent[1]]);
+    }
+
+    #[test]
+    fn a_next_hop_that_lags_delays_only_its_own_watchers() {
+        let mut manager = Manager::start(config(true), None);
+        manager.agent.allow_notifies(9, ["192.0.2.7:5060".parse().unwrap()].into(), now());
+
+        manager.request("SUBSCRIBE sip:bob@lab.test", "", "");
+        assert_eq!(manager.sent, "");
+        manager.request("SUBSCRIBE sip:bob@lab.test", "Contact: <sip:bob@192.0.2.8>\r\n", "");
+        assert!(manager.sent.starts_with("NOTIFY sip:bob@192.0.2.8 "));
+        manager.request("PUBLISH sip:bob@lab.test", "", BODY);
+        manager.agent.allow_notifies(9, BTreeSet::new(), now());
+        manager.perform();
+
+        assert!(
+            manager.sent.starts_with("NOTIFY sip:bob@192.0.2.7 ")
+                && manager.sent.contains("<basic>open</basic>")
+        );
     }
 
     #[test]

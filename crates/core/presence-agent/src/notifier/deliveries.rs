@@ -4,7 +4,7 @@
 //! NOTIFY in flight, and the next one has the newest state. After a failure the subscription stays dirty; the
 //! NOTIFY is retried after a delay, at the next change, and when the watcher refreshes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use presence::position::Position;
 use sip::Instant;
 
 use crate::notifier::next_hop::NextHop;
+use crate::notifier::send_queue::SendQueue;
 use crate::shard::SubscriptionId;
 
 /// Call [`Self::own`] for each owned subscription, and [`Self::wake`] when its state changes or its retry is due
@@ -23,7 +24,7 @@ use crate::shard::SubscriptionId;
 pub(crate) struct Deliveries {
     owned: BTreeMap<SubscriptionId, Delivery>,
     /// Subscriptions ready to send.
-    queue: VecDeque<SubscriptionId>,
+    queue: SendQueue,
     retries: BTreeSet<(Instant, SubscriptionId)>,
     dirty: BTreeSet<SubscriptionId>,
 
@@ -232,7 +233,7 @@ impl Deliveries {
         }
         if delivery.in_flight.is_none() && !delivery.queued {
             delivery.queued = true;
-            self.queue.push_back(id);
+            self.queue.push(id);
         }
     }
 
@@ -254,17 +255,41 @@ impl Deliveries {
 
     /// Returns whether subscriptions wait in the queue.
     pub fn is_queued(&self) -> bool {
-        !self.queue.is_empty()
+        self.queue.has_next()
     }
 
     pub fn next_in_queue(&mut self) -> Option<SubscriptionId> {
-        while let Some(id) = self.queue.pop_front() {
+        while let Some(id) = self.queue.pop() {
             if let Some(delivery) = self.owned.get_mut(&id).filter(|delivery| delivery.queued) {
                 delivery.queued = false;
                 return Some(id);
             }
         }
         None
+    }
+
+    /// Returns the next hops that take no NOTIFYs at present.
+    pub fn lagging(&self) -> &BTreeSet<SocketAddr> {
+        &self.queue.lagging
+    }
+
+    pub fn set_lagging(&mut self, next_hops: BTreeSet<SocketAddr>) {
+        self.queue.lagging = next_hops;
+    }
+
+    /// Takes back a subscription from [`Self::next_in_queue`] if its next hop lags, and returns whether it did. `of_dialog` is called
+    /// only if the next hop is not stored.
+    pub fn defers(&mut self, id: SubscriptionId, of_dialog: impl FnOnce() -> Option<NextHop>) -> bool {
+        if !self.queue.lagging.is_empty()
+            && let Some(delivery) = self.owned.get_mut(&id)
+            && let Some(hop) = delivery.hop.map(|place| self.next_hops[usize::from(place)]).or_else(of_dialog)
+            && self.queue.lagging.contains(&hop.address)
+        {
+            delivery.queued = true;
+            self.queue.defer(id, hop.address);
+            return true;
+        }
+        false
     }
 
     /// Returns what the watcher has; `None` while a NOTIFY is in flight.

@@ -12,11 +12,12 @@ mod peers;
 mod reauthorisation;
 mod recheck_queue;
 mod rules;
+mod send_queue;
 mod sending;
 mod watch;
 mod watchers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Bound as Bounds;
 use std::sync::Arc;
@@ -123,8 +124,9 @@ impl Notifier {
         self.allowance
     }
 
-    pub fn set_allowance(&mut self, cx: &mut Context<'_>, notifies: usize) {
+    pub fn set_allowance(&mut self, cx: &mut Context<'_>, notifies: usize, lagging: BTreeSet<SocketAddr>) {
         self.allowance = notifies;
+        self.deliveries.set_lagging(lagging);
         self.handle_client_outputs(cx);
     }
 
@@ -295,7 +297,10 @@ impl Notifier {
                     if !cx.now.has_lease() && matches!(tag, NotifyTarget::Subscription { .. }) {
                         continue;
                     }
-                    if let Some(next_hop) = self.next_hop_of(cx, tag) {
+                    // The first copy probably still waits for a dispatcher that lags.
+                    if let Some(next_hop) =
+                        self.next_hop_of(cx, tag).filter(|hop| !self.deliveries.lagging().contains(hop))
+                    {
                         self.allowance -= 1;
                         cx.outbox.push(Output::Send { next_hop, bytes });
                     }

@@ -52,7 +52,9 @@ impl Notifier {
                 return cx.outbox.note_full(Bound::ClientTransactions);
             } else if let Some(id) = self.deliveries.next_in_queue() {
                 self.allowance -= 1;
-                self.notify(cx, id);
+                if !self.deliveries.defers(id, || NextHop::of(&cx.shard.subscription(id)?.dialog)) {
+                    self.notify(cx, id);
+                }
             }
         }
     }
