@@ -2,10 +2,12 @@
 //! between nodes (`raft`, `replica`, `membership`), and the format of backups (`backup`). Their documentation is in
 //! the .proto files.
 
+mod actor;
 mod failure;
 mod health;
 mod pbx_link;
 
+pub use actor::{actor_of, set_actor};
 pub use failure::reason;
 
 /// The `FileDescriptorSet` of the services on the port of the API, with their comments, for gRPC reflection.

@@ -42,7 +42,7 @@ pub enum Fact {
     /// The history before the position of this document was deleted. The document stays, so that managers that are down delete
     /// their record later. Its content differs each time.
     HistoryDeleted,
-    /// The sessions of pages that were ended before their cookies expire, under the key [`sessions_key`].
+    /// The sessions of pages that were ended before their cookies expire, under keys that are no addresses.
     EndedSessions,
     /// Connectors may show a state of this user, so a new leader reports the user even if no other state is left.
     Reported,
@@ -261,11 +261,6 @@ pub fn pbx_key(domain: &str) -> PresentityKey {
 /// Returns the domain of the PBX with this key.
 pub fn pbx_domain(key: &PresentityKey) -> Option<&str> {
     key.as_str().strip_prefix(PBX_KEY)
-}
-
-/// Returns the key under which the end of this session is stored: one of 256.
-pub fn sessions_key(session: u128) -> PresentityKey {
-    PresentityKey::restored(&format!("sessions:{:02x}", session as u8))
 }
 
 #[cfg(test)]

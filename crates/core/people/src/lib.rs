@@ -39,6 +39,9 @@ pub use served::{Configured, Served};
 pub use supply::Supply;
 pub use words::Words;
 
+/// The name of a session that began with the password of the person's phones.
+pub const BY_SIP_PASSWORD: &str = "phone's password";
+
 /// Why a request about people is refused: the value with the reason, and the remedy.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{fault}: {remedy}")]

@@ -240,6 +240,30 @@ mod tests {
     }
 
     #[test]
+    fn a_new_sip_password_ends_only_the_sessions_that_began_with_the_old_one() {
+        let bob = company().roster.person("bob@lab.test").unwrap();
+        let served = ["password", crate::BY_SIP_PASSWORD].into_iter().fold(company(), |served, name| {
+            let (kind, address) = (PassKind::Session.into(), bob.address.clone());
+            let session = Pass {
+                key: name.into(),
+                name: name.into(),
+                kind,
+                address,
+                person: bob.id,
+                ..Pass::default()
+            };
+            applied(&served, Kind::AddPass(session))
+        });
+        let account = Some(proto::v1::SipAccount { ha1s: vec![7; 16].into(), ..Default::default() });
+
+        let renamed = applied(&served, Kind::SetPerson(Person { name: "Rob".into(), ..bob.clone() }));
+        let changed = applied(&served, Kind::SetPerson(Person { account, ..bob }));
+
+        assert_eq!(renamed.roster.passes(0).count(), 2);
+        assert_eq!(changed.roster.passes(0).map(|pass| &pass.name).collect::<Vec<_>>(), ["password"]);
+    }
+
+    #[test]
     fn no_token_has_more_rights_than_its_maker() {
         let (served, own) = (company(), rights("lab.test"));
         let made = |role, scope| {

@@ -261,8 +261,13 @@ impl Roster {
             || before.identity.is_some() && before.identity != person.identity
             || is_blocked(&person);
         let is_replaced = before.revision > 0 && before.id != person.id;
+        let [old_ha1s, new_ha1s] = [&before, &person].map(|person| {
+            person.account.as_ref().map(|account| &account.ha1s).filter(|ha1s| !ha1s.is_empty())
+        });
+        let is_outdated =
+            |session: &Pass| has_lost_login || old_ha1s != new_ha1s && session.name == crate::BY_SIP_PASSWORD;
         let ends = |pass: &&Pass| {
-            person.erasure > 0 || is_replaced || has_lost_login && pass.kind() == PassKind::Session
+            person.erasure > 0 || is_replaced || pass.kind() == PassKind::Session && is_outdated(pass)
         };
         let ended: Vec<_> =
             self.passes_of(&person.address).filter(ends).map(|pass| pass.key.clone()).collect();

@@ -122,7 +122,7 @@ impl WriteId {
         WriteId {
             repeat_key: key.map(|key| RepeatKey(key.to_be_bytes())),
             deadline: text("vedette-deadline").and_then(|deadline| deadline.parse().ok()),
-            actor: crate::roster_link::actor_of(request).map(Arc::new),
+            actor: proto::actor_of(request).map(Arc::new),
         }
     }
 

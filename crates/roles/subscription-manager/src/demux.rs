@@ -212,9 +212,13 @@ impl Demux {
         self.serves_some() && !is_served(&self.0.routes.borrow())
     }
 
+    pub fn has_lost_group(&self) -> bool {
+        self.ids().into_iter().any(|group| self.is_lost(group))
+    }
+
     /// Returns whether an error may come from a lost group.
     pub fn is_of_lost_group(&self, error: &Status) -> bool {
-        error.code() == Code::Unavailable && self.ids().into_iter().any(|group| self.is_lost(group))
+        error.code() == Code::Unavailable && self.has_lost_group()
     }
 
     /// Returns the driver for a message. A message without a presentity goes to a group that does not serve, if there

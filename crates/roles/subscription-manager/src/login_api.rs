@@ -8,6 +8,7 @@ use logins::{LoginRefusal, Providers, Workers};
 use people::{Served, domain_of};
 use placement::PresentityKey;
 use prost::Message as _;
+use proto::actor_of;
 use proto::v1::logins_server::Logins;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, Holder, LoginState, Person};
@@ -17,7 +18,6 @@ use tracing::warn;
 
 use crate::api_link::{Api, ApiLink};
 use crate::readers::{seal, unseal};
-use crate::roster_link::actor_of;
 
 /// The time that a user has at the provider, in milliseconds.
 const LOGIN_TIME: u64 = 10 * 60 * 1_000;

@@ -9,13 +9,14 @@ mod tenants;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use people::Served;
+use proto::actor_of;
 use proto::v1::people_server::People;
 use proto::v1::{self, AuditEntry, ConnectorRights, RosterChanged};
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 
 use crate::api_link::ApiLink;
-use crate::roster_link::{actor_of, refusal};
+use crate::roster_link::refusal;
 
 /// The largest request, in bytes: the rows of an import.
 pub const MAX_REQUEST: usize = 128 << 20;

@@ -5,11 +5,12 @@
 //! only those that were ended early.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use placement::PresentityKey;
+use placement::{PresentityKey, Slot};
 use presence_agent::api::{ApiReply, ApiRequest, BoardReader, Cause, LogIn};
 use prost::Message as _;
 use proto::v1::readers_server::Readers;
@@ -19,7 +20,7 @@ use sip::Secret;
 use tonic::{Request, Response, Status};
 
 use crate::api_link::{ApiLink, WriteId, call, failure};
-use crate::codec;
+use crate::{codec, roster_slot};
 
 /// The most presentities of one `View`, and how many of them wait for billing at a time.
 const MAX_VIEWS: usize = 2_000;
@@ -179,12 +180,9 @@ impl Readers for ApiLink {
     ) -> Answer<v1::CheckSessionResponse> {
         let (api, request) = (self.api()?, request.into_inner());
         let id = session_id(&request.id)?;
-        let key = facts::sessions_key(id);
-        match self.document(api.demux.group_of(&key), key, Fact::EndedSessions).await {
-            Ok((ended, _)) if ended_sessions(&ended).contains_key(&id) => return Err(has_ended()),
-            // A stored session ends in the roster.
-            Err(error) if !(request.is_stored && api.demux.is_of_lost_group(&error)) => return Err(error),
-            _ => {}
+        let (ended, _) = self.document(api.home(), sessions_key(id), Fact::EndedSessions).await?;
+        if ended_sessions(&ended).contains_key(&id) {
+            return Err(has_ended());
         }
         let (mut served, now) = (api.roster()?.served, api.roster_time());
         if request.is_stored && served.roster.pass(&request.id, now).is_none() {
@@ -217,7 +215,7 @@ impl Readers for ApiLink {
 
     async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
         let (api, id) = (self.api()?, session_id(&request.get_ref().id)?);
-        let (key, now) = (facts::sessions_key(id), api.system.log_now() / 1_000);
+        let (key, now) = (sessions_key(id), api.system.log_now() / 1_000);
         let add = |stored: &Bytes, _| {
             let mut ended: Vec<_> = ended_sessions(stored)
                 .into_iter()
@@ -231,8 +229,7 @@ impl Readers for ApiLink {
                 .map(|(id, expires)| v1::EndSessionRequest { id: id.to_be_bytes().to_vec().into(), expires });
             Ok(v1::EndedSessions { sessions: sessions.collect() }.encode_to_vec().into())
         };
-        self.change_document(api.demux.group_of(&key), &key, Fact::EndedSessions, WriteId::of(&request), add)
-            .await?;
+        self.change_document(api.home(), &key, Fact::EndedSessions, WriteId::of(&request), add).await?;
         Ok(Response::new(v1::EndSessionResponse {}))
     }
 }
@@ -260,6 +257,16 @@ fn session_id(bytes: &[u8]) -> Result<u128, Status> {
         .try_into()
         .map(u128::from_be_bytes)
         .map_err(|_| Status::invalid_argument("the id of a session has 16 bytes"))
+}
+
+/// Returns the key under which the end of a session is stored: one of 256. All are in the slot of the roster, so that a session needs
+/// no other group.
+fn sessions_key(session: u128) -> PresentityKey {
+    static KEYS: [OnceLock<PresentityKey>; 256] = [const { OnceLock::new() }; 256];
+    let (number, slot) = (session as u8, roster_slot());
+    let mut keys = (0_u32..).map(|salt| PresentityKey::restored(&format!("sessions:{number:02x}:{salt}")));
+    let find = || keys.find(|key| Slot::of(key) == slot).expect("every slot has keys");
+    KEYS[usize::from(number)].get_or_init(find).clone()
 }
 
 /// Returns the ended sessions in a stored document, each with the expiry of its cookie.

@@ -14,7 +14,7 @@ use prost::Message as _;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, ConnectorRights, Person, RosterChange};
 use ring::rand::{SecureRandom, SystemRandom};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use crate::api_link::{Api, ApiLink, call, failure};
 
@@ -76,7 +76,7 @@ impl Api {
         if people.len() > MAX_ENTRIES {
             let fault =
                 format!("{address} has {} people, and a list has at most {MAX_ENTRIES}", people.len());
-            return Err(refusal(BadChangeKind::Invalid.because(
+            return Err(refusal(BadChangeKind::Conflict.because(
                 fault,
                 "use smaller lists, or page through the people, as the reception page does",
             )));
@@ -236,11 +236,6 @@ pub fn refuse_lists(served: &Served, lists: &BTreeSet<PresentityKey>, person: &P
         ))),
         None => Ok(()),
     }
-}
-
-/// Returns who writes, through which door and from where, if the HTTP role has said that.
-pub fn actor_of<T>(request: &Request<T>) -> Option<AuditEntry> {
-    AuditEntry::decode(request.metadata().get_bin("vedette-actor-bin")?.to_bytes().ok()?).ok()
 }
 
 /// Returns the audit entry for the change of a person. It has the names of fields, and of their values only the role.

@@ -8,7 +8,8 @@ use futures_util::TryStreamExt;
 use proto::v1::people_server::People;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
-    ConnectorRights, Contact, FindPeopleRequest, ImportRequest, ImportRow, PersonFields, PublishRequest,
+    AuditEntry, ConnectorRights, Contact, FindPeopleRequest, ImportRequest, ImportRow, PersonFields,
+    PublishRequest,
 };
 use tonic::Request;
 
@@ -72,11 +73,11 @@ pub async fn fill(
             .iter()
             .map(|person| ImportRow { fields: Some(fields(person, domain)), ..ImportRow::default() });
         let import = ImportRequest { rights, rows: rows.collect(), ..ImportRequest::default() };
-        api.import(Request::new(import)).await?.into_inner().try_collect::<Vec<_>>().await?;
+        api.import(by_demo(import)).await?.into_inner().try_collect::<Vec<_>>().await?;
         let statuses = people.iter().filter(|[.., status, _]| has_statuses && !status.is_empty()).map(
             |[user, .., status, note]| {
                 let (presentity, source) = (format!("sip:{user}@{domain}"), "portal".to_owned());
-                api.publish(Request::new(PublishRequest {
+                api.publish(by_demo(PublishRequest {
                     presentity,
                     source,
                     status: (*status).to_owned(),
@@ -90,6 +91,13 @@ pub async fn fill(
         futures_util::future::try_join_all(statuses).await?;
     }
     Ok(())
+}
+
+fn by_demo<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    let actor = AuditEntry { who: "demo".to_owned(), door: "grpc".to_owned(), ..AuditEntry::default() };
+    proto::set_actor(request.metadata_mut(), &actor);
+    request
 }
 
 fn fields([user, name, department, role, ..]: &[&str; 6], domain: &str) -> PersonFields {

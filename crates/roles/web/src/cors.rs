@@ -35,7 +35,7 @@ pub fn share(routes: Router, origins: &[CorsOrigin]) -> Router {
         header::ETAG,
         header::CONTENT_DISPOSITION,
         header::WWW_AUTHENTICATE,
-        crate::api::history::WARNING,
+        crate::api::WARNING,
     ];
     let cors = CorsLayer::new()
         .allow_origin(allowed)

@@ -30,8 +30,13 @@ static PARSER: Semaphore = Semaphore::const_new(1);
 pub struct Import {
     pub rows: Vec<v1::PlannedRow>,
     pub warnings: Vec<String>,
-    /// The people stored so far; closed at the end.
-    progress: watch::Receiver<Result<u32, Status>>,
+    /// Closed at the end.
+    progress: watch::Receiver<Progress>,
+}
+
+struct Progress {
+    stored: u32,
+    failure: Option<Status>,
 }
 
 impl Service {
@@ -76,19 +81,19 @@ impl Service {
         // A connection that breaks has no code of the manager.
         let failed = |status: Status| {
             if matches!(status.code(), Code::Unknown | Code::Cancelled) {
-                interrupted(status)
+                interrupted(status, "before its plan arrived")
             } else {
                 status.into()
             }
         };
         let (plan, pieces) =
             timeout(STEP_TIME, planned).await.map_err(|_| ApiError::timed_out())?.map_err(failed)?;
-        let (sender, progress) = watch::channel(Ok(plan.stored));
+        let (sender, progress) = watch::channel(Progress { stored: plan.stored, failure: None });
         let managers = self.managers.clone();
         tokio::spawn(async move {
             match follow(pieces, plan.version, &sender).await {
                 Ok(version) => managers.reach(version).await,
-                Err(status) => drop(sender.send_replace(Err(status))),
+                Err(status) => sender.send_modify(|progress| progress.failure = Some(status)),
             }
         });
         Ok(Import { rows: plan.rows, warnings: plan.warnings, progress })
@@ -104,14 +109,20 @@ impl Import {
     /// Waits for progress, and returns the number of people stored so far; `None` at the end.
     pub async fn progress(&mut self) -> Result<Option<u32>, ApiError> {
         let has_changed = self.progress.changed().await.is_ok();
-        let stored = self.progress.borrow_and_update().clone().map_err(interrupted)?;
-        Ok(has_changed.then_some(stored))
+        Ok(has_changed.then_some(self.stored()?))
     }
 
     /// Waits for the end, and returns the number of stored people.
     pub async fn finish(&mut self) -> Result<u32, ApiError> {
         while self.progress().await?.is_some() {}
-        self.progress.borrow().clone().map_err(interrupted)
+        self.stored()
+    }
+
+    fn stored(&self) -> Result<u32, ApiError> {
+        let Progress { stored, failure } = &*self.progress.borrow();
+        let Some(failure) = failure.clone() else { return Ok(*stored) };
+        let all = self.count("add") + self.count("change");
+        Err(interrupted(failure, &format!("after at least {stored} of {all} people")))
     }
 }
 
@@ -139,23 +150,23 @@ pub fn busy() -> ApiError {
 async fn follow(
     mut pieces: Streaming<v1::ImportPiece>,
     mut version: u64,
-    progress: &watch::Sender<Result<u32, Status>>,
+    progress: &watch::Sender<Progress>,
 ) -> Result<u64, Status> {
     let silent = |_| Status::deadline_exceeded("the manager reports no progress");
     while let Some(piece) = timeout(STEP_TIME, pieces.message()).await.map_err(silent)?? {
         version = version.max(piece.version);
-        drop(progress.send_replace(Ok(piece.stored)));
+        progress.send_modify(|progress| progress.stored = piece.stored);
     }
     Ok(version)
 }
 
 /// Never 503, which would mean that nothing was stored.
-fn interrupted(status: Status) -> ApiError {
+fn interrupted(status: Status, when: &str) -> ApiError {
     // The manager says how far the import came.
     if status.code() == Code::FailedPrecondition {
         return status.into();
     }
-    let error = format!("the import was interrupted: {}", proto::reason(&status));
+    let error = format!("the import was interrupted {when}: {}", proto::reason(&status));
     let hint = "some people may be stored; send the same import again, which stores the others";
     ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, hint)
 }

@@ -9,10 +9,8 @@ use std::time::Duration;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
-use prost::Message;
 use proto::v1::{AuditEntry, NodeStatus};
 use tokio::time::Instant;
-use tonic::metadata::BinaryMetadataValue;
 use tonic::service::Interceptor;
 use tonic::{GrpcMethod, Status};
 
@@ -69,7 +67,7 @@ pub struct Stamp {
     /// The deadline on the clock of this process.
     pub deadline: Instant,
     /// An encoded `AuditEntry` with who makes the change.
-    actor: BinaryMetadataValue,
+    actor: AuditEntry,
 }
 
 /// The log time of the system group, as a manager reported it. The time that the report travelled is missing, so
@@ -103,12 +101,11 @@ pub fn answer_by() -> Instant {
 impl Stamp {
     pub fn new(clock: Option<LogClock>, actor: &AuditEntry) -> Stamp {
         let deadline = (Instant::now() + WRITE_TIME).min(answer_by() - ANSWER_TIME - MARGIN);
-        let actor = BinaryMetadataValue::from_bytes(&actor.encode_to_vec());
         Stamp {
             repeat_key: rand::random(),
             log_deadline: clock.map(|clock| clock.at(deadline)),
             deadline,
-            actor,
+            actor: actor.clone(),
         }
     }
 
@@ -143,7 +140,7 @@ impl Interceptor for Stamping {
         };
         let repeat_key = format!("{repeat_key:032x}").parse().expect("hexadecimal digits are valid metadata");
         request.metadata_mut().insert("vedette-repeat-key", repeat_key);
-        request.metadata_mut().insert_bin("vedette-actor-bin", actor);
+        proto::set_actor(request.metadata_mut(), &actor);
         if let Some(deadline) = log_deadline {
             request.metadata_mut().insert("vedette-deadline", deadline.into());
         }

@@ -15,7 +15,7 @@ use sip::{Instant, Message, Name, OwnRequests, RateLimiter, SourceNetwork};
 use super::context;
 use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent, Waiting};
 use crate::agent::{Agent, MetricEvent, Now, Output, Ticket, TraceStep};
-use crate::api::{ApiReply, Cause};
+use crate::api::{ApiReply, Cause, LogIn};
 use crate::auth::identity::{self, Authenticator, Claim};
 use crate::auth::{
     Authorisation, AuthorisationCache, AuthorisationRequest, Decision, Invalidated, LoginFailure,
@@ -64,6 +64,18 @@ impl Authoriser {
     /// Returns whether billing has lately left a question unanswered.
     pub fn is_billing_silent(&self, now: Instant) -> bool {
         now < self.silent_until
+    }
+
+    /// Drops the cached answers about an account if they refuse the password of a session. The session may have begun at a manager that
+    /// already knows a new password.
+    pub fn doubt_cached_password(&mut self, session: &LogIn, question: &AuthorisationRequest, now: Instant) {
+        let checked = self
+            .cache
+            .get(question, now)
+            .map(|cached| self.authenticator.evaluate_log_in(session, question, cached));
+        if matches!(checked, Some(Err(Refusal::WrongCredentials))) {
+            self.cache.forget(&question.subject.account);
+        }
     }
 
     /// Drops expired answers. Returns the tables that have dropped entries for lack of room since the last call.

@@ -23,7 +23,9 @@ impl Client {
     }
 
     pub async fn people(&self, query: Query<'_>) -> Result<json::People, Failure> {
-        self.get(&["v1", "people"], query).await
+        let response = self.open(&["v1", "people"], query, super::ANSWER).await?;
+        super::show_warning(&response);
+        self.decoded(response).await
     }
 
     pub async fn person(&self, address: &str) -> Result<json::Person, Failure> {
@@ -142,7 +144,9 @@ impl Client {
     }
 
     pub async fn audit(&self, query: Query<'_>) -> Result<json::Audit, Failure> {
-        self.decoded(self.open(&["v1", "audit"], query, STREAM).await?).await
+        let response = self.open(&["v1", "audit"], query, STREAM).await?;
+        super::show_warning(&response);
+        self.decoded(response).await
     }
 
     pub async fn export_audit(&self, query: Query<'_>, out: &mut impl Write) -> Result<(), Failure> {

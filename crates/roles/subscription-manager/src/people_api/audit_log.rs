@@ -22,19 +22,24 @@ const PIECE: usize = 1_000;
 
 pub async fn read(link: &ApiLink, request: AuditRequest) -> Result<Pieces<AuditPiece>, Status> {
     let (api, record) = (link.api()?, link.record()?);
-    let place = record.reserve()?;
+    let (place, mut warning) = (record.reserve()?, String::new());
     for group in api.demux.ids() {
         // The client may just have made a change at another manager.
         match link.catch_up(group).await {
             Ok(_) => link.ask(group, Input::ReportRecord).await?,
-            Err(_) if api.demux.is_lost(group) => {}
+            Err(_) if api.demux.is_lost(group) => {
+                warning =
+                    "some presence servers do not answer, so the latest entries may be missing".to_owned()
+            }
             Err(error) => return Err(error),
         }
     }
     let state = api.roster()?;
-    let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited };
+    let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited, warning };
     let pieces = record.stream_with(place, first, move |recorder, send| {
-        newest_first(recorder, &state.served, &request, |lines| send(AuditPiece { lines, is_partial: false }))
+        newest_first(recorder, &state.served, &request, |lines| {
+            send(AuditPiece { lines, ..AuditPiece::default() })
+        })
     });
     Ok(ReceiverStream::new(pieces).boxed())
 }

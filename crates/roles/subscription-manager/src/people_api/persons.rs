@@ -55,7 +55,16 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
             people::shown(Person { address, addresses, name, department, ..Person::default() })
         }
     });
-    Ok(v1::FoundPeople { people: people.collect(), count: page.count as u32, departments: page.departments })
+    let warning = match selected.is_some() && link.api()?.demux.has_lost_group() {
+        true => "some presence servers do not answer, so people with this status may be missing".to_owned(),
+        false => String::new(),
+    };
+    Ok(v1::FoundPeople {
+        people: people.collect(),
+        count: page.count as u32,
+        departments: page.departments,
+        warning,
+    })
 }
 
 /// Returns the people whom the reader sees with a status. Billing is asked only about those whom the rules alone would show so, and

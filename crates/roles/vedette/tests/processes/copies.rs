@@ -131,11 +131,17 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority() {
         (1..users.len()).contains(&served)
             && cluster.ctl(&["people", "list", "--status", "away"])["count"] == served
     });
-    until("the audit log", || !cluster.ctl(&["audit"]).is_null());
-    until("a ready API after refusals", || {
-        users
-            .iter()
-            .all(|user| cluster.asking(api).args(["presence", user]).output().is_ok() && is_ready(api))
+    for command in [&["audit"][..], &["audit", "--format", "csv"], &["people", "list", "--status", "away"]] {
+        until("an answer with a warning", || {
+            let output = cluster.asking(api).args(command).output().unwrap();
+            output.status.success() && String::from_utf8_lossy(&output.stderr).contains("may be missing")
+        });
+    }
+    let is_refused =
+        |user: &&String| !cluster.asking(api).args(["presence", user]).output().unwrap().status.success();
+    until("an API that is ready right after each refusal", || {
+        let ready: Vec<_> = users.iter().filter(is_refused).map(|_| is_ready(api)).collect();
+        !ready.is_empty() && !ready.contains(&false)
     });
 }
 

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::body::Bytes;
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use call_rules::CallRules;
 use facts::Fact;
@@ -12,7 +12,6 @@ use serde::Deserialize;
 use serde_json::Value;
 use utoipa::IntoParams;
 
-use super::history::WARNING;
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
 use crate::caller::Caller;
 use crate::checks::{needs_level_3, with_plus};
@@ -47,8 +46,7 @@ pub async fn rules(
         Ok(rules) => rules.forbidden_part(&service.target_limits(&owner).await),
         Err(_) => None,
     };
-    let warning = warning.and_then(|text| HeaderValue::try_from(text).ok()).map(|text| [(WARNING, text)]);
-    Ok((warning, written(&stored)?).into_response())
+    Ok((super::warning(&warning.unwrap_or_default()), written(&stored)?).into_response())
 }
 
 pub async fn set_rules(

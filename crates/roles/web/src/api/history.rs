@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderName, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use tonic::Streaming;
 use utoipa::IntoParams;
 
+use super::WARNING;
 use super::csv::{self, CSV};
 use super::input::{Parameters, Presentity, Shared, parameters, time};
 use crate::caller::Caller;
@@ -31,8 +32,6 @@ const PAGE: u32 = 10_000;
 /// The changes in an answer without a range.
 const LATEST: u32 = 32;
 const ONLY_LATEST: &str = "these are the latest 32 changes; `since` or `limit` gives earlier ones";
-/// Has the `warning` of an answer whose format has no place for it.
-pub const WARNING: HeaderName = HeaderName::from_static("vedette-warning");
 /// How long the record is searched for a domain that is not served.
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use ::presence::format::pidf::DEFAULT_DOCUMENT_BYTES;
 use axum::extract::{DefaultBodyLimit, Request};
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
@@ -46,6 +46,8 @@ use crate::{grpc, metrics, refusals};
 pub const REQUEST_TIME: Duration = Duration::from_secs(5);
 /// Lists, rules, calendars and imports have a higher limit.
 pub const MAX_BODY: usize = 2 * DEFAULT_DOCUMENT_BYTES;
+/// Has the warning of an answer whose format has no place for it.
+pub const WARNING: HeaderName = HeaderName::from_static("vedette-warning");
 
 /// Returns the API with its limits.
 pub fn router(service: Arc<Service>, call_state: CallState, calendar_bytes: usize) -> Router {
@@ -112,4 +114,9 @@ pub async fn counted(request: Request, next: Next) -> Response {
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ::metrics::counter!(metrics::RESPONSES, "code" => response.status().as_str().to_owned()).increment(1);
     response
+}
+
+/// Returns the header of a warning; `None` for an empty text.
+fn warning(text: &str) -> Option<[(HeaderName, HeaderValue); 1]> {
+    HeaderValue::try_from(text).ok().filter(|text| !text.is_empty()).map(|text| [(WARNING, text)])
 }

@@ -12,9 +12,9 @@ use proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::csv;
 use super::history::range;
 use super::input::{Parameters, Reply, Segments, Sent, Shared, TableFormat, body, parameters, time, whole};
+use super::{csv, warning};
 use crate::base_path::BaseUrl;
 use crate::caller::Caller;
 use crate::error::ApiError;
@@ -144,8 +144,9 @@ pub async fn audit(
     let mut pieces = service.audit(&caller, request).await?;
     let first = pieces.message().await?.unwrap_or_default();
     let head = format!(r#"{{"partial":{},"entries":["#, first.is_partial);
+    let warning = warning(&first.warning);
     let document = json::with_last_list(head, stream::iter([Ok(first)]).chain(pieces).map_ok(entries));
-    Ok(([(header::CONTENT_TYPE, JSON)], Body::from_stream(document)).into_response())
+    Ok((warning, [(header::CONTENT_TYPE, JSON)], Body::from_stream(document)).into_response())
 }
 
 /// Returns entries of the audit log as a download, and records that in the log.
@@ -154,14 +155,14 @@ pub async fn audit_table(
     caller: &Caller,
     request: v1::AuditRequest,
 ) -> Result<Response, ApiError> {
-    let rows = service.audit(caller, request).await?.map_ok(|piece| csv::written(entries(piece).map(cells)));
+    let mut pieces = service.audit(caller, request).await?;
+    let first = pieces.message().await?.unwrap_or_default();
+    let warning = warning(&first.warning);
+    let rows =
+        stream::iter([Ok(first)]).chain(pieces).map_ok(|piece| csv::written(entries(piece).map(cells)));
     service.note_later(caller, "audit log exported", None);
-    Ok(csv::download(
-        "audit.csv",
-        Body::from_stream(
-            stream::iter([Ok(format!("{}{}", csv::BOM, csv::head(&AUDIT_COLUMNS)))]).chain(rows),
-        ),
-    ))
+    let table = stream::iter([Ok(format!("{}{}", csv::BOM, csv::head(&AUDIT_COLUMNS)))]).chain(rows);
+    Ok((warning, csv::download("audit.csv", Body::from_stream(table))).into_response())
 }
 
 fn entries(piece: v1::AuditPiece) -> impl Iterator<Item = AuditedChange> {

@@ -10,8 +10,8 @@ use proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::csv;
 use super::input::{Parameters, Reply, Segments, Sent, Shared, TableFormat, body, parameters, whole};
+use super::{csv, warning};
 use crate::caller::Caller;
 use crate::checks::{needs_level_3, with_plus};
 use crate::error::ApiError;
@@ -69,17 +69,18 @@ pub async fn people(
     if found.count == 0 {
         check_level(&service).await?;
     }
+    let warning = warning(&found.warning);
     if is_table {
         service.note_later(&caller, "people exported", None);
-        return Ok(table(service, caller, request, found));
+        return Ok((warning, table(service, caller, request, found)).into_response());
     }
-    Ok(Json(json::People {
+    let people = json::People {
         next: next_offset(&request, &found),
         count: found.count,
         people: found.people.into_iter().map(Into::into).collect(),
         departments: found.departments.into_iter().map(Into::into).collect(),
-    })
-    .into_response())
+    };
+    Ok((warning, Json(people)).into_response())
 }
 
 pub async fn person(

@@ -21,7 +21,8 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::history::{WARNING, earlier_changes};
+use super::WARNING;
+use super::history::earlier_changes;
 use super::input::{Segments, Shared};
 use super::people::UNKNOWN_ADDRESS;
 use crate::caller::Caller;

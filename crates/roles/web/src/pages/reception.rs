@@ -47,6 +47,7 @@ struct ReceptionPage {
     groups: Vec<Group>,
     /// The people who match, on all pages.
     count: u32,
+    warning: String,
     /// The queries of the neighbouring pages.
     previous: Option<String>,
     next: Option<String>,
@@ -73,6 +74,7 @@ struct Found {
     favourites: Vec<v1::Person>,
     people: Vec<v1::Person>,
     count: u32,
+    warning: String,
     departments: Vec<v1::Department>,
     /// The place of each main address on the board.
     places: HashMap<String, usize>,
@@ -94,6 +96,7 @@ pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fi
             .map(|status| (status.name(), label(status)))
             .collect(),
         count: found.count,
+        warning: found.warning,
         departments: found.departments,
         previous: (search.offset > 0)
             .then(|| at(search.offset.min(found.count.next_multiple_of(PAGE)).saturating_sub(PAGE))),
@@ -178,7 +181,15 @@ impl Found {
             });
         }
         let board = Board::open(pages, caller, keys.into()).await?;
-        Ok(Found { favourites, people, count: found.count, departments: found.departments, places, board })
+        Ok(Found {
+            favourites,
+            people,
+            count: found.count,
+            warning: found.warning,
+            departments: found.departments,
+            places,
+            board,
+        })
     }
 
     fn groups(&self) -> Vec<Group> {

@@ -211,7 +211,15 @@ impl Pages {
         }
         let read = async {
             self.service.count(RequestKind::Read, caller)?;
-            let document = self.service.stored_document(address, Fact::List).await?.document;
+            let document = match self.service.stored_document(address, Fact::List).await {
+                // The manager names the limit of lists, which is higher than that of pages.
+                Err(error)
+                    if error.status() == StatusCode::CONFLICT && people::is_list_name(&address.user()) =>
+                {
+                    return Err(too_many());
+                }
+                stored => stored?.document,
+            };
             let entries = parse_stored(&document).map_err(unreadable)?;
             let entries: Arc<[_]> = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
             Ok(Some(entries).filter(|entries| !entries.is_empty()))

@@ -93,7 +93,7 @@ impl People for FakeRoster {
             .map(people::shown)
             .collect();
         records.searches.push(request);
-        Ok(Response::new(FoundPeople { people: page, count: found.len() as u32, departments: Vec::new() }))
+        Ok(Response::new(FoundPeople { people: page, count: found.len() as u32, ..Default::default() }))
     }
 
     async fn find_name(&self, _: Request<FindNameRequest>) -> Answer<FoundName> {
@@ -258,12 +258,12 @@ impl People for FakeRoster {
         let piece = |entry| {
             Ok(AuditPiece {
                 lines: vec![AuditLine { entry: Some(entry), ..AuditLine::default() }],
-                is_partial: false,
+                ..AuditPiece::default()
             })
         };
         let pieces: Vec<_> = self.records().audit.iter().rev().cloned().map(piece).collect();
         Ok(Response::new(
-            stream::iter([Ok(AuditPiece { lines: Vec::new(), is_partial: true })])
+            stream::iter([Ok(AuditPiece { is_partial: true, ..Default::default() })])
                 .chain(stream::iter(pieces))
                 .boxed(),
         ))

@@ -32,6 +32,7 @@ struct Found {
     has_more: bool,
     /// As in `AuditPiece`.
     is_partial: bool,
+    warning: String,
 }
 
 pub async fn page(visit: Visit) -> Answer {
@@ -55,6 +56,7 @@ async fn find(visit: &Visit) -> Result<Found, ApiError> {
     let mut found = Found::default();
     while let Some(piece) = pieces.message().await? {
         found.is_partial |= piece.is_partial;
+        found.warning += &piece.warning;
         found.entries.extend(piece.lines.into_iter().map(|line| (Moment::of(line.at), line.into())));
     }
     found.has_more = found.entries.len() > MAX_ENTRIES;

@@ -30,6 +30,7 @@ struct PeoplePage<'a> {
     /// The number of the first person of the page, from 1.
     first: usize,
     count: u32,
+    warning: String,
     /// Empty if there is no such page.
     previous: String,
     next: String,
@@ -78,6 +79,7 @@ pub async fn page(visit: Visit) -> Answer {
         people: people.into_iter().zip(shown).collect(),
         first: offset as usize + 1,
         count: found.count,
+        warning: found.warning,
         previous: previous.map(page_at).unwrap_or_default(),
         next: next.map(page_at).unwrap_or_default(),
     })
