@@ -82,8 +82,9 @@ impl World {
             return;
         };
         self.seen.count(Seen::Relayed);
-        let message: GroupMessage = rmp_serde::from_slice(bytes).expect("an agent has written it");
+        let mut message: GroupMessage = rmp_serde::from_slice(bytes).expect("an agent has written it");
         let is_own = |slot| self.slots.group_of(slot) == group_id(follower.group);
+        message.keep_watches_in(is_own);
         let (place, incarnation, message) = match message.has_questions() {
             true => (holder, incarnations[1], message.asked_by(number)),
             false => (follower, incarnations[0], message.part_for(is_own)),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use placement::Slot;
 use presence::format::dialog_info::Selector;
 use presence::format::resource_lists::{self, Entry, MAX_BYTES, MAX_ENTRIES};
 use proto::v1::{self, SubscriptionState};
@@ -83,6 +84,18 @@ impl Dialog {
                 watches;
         }
         fits
+    }
+
+    /// Keeps the watches whose presentities are in these slots.
+    pub(crate) fn keep_watches_in(&mut self, has: impl Fn(Slot) -> bool) {
+        if let Some(extensions) = Arc::make_mut(&mut self.shared).extensions.as_mut().map(Arc::make_mut) {
+            let is_kept = |watch: &&v1::Watch| {
+                has(Slot::of_text(if watch.main.is_empty() { &watch.entry } else { &watch.main }))
+            };
+            let kept: Vec<_> = extensions.watches.iter().filter(is_kept).collect();
+            // From a slice, so that the vector has no spare capacity.
+            extensions.watches = kept.iter().copied().cloned().collect();
+        }
     }
 
     pub(super) fn with_extensions(mut self, extensions: Extensions) -> Dialog {

@@ -302,9 +302,10 @@ impl Relay {
     }
 
     /// Passes the reports of the group to the boards, the followers and the other agents of this manager.
-    async fn spread(&mut self, news: GroupMessage) {
+    async fn spread(&mut self, mut news: GroupMessage) {
         let Routes { slots, groups, .. } = self.routes.borrow().clone();
         self.accounts.follow(&news);
+        news.keep_watches_in(|slot| groups.contains_key(&slots.group_of(slot)));
         match news.changed() {
             Some(changed) => {
                 changed.iter().for_each(|key| self.neighbours.boards.handle_change(key));

@@ -107,6 +107,14 @@ impl GroupMessage {
         GroupMessage { questions, ..GroupMessage::default() }
     }
 
+    /// Drops the watches of lists whose presentities are in other slots. Every manager knows every list, but needs only the watches in its
+    /// own groups. When its groups change, it asks for a new introduction.
+    pub fn keep_watches_in(&mut self, has: impl Fn(Slot) -> bool) {
+        for subscription in self.subscriptions.values_mut().flatten() {
+            Arc::make_mut(subscription).dialog.keep_watches_in(&has);
+        }
+    }
+
     /// Returns the reports, with the answers for the group that has these slots.
     pub fn part_for(&self, has: impl Fn(Slot) -> bool) -> GroupMessage {
         GroupMessage {
