@@ -36,7 +36,7 @@ pub struct Options {
     /// The lifetime of registrations, subscriptions and publications
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = 3600, value_parser = whole_seconds)]
     pub expires: u32,
-    /// A NOTIFY counts as missed if it has not arrived this long after the response
+    /// A NOTIFY counts as missed if it has not arrived this long after the response. Above 20 also how long the server may be silent
     #[arg(long, global = true, value_name = "SECONDS", default_value = "5", value_parser = seconds)]
     pub patience: Duration,
     /// The server's processes on this machine, whose CPU time and memory are reported; their children count too. `office` prints a row for each, or for each name

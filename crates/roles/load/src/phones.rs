@@ -261,6 +261,7 @@ impl Phones {
         match job.subject() {
             Subject::Subscription(id) => self.subscriptions[id.0].handle_response(response),
             Subject::Registration(id) | Subject::Publication(id) => {
+                self.tally.lost_publications += u64::from(self.phones[id.0].has_lost_publication(response));
                 self.phones[id.0].handle_response(response)
             }
             Subject::Call(_) => {}

@@ -266,10 +266,11 @@ impl<'a> Runner<'a> {
     }
 
     fn check(&self, tolerance: Tolerance, silence: Duration, is_over: bool) -> anyhow::Result<()> {
-        if silence >= MAX_SILENCE {
+        let max_silence = MAX_SILENCE.max(self.options.patience);
+        if silence >= max_silence {
             let targets = self.options.target.join(", ");
             bail!(
-                "{targets} has not answered for {MAX_SILENCE:?}; check that a dispatcher listens there, and that \
+                "{targets} has not answered for {max_silence:?}; check that a dispatcher listens there, and that \
                  limits.requests_per_second and limits.refusals_per_second allow this load from one address"
             );
         }

@@ -22,6 +22,7 @@ pub struct Tally {
     pub wrong_states: u64,
     /// Subscriptions that the server has ended.
     pub terminated_subscriptions: u64,
+    pub lost_publications: u64,
     pub malformed_messages: u64,
     pub challenges: u64,
     pub retransmitted_requests: u64,
@@ -90,6 +91,7 @@ impl Tally {
             ("missed_notifies".into(), self.missed_notifies),
             ("wrong_states".into(), self.wrong_states),
             ("terminated_subscriptions".into(), self.terminated_subscriptions),
+            ("lost_publications".into(), self.lost_publications),
             ("malformed_messages".into(), self.malformed_messages),
         ]);
         losses.retain(|(_, count)| *count > 0);

@@ -21,6 +21,8 @@ pub struct Phone {
     binding: Option<Binding>,
     publication: Dialog,
     entity_tag: Option<String>,
+    /// The PUBLISHes with that entity-tag whose result is not known.
+    undecided: u32,
     /// The serial number of the last status.
     statuses: u32,
     call: Option<Call>,
@@ -54,7 +56,18 @@ impl Phone {
         registration.route(format!("sip:{}", user.domain), Vec::new());
         let publication = Dialog::new(user.clone(), user, id.0, format_args!("p.{run:x}"));
         let (binding, entity_tag, call) = (None, None, None);
-        Phone { id, run, registration, binding, publication, entity_tag, statuses: 0, call, calls: 0 }
+        Phone {
+            id,
+            run,
+            registration,
+            binding,
+            publication,
+            entity_tag,
+            undecided: 0,
+            statuses: 0,
+            call,
+            calls: 0,
+        }
     }
 
     pub fn user(&self) -> &User {
@@ -95,6 +108,7 @@ impl Phone {
 
     /// Returns a PUBLISH without a document; with `expires` 0 it removes the publication.
     pub fn refresh_publication(&mut self, expires: u32) -> Request {
+        self.undecided += 1;
         let request = self.publication.request(Method::Publish).header("Event", "presence");
         self.entity_tag
             .iter()
@@ -133,6 +147,11 @@ impl Phone {
         self.call.take().map(|mut call| call.dialog.request(Method::Bye))
     }
 
+    /// Returns whether a response refuses the entity-tag of the last 200, although no other PUBLISH can have replaced it.
+    pub fn has_lost_publication(&self, response: &Message) -> bool {
+        response.status() == Some(412) && self.undecided == 1
+    }
+
     /// Handles the final response to a REGISTER or PUBLISH.
     pub fn handle_response(&mut self, response: &Message) {
         if response.method() == Method::Register {
@@ -140,8 +159,12 @@ impl Phone {
         } else if response.method() == Method::Publish {
             self.publication.continue_after(response);
             // After 412 the next PUBLISH is an initial one (RFC 3903 section 5).
-            if let Some(200..300 | 412) = response.status() {
-                self.entity_tag = response.text(Name::SipEtag).map(str::to_owned);
+            match response.status() {
+                Some(200..300 | 412) => {
+                    (self.entity_tag, self.undecided) = (response.text(Name::SipEtag).map(str::to_owned), 0)
+                }
+                Some(408 | 504) => {}
+                _ => self.undecided = self.undecided.saturating_sub(1),
             }
         }
     }

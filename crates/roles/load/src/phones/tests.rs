@@ -153,6 +153,22 @@ fn a_second_job_of_a_publication_waits_for_the_entity_tag_of_the_first() {
 }
 
 #[test]
+fn a_refused_entity_tag_is_a_lost_write_unless_a_result_is_unknown() {
+    let lost_after = |status| {
+        let mut lab = Lab::new(None);
+        let first = lab.start(Job::Publish(ALICE));
+        lab.receive(&accept(&first));
+        for status in [status, 412] {
+            let publish = lab.start(Job::Publish(ALICE));
+            lab.receive(&parse(ResponseWriter::new(&publish, status).finish()));
+        }
+        lab.phones.tally.lost_publications
+    };
+
+    assert_eq!([503, 504].map(lost_after), [1, 0]);
+}
+
+#[test]
 fn the_pbx_challenges_a_register_and_calls_the_phone_by_its_path() {
     let mut lab = Lab::new(Some(Nonces::PerRequest));
     let register = lab.start(Job::Register(ALICE));
