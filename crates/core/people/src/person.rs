@@ -244,7 +244,7 @@ fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
         ("email", before.email != after.email),
         ("role", before.role != after.role),
         ("addresses", before.addresses != after.addresses),
-        ("account", unblocked(before) != unblocked(after)),
+        ("SIP password or account", unblocked(before) != unblocked(after)),
         (if is_blocked(after) { "blocked" } else { "unblocked" }, is_blocked(before) != is_blocked(after)),
         ("log-in", (&before.password_hash, &before.identity) != (&after.password_hash, &after.identity)),
         ("tenant", before.billing_tenant != after.billing_tenant),

@@ -283,6 +283,11 @@ pub async fn list(
     out: &mut impl Write,
 ) -> Result<(), Failure> {
     let ListArgs { uri, entries, set, remove } = args;
+    if ["add", "set", "show", "remove"].contains(&&*uri) && !entries.is_empty() {
+        return Err(Failure::Usage(format!(
+            "`list` has no command {uri:?}; write `list ADDRESS ENTRY...`, or {uri}@DOMAIN for a list of that name"
+        )));
+    }
     let uri = in_only_domain(client, uri).await?;
     if remove {
         let before = client.list(&uri).await;

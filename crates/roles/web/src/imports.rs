@@ -30,6 +30,8 @@ static PARSER: Semaphore = Semaphore::const_new(1);
 pub struct Import {
     pub rows: Vec<v1::PlannedRow>,
     pub warnings: Vec<String>,
+    /// The number of people to store.
+    changes: usize,
     /// Closed at the end.
     progress: watch::Receiver<Progress>,
 }
@@ -96,7 +98,8 @@ impl Service {
                 Err(status) => sender.send_modify(|progress| progress.failure = Some(status)),
             }
         });
-        Ok(Import { rows: plan.rows, warnings: plan.warnings, progress })
+        let changes = plan.rows.iter().filter(|row| matches!(&*row.action, "add" | "change")).count();
+        Ok(Import { rows: plan.rows, warnings: plan.warnings, changes, progress })
     }
 }
 
@@ -121,8 +124,7 @@ impl Import {
     fn stored(&self) -> Result<u32, ApiError> {
         let Progress { stored, failure } = &*self.progress.borrow();
         let Some(failure) = failure.clone() else { return Ok(*stored) };
-        let all = self.count("add") + self.count("change");
-        Err(interrupted(failure, &format!("after at least {stored} of {all} people")))
+        Err(interrupted(failure, &format!("after at least {stored} of {} people", self.changes)))
     }
 }
 

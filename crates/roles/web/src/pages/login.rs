@@ -21,7 +21,7 @@ use tracing::info;
 
 use super::session::{LIFETIME, Session, User, removal, unix_now};
 use super::visitor::{
-    Answer, Fields, Frame, Refusal, Visitor, explained, identify, refusal_page, rendered, see_other,
+    Answer, Fields, Frame, Refusal, Visitor, explained, identify, lasts, refusal_page, rendered, see_other,
     sentence, stated_caller,
 };
 use super::{Pages, Shared, menu};
@@ -78,7 +78,7 @@ async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
             true => password::check(&pages.service, &visitor.caller, account, fields.get("password")).await?,
             false => (by_token(&pages, &visitor, token).await?, "token"),
         };
-        begin_session(&pages, &visitor, user, how, next).await
+        continue_session(&pages, &visitor, user, how, next).await
     };
     let error = match logged_in.await {
         Ok(response) => return Ok(response),
@@ -103,6 +103,26 @@ async fn log_out(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let text = "This browser is logged out. The presence servers did not record that, so a copy of its cookie \
                 may stay valid for up to 12 hours.";
     Ok(error.with_body((removal, refusal_page("Logged out in this browser only", text))))
+}
+
+/// Keeps the session that the user has begun in another tab, so that its forms stay valid. Otherwise begins a session.
+async fn continue_session(
+    pages: &Pages,
+    visitor: &Visitor,
+    user: User,
+    how: &str,
+    next: &str,
+) -> Result<Response, ApiError> {
+    let is_same = match (&visitor.session.user, &user) {
+        (User::Account(present, _), User::Account(new, _)) => present == new,
+        (present, new) => present == new,
+    };
+    match is_same
+        && lasts(pages, RequestKind::Write, &visitor.caller, &visitor.session).await.unwrap_or(false)
+    {
+        true => Ok(see_other(if next.is_empty() { menu::home(&visitor.caller) } else { next })),
+        false => begin_session(pages, visitor, user, how, next).await,
+    }
 }
 
 /// Begins the session of a user who is proven, and leads to `next`, or else to the page of the role.
@@ -192,8 +212,12 @@ fn guest_cookie(pages: &Pages, visitor: &Visitor) -> [(header::HeaderName, Strin
 }
 
 /// Parses a form that begins a session. A form of another site arrives without the cookie, and must not replace the browser's session.
+/// An own form needs no token, because another tab may have replaced the cookie.
 fn guest_form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
-    Fields::of_form(pages, visitor, body).map_err(|_| Refusal::Forged)
+    match visitor.is_from_own_page {
+        true => Ok(Fields::parse(body)),
+        false => Fields::of_form(pages, visitor, body).map_err(|_| Refusal::Forged),
+    }
 }
 
 /// Returns the reason and the remedy of a refusal by the service `Logins`, whose texts are for people.

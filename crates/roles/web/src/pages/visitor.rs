@@ -42,6 +42,8 @@ pub struct Visitor {
     /// The browser sent a session that is invalid or has ended.
     pub has_expired: bool,
     pub is_https: bool,
+    /// The request comes from a page of this site (`Origin`), in a browser that keeps the cookie.
+    pub is_from_own_page: bool,
     /// The name of the person or the stored token; empty if there is no name.
     name: String,
     base_url: String,
@@ -111,7 +113,20 @@ impl Visitor {
         let Ok(BaseUrl(base_url)) = BaseUrl::from_request_parts(request, &()).await;
         let is_https = request.extensions.get::<Https>().is_some();
         let form_token = pages.sessions.form_token(&session);
-        Ok(Visitor { caller, session, has_expired, is_https, name, base_url, path, form_token })
+        let origin = request.headers.get(header::ORIGIN).and_then(|origin| origin.to_str().ok());
+        let is_from_own_page = has_cookie(&cookies)
+            && origin.is_some_and(|origin| format!("{origin}{}", BasePath::current()) == base_url);
+        Ok(Visitor {
+            caller,
+            session,
+            has_expired,
+            is_https,
+            is_from_own_page,
+            name,
+            base_url,
+            path,
+            form_token,
+        })
     }
 
     /// Returns the address of these pages as the browser knows it, without a slash at the end.
@@ -313,7 +328,7 @@ impl IntoResponse for Refusal {
         match self {
             Refusal::LogIn(next) => see_other(&format!("/login?next={}", escape(&next))),
             Refusal::Forged => {
-                let text = "The form did not come from a page of this browser, the page was open for too long, or the \
+                let text = "The form did not come from a page of this browser, the page is older than the log-in, or the \
                             browser refuses cookies. Nothing was changed. Go back, load the page again and repeat the change.";
                 (StatusCode::FORBIDDEN, refusal_page("The form is not valid", text)).into_response()
             }

@@ -109,6 +109,9 @@ pub fn events_path<'a>(addresses: impl IntoIterator<Item = &'a str>) -> String {
 pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     may_watch(&pages, &visitor)?;
     let of = addresses(&query);
+    if of.iter().any(|address| people::is_list_name(address.split('@').next().unwrap_or_default())) {
+        visitor.logged_in()?;
+    }
     let selection = Selection::of(&pages, &visitor.caller, &of).await?;
     visitor.log_exception("wallboard");
     let search = query.get("search");

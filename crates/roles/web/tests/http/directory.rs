@@ -244,7 +244,7 @@ async fn an_import_reports_its_progress_and_an_interruption() {
         "{done:?}"
     );
     assert!(
-        matches!(broken.last(), Some(ImportLine::Failed(end)) if end.hint.contains("may be stored")),
+        matches!(broken.last(), Some(ImportLine::Failed(end)) if end.hint.contains("may be stored") && end.error.contains("0 of 1 people")),
         "{broken:?}"
     );
 }

@@ -90,6 +90,25 @@ async fn a_user_logs_in_with_the_password_of_the_phone_and_out_again() {
 }
 
 #[tokio::test]
+async fn a_log_in_form_of_another_tab_continues_the_session_and_that_of_another_site_is_refused() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    assert!(location(&browser.get("/wall?of=everybody").await).starts_with("/login?next=%2Fwall"));
+    let form =
+        format!("form={}&account=alice&password={PASSWORD}&next=/wall", browser.form_token("/login").await);
+    browser.log_in(PASSWORD).await;
+    let sent_from = async |origin: &str| {
+        let request = browser.http.post(api.url("/login")).header("cookie", &browser.cookie);
+        request.header("origin", origin).body(form.clone()).send().await.unwrap()
+    };
+
+    let (own, foreign) = (sent_from(&browser.site).await, sent_from("http://other.test").await);
+
+    assert_eq!((location(&own), own.headers().get("set-cookie")), ("/wall", None));
+    assert_eq!(foreign.status(), 403);
+}
+
+#[tokio::test]
 async fn wrong_passwords_and_tokens_are_refused_and_limited() {
     let manager = FakeManager::start(1).await;
     let few = Rates { failures: sip::Rate { per_second: 1e-3, burst: 2 }, ..Rates::default() };

@@ -14,7 +14,9 @@ use placement::PresentityKey;
 use proto::v1;
 use tokio::time::timeout;
 
-use super::{LoginPage, begin_session, guest_cookie, guest_form, invitation, local, page, password, problem};
+use super::{
+    LoginPage, continue_session, guest_cookie, guest_form, invitation, local, page, password, problem,
+};
 use crate::error::ApiError;
 use crate::managers::ManagerClients;
 use crate::pages::session::{User, cookie_value, escape, set_cookie, unescape};
@@ -106,7 +108,7 @@ pub async fn finish(pages: Shared, visitor: Visitor, headers: HeaderMap, query: 
         let holder = limited(&pages, &visitor, ask).await?;
         managers.reach(holder.version).await;
         let user = User::Person(PresentityKey::restored(&holder.address));
-        begin_session(&pages, &visitor, user, "single sign-on", local(&next)).await
+        continue_session(&pages, &visitor, user, "single sign-on", local(&next)).await
     };
     match logged_in.await {
         Ok(mut response) => {
