@@ -44,7 +44,7 @@ pub enum LoginRefusal {
     #[error("the provider knows you, but names no verified mail address")]
     MailUnverified,
     #[error(
-        "the provider knows you as {0}, but not exactly one person of the directory has this mail address"
+        "the provider knows you as {0}, but no person of the directory has this mail address, or several have it"
     )]
     MailUnmatched(String),
     #[error("the person with the mail address {0} logs in with another account of the provider")]

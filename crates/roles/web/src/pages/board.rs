@@ -96,8 +96,12 @@ impl Board {
         Ok(Board { shown, hidden, people, sight, feed })
     }
 
-    /// Answers with the event stream. With the parameter `once` the stream ends after its first event, for pages that poll.
+    /// Answers with the event stream. With the parameter `once` the stream ends after its first event, for pages that poll. A page
+    /// that names another `session` than the browser's is refused.
     pub fn events(self, pages: Arc<Pages>, visitor: Visitor, query: &Fields) -> Answer {
+        if !["", &visitor.session_name()].contains(&query.get("session")) {
+            return Err(super::wall::no_log_in().into());
+        }
         let visible = self.shown.iter().enumerate().filter(|(place, _)| !self.hidden.contains(place));
         let all = event("all", visible.map(|(_, shown)| shown));
         let first = Bytes::from(format!("retry: {}\n{all}", rand::random_range(RETRY_RANGE)));

@@ -71,7 +71,7 @@ async fn form(pages: Shared, visitor: Visitor, query: Fields) -> Response {
 }
 
 async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = guest_form(&pages, &visitor, &body)?;
+    let fields = session_form(&pages, &visitor, &body)?;
     let (account, token, next) = (fields.get("account"), fields.get("token"), local(fields.get("next")));
     let logged_in = async {
         let (user, how) = match token.is_empty() {
@@ -95,7 +95,10 @@ async fn log_in(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
 }
 
 async fn log_out(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    Fields::of_form(&pages, &visitor, &body)?;
+    if visitor.session.user == User::Guest {
+        return Ok(see_other("/login"));
+    }
+    session_form(&pages, &visitor, &body)?;
     let removal = [(header::SET_COOKIE, removal(visitor.is_https))];
     let Err(error) = end_session(&pages, &visitor).await else {
         return Ok((removal, see_other("/login")).into_response());
@@ -176,9 +179,6 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
 
 async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
     let (service, Visitor { caller, session, .. }) = (&pages.service, visitor);
-    if session.user == User::Guest {
-        return Ok(());
-    }
     service.count(RequestKind::Write, caller)?;
     let Some(address) = caller.own_address().filter(|_| session.is_stored) else {
         // A copy of the cookie may have been renewed just now, by an instance whose clock is ahead.
@@ -211,9 +211,9 @@ fn guest_cookie(pages: &Pages, visitor: &Visitor) -> [(header::HeaderName, Strin
     [(header::SET_COOKIE, pages.sessions.cookie(&visitor.session, visitor.is_https))]
 }
 
-/// Parses a form that begins a session. A form of another site arrives without the cookie, and must not replace the browser's session.
+/// Parses a form that begins or ends a session. A form of another site arrives without the cookie, and must not replace the browser's session.
 /// An own form needs no token, because another tab may have replaced the cookie.
-fn guest_form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
+fn session_form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<Fields, Refusal> {
     match visitor.is_from_own_page {
         true => Ok(Fields::parse(body)),
         false => Fields::of_form(pages, visitor, body).map_err(|_| Refusal::Forged),

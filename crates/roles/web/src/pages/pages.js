@@ -20,6 +20,13 @@ function stored(name, value) {
   return null;
 }
 
+// A page belongs to the session in which it was loaded. Tabs learn from each other of a log-out, and of the next person's log-in.
+const session = document.body.dataset.session;
+const SESSION = "session " + new URL(".", document.currentScript.src).pathname;
+const isOtherSession = (name) => !!session && (name ?? session) !== session;
+if (session !== undefined) stored(SESSION, session);
+addEventListener("storage", ({ key, newValue }) => { if (key === SESSION && isOtherSession(newValue)) location.reload(); });
+
 const formats = {
   moment: new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" }),
   time: new Intl.DateTimeFormat(undefined, { timeStyle: "short" }),
@@ -45,11 +52,12 @@ function prepare(part) {
 async function load(address, options) {
   try {
     const answer = await fetch(address, options);
-    if (answer.redirected && new URL(answer.url).pathname.endsWith("/login")) {
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    if (answer.redirected && new URL(answer.url).pathname.endsWith("/login") || isOtherSession(page.body.dataset.session)) {
       location.reload();
       return null;
     }
-    return Object.assign(new DOMParser().parseFromString(await answer.text(), "text/html"), { isOutage: answer.status >= 500 });
+    return Object.assign(page, { isOutage: answer.status >= 500 });
   } catch {
     return null;
   }

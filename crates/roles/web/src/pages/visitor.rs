@@ -68,6 +68,8 @@ pub struct Frame {
     pub menu: Vec<MenuLink>,
     pub submenu: Vec<MenuLink>,
     pub form_token: String,
+    /// See [`Visitor::session_name`].
+    pub session: String,
     /// The address of the live events; empty if the page has none.
     pub events: String,
 }
@@ -151,6 +153,14 @@ impl Visitor {
         Refusal::LogIn(self.path.clone())
     }
 
+    /// Returns a name by which a page notices that the browser has another session; empty for a guest. It is no secret.
+    pub fn session_name(&self) -> String {
+        match self.session.user {
+            User::Guest => String::new(),
+            _ => format!("{:08x}", placement::hash(self.form_token.as_bytes()) as u32),
+        }
+    }
+
     pub fn frame(&self) -> Frame {
         let name = match (&self.caller.rights, self.caller.own_address()) {
             (None, _) => String::new(),
@@ -166,6 +176,7 @@ impl Visitor {
             menu: menu::sections(&self.caller, path),
             submenu: menu::pages_of_section(&self.caller, path),
             form_token: self.form_token.clone(),
+            session: self.session_name(),
             events: String::new(),
         }
     }
@@ -368,7 +379,9 @@ pub fn explained(error: &ApiError) -> (&'static str, String) {
             ("No answer in time", text.to_owned())
         }
         StatusCode::UNAUTHORIZED => ("Log in first", "This needs a log-in with more rights.".to_owned()),
-        StatusCode::FORBIDDEN => ("Not allowed", sentence(error.reason())),
+        StatusCode::FORBIDDEN => {
+            ("Not allowed", sentence(&error.reason().replacen("this token ", "this log-in ", 1)))
+        }
         StatusCode::NOT_FOUND => ("Not found", sentence(&error.to_string())),
         _ => ("This did not work", sentence(&error.to_string())),
     }

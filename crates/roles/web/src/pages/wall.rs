@@ -159,13 +159,8 @@ pub fn groups(selection: &Selection, search: &str, status: &str) -> Vec<ShownGro
     groups.collect()
 }
 
-/// The page of a session sends `session`, so that it notices a log-out in another tab also where reading is open.
 pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
-    let allowed = match query.get("session") {
-        "" => may_watch(&pages, &visitor),
-        _ => visitor.logged_in().map(drop),
-    };
-    allowed.map_err(|_| no_log_in())?;
+    may_watch(&pages, &visitor).map_err(|_| no_log_in())?;
     let selection = Selection::of_stream(&pages, &visitor.caller, &addresses(&query)).await?;
     selection.board.events(pages.0, visitor, &query)
 }

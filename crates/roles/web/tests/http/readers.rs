@@ -127,12 +127,13 @@ async fn a_log_out_ends_copies_of_the_cookie_and_their_streams_at_other_instance
     assert_eq!(browser.send("/wall", "/logout", &[]).await.status(), 303);
 
     ends(events).await;
-    assert!(second.text("/wall?of=alice").await.contains("/wall/events?of=alice&amp;session=yes"));
-    assert_eq!(
-        Browser::new(&api).get("/wall/events?of=alice&session=yes").await.status(),
-        401,
-        "another tab"
-    );
+    let page = second.text("/wall?of=alice").await;
+    let of_second =
+        page.split("data-events=\"").nth(1).unwrap().split('"').next().unwrap().replace("&amp;", "&");
+    assert_eq!(second.get(&of_second).await.status(), 200);
+    assert_eq!(browser.get(&of_second).await.status(), 401, "without a session, although reading is open");
+    browser.log_in_with(TENANT).await;
+    assert_eq!(browser.get(&of_second).await.status(), 401, "in another session");
     assert_eq!(copy.get("/operator").await.status(), 303);
     assert_eq!(second.get("/operator").await.status(), 200, "another log-in with the same token");
 }

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use placement::PresentityKey;
 use proto::v1;
 
-use super::{begin_session, guest_cookie, guest_form, new_password, password, problem};
+use super::{begin_session, guest_cookie, new_password, password, problem, session_form};
 use crate::error::ApiError;
 use crate::managers::ManagerClients;
 use crate::pages::session::User;
@@ -34,7 +34,7 @@ pub async fn form(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 }
 
 pub async fn set_password(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = guest_form(&pages, &visitor, &body)?;
+    let fields = session_form(&pages, &visitor, &body)?;
     let code = fields.get("code");
     let Some(holder) = pages.service.invited(&visitor.caller, code).await? else { return Ok(gone()) };
     let address = PresentityKey::restored(&holder.address);

@@ -15,7 +15,7 @@ use proto::v1;
 use tokio::time::timeout;
 
 use super::{
-    LoginPage, continue_session, guest_cookie, guest_form, invitation, local, page, password, problem,
+    LoginPage, continue_session, guest_cookie, invitation, local, page, password, problem, session_form,
 };
 use crate::error::ApiError;
 use crate::managers::ManagerClients;
@@ -56,7 +56,7 @@ pub async fn count(pages: &Pages) -> usize {
 }
 
 pub async fn begin(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = guest_form(&pages, &visitor, &body)?;
+    let fields = session_form(&pages, &visitor, &body)?;
     let (service, next, code) = (&pages.service, local(fields.get("next")), fields.get("code"));
     let request = v1::BeginLoginRequest {
         of: fields.get("of").to_owned(),
