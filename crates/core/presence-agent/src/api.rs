@@ -3,6 +3,7 @@
 //! They travel between managers by the names of their variants and fields. So keep these, and give a new field a `#[serde(default)]`.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -46,6 +47,8 @@ pub enum ApiRequest {
     Lists,
     /// The first few addresses of a domain that have documents, kept messages or a history.
     StoredIn(String),
+    /// What this group stores for all domains, unless that still has this version.
+    DomainDocuments(Option<u64>),
     /// Done once every command committed before is applied at this replica.
     CatchUp,
     LogIn(LogIn),
@@ -108,6 +111,7 @@ impl ApiRequest {
             | Self::Lists
             | Self::LastNotify(_)
             | Self::StoredIn(_)
+            | Self::DomainDocuments(_)
             | Self::CatchUp
             | Self::LogIn(_)
             | Self::Resolve(_)
@@ -127,6 +131,14 @@ impl ApiRequest {
             _ => None,
         }
     }
+}
+
+/// The originals and the copies of the domains' documents in one group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DomainDocuments {
+    /// Differs after each change.
+    pub version: u64,
+    pub hashes: BTreeMap<(PresentityKey, Fact), u64>,
 }
 
 /// The user name and password of an account.
@@ -280,6 +292,7 @@ pub enum ApiReply {
     /// The messages are encoded.
     Belongings(Vec<v1::Phone>, Vec<Bytes>),
     Addresses(Vec<PresentityKey>),
+    DomainDocuments(Option<DomainDocuments>),
     /// The account whose credentials are right.
     LoggedIn(PresentityKey),
     /// The credentials are missing or outdated; the values of WWW-Authenticate.
@@ -320,7 +333,7 @@ pub enum ApiReply {
 pub enum Cause {
     #[error("this manager is starting or stopping")]
     NotServing,
-    #[error("this manager does not reach a majority of the managers")]
+    #[error("this manager does not reach a majority of the managers that hold this data")]
     NoMajority,
     #[error("the managers have no leader, so a majority of them may be down")]
     NoLeader,

@@ -56,7 +56,7 @@ macro_rules! call {
 pub(crate) use call;
 
 /// How often a change of a document is tried while others change it too.
-const ATTEMPTS: usize = 5;
+pub const ATTEMPTS: usize = 5;
 /// Below the deadline of a write.
 const SPLIT_WAIT: Duration = Duration::from_secs(3);
 
@@ -470,7 +470,7 @@ impl Presence for ApiLink {
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
 
-    /// Each group has the documents of a domain, because its agent sees no other group. The position is that of one group.
+    /// The position of a domain's document is that of its original; see [`crate::domain_copies`].
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Result<Response<Document>, Status> {
         let (api, write) = (self.api()?, WriteId::of(&request));
         let SetDocumentRequest { presentity, name, document, replaces } = request.into_inner();
@@ -490,12 +490,12 @@ impl Presence for ApiLink {
         // The same document again keeps its position, by which the client names it.
         let stored = self.document(own, key.clone(), fact).await.unwrap_or_default();
         let position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
-        for group in api.each_group().take_while(|_| key.is_domain()).filter(|group| *group != own) {
-            let copy = WriteId { actor: None, ..write.clone() };
-            let copied = self.change_document(group, &key, fact, copy, |_, _| Ok(document.clone())).await;
-            copied.map_err(|_| {
+        if key.is_domain() && api.demux.ids().len() > 1 {
+            let write = WriteId { actor: None, ..write };
+            let spread = crate::domain_copies::spread(self, own, &key, fact, &document, write).await;
+            spread.map_err(|_| {
                 Status::deadline_exceeded(
-                    "the document is stored for a part of the domain only; send it again",
+                    "the document does not apply to the whole domain yet; send it again",
                 )
             })?;
         }

@@ -14,6 +14,7 @@ mod codec;
 pub mod config;
 mod connector_api;
 mod demux;
+mod domain_copies;
 mod driver;
 mod followers;
 mod job_link;

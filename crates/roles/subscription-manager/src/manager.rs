@@ -264,6 +264,7 @@ impl ActiveManager {
             .clone()
             .map(|auth| tokio::spawn(crate::supplier::run(self.api.clone(), auth, supplied)));
         let collecting = tokio::spawn(crate::work::collect(self.api.clone(), supply, collected));
+        let copying = tokio::spawn(crate::domain_copies::keep_equal(self.api.clone()));
         let adopting =
             record.map(|record| tokio::spawn(crate::record_adoption::run(self.api.clone(), record, adopted)));
         let sharing =
@@ -323,6 +324,7 @@ impl ActiveManager {
             fresh_ami,
             Some(relaying),
             Some(collecting),
+            Some(copying),
             Some(sharing),
             Some(vitals),
         ]

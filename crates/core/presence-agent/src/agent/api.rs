@@ -41,6 +41,9 @@ impl Agent {
             ApiRequest::Belongings(key) => self.belongings(&key, now),
             ApiRequest::Lists => ApiReply::Addresses(self.notifier.lists().stored_addresses()),
             ApiRequest::StoredIn(domain) => ApiReply::Addresses(self.stored_in(&domain)),
+            ApiRequest::DomainDocuments(known) => {
+                ApiReply::DomainDocuments(self.shard.domain_documents(known))
+            }
             ApiRequest::CatchUp => return self.read(ticket),
             ApiRequest::LogIn(request) => return self.log_in(ticket, request, now),
             ApiRequest::Resolve(address) => return self.resolve(ticket, address, now),

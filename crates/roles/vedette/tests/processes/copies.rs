@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{Cluster, is_ready, until};
+use crate::cluster::{Cluster, Number, is_ready, until};
 use crate::kill::{number, until_granted};
 use crate::office::Office;
 use crate::phone::{Dialog, Phone, pidf, tag};
@@ -104,7 +104,8 @@ fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused()
 }
 
 #[test]
-fn the_api_serves_the_other_users_while_a_group_has_no_majority() {
+fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_gets_the_rules_that_it_missed()
+{
     let mut cluster = Cluster::start_with_copies();
     cluster.add_manager();
     cluster.add_manager();
@@ -114,17 +115,9 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority() {
         until("a person", || !cluster.ctl(&["people", "add", user]).is_null());
         until("a status", || !cluster.ctl(&["publish", user, "away"]).is_null());
     }
-    let (api, groups) = (cluster.start_api(), cluster.ctl(&["group"]));
-    let lost = groups["groups"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .max_by_key(|group| group["presentities"].as_u64())
-        .unwrap();
+    let api = cluster.start_api();
 
-    for holder in &lost["managers"].as_array().unwrap()[..2] {
-        cluster.kill_role(holder.as_str().unwrap());
-    }
+    let lost = kill_a_majority_beside_the_domain(&mut cluster);
 
     until("a search that finds the users who are served", || {
         let served = users.iter().filter(|user| !cluster.ctl(&["presence", user]).is_null()).count();
@@ -143,6 +136,31 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority() {
         let ready: Vec<_> = users.iter().filter(is_refused).map(|_| is_ready(api)).collect();
         !ready.is_empty() && !ready.contains(&false)
     });
+    until("a rule", || !cluster.ctl(&["policy", "vedette.test", "block", "eve@vedette.test"]).is_null());
+
+    lost.into_iter().for_each(|manager| cluster.start_manager(manager));
+
+    for user in &users {
+        until("the rule", || cluster.ctl(&["explain", "eve@vedette.test", user])["handling"] == "block");
+    }
+}
+
+/// Kills two holders of a group, such that the group with the rules of the domain keeps its majority. Only a trial shows which that is.
+fn kill_a_majority_beside_the_domain(cluster: &mut Cluster) -> [Number; 2] {
+    let groups = cluster.ctl(&["group"]);
+    let holders =
+        groups["groups"].as_array().unwrap().iter().map(|group| group["managers"].as_array().unwrap());
+    let number = |name: &serde_json::Value| name.as_str().unwrap()["manager-".len()..].parse().unwrap();
+    for pair in holders.filter(|names| names.len() == 3).map(|names| [&names[0], &names[2]].map(number)) {
+        pair.into_iter().for_each(|manager| cluster.kill(manager));
+        // The first answers may be those of an election.
+        if (0..3).any(|_| !cluster.ctl(&["policy", "vedette.test"]).is_null()) {
+            return pair;
+        }
+        pair.into_iter().for_each(|manager| cluster.start_manager(manager));
+        until("the domain", || !cluster.ctl(&["policy", "vedette.test"]).is_null());
+    }
+    panic!("every loss stops the group of the domain: {groups}");
 }
 
 /// Waits until each manager has its part of the 18 copies of six groups. Each step has its own time.
