@@ -23,6 +23,7 @@ pub type PersonChange = (Person, Vec<&'static str>);
 
 /// The bytes of the people and audit entries in one command, which has at most 60 KiB.
 const BATCH_BYTES: usize = 40 * 1024;
+const SORTED_TOGETHER: usize = 4_096;
 /// How long a manager waits for a version that another one has committed.
 const REACH: Duration = Duration::from_secs(2);
 /// How often a change is planned while others change the same record.
@@ -178,12 +179,13 @@ impl ApiLink {
         Ok(())
     }
 
-    /// Stores people in as few commands as possible. `progress` gets the number of stored people and the version after each command.
+    /// Stores people in as few commands as possible. `progress` gets the number of stored people and the version after each command;
+    /// its error ends the work.
     pub(crate) async fn store_people(
         &self,
         people: Vec<PersonChange>,
         actor: &AuditEntry,
-        mut progress: impl FnMut(usize, u64),
+        mut progress: impl FnMut(usize, u64) -> Result<(), Status>,
     ) -> Result<(), Status> {
         let (actor, mut stored) = (actor.clone(), 0);
         let batches = allocator::spawn_large(move || batches(people, &actor)).await;
@@ -193,7 +195,7 @@ impl ApiLink {
                 v1::ChangeRoster::decode(&*batch).map_err(unreadable)?;
             let audit = v1::AuditEntries::decode(audit).map_err(unreadable)?.entries;
             stored += changes.len();
-            progress(stored, self.change_roster(changes, audit).await?);
+            progress(stored, self.change_roster(changes, audit).await?)?;
         }
         Ok(())
     }
@@ -211,7 +213,13 @@ impl ApiLink {
 }
 
 /// Encodes the commands. Decoded people take three times the memory, and the growing roster would settle in the pages between them.
-fn batches(people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
+fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
+    // A command copies the parts of the indexes that it changes, so its people should be neighbours by department as well as by their
+    // lines. Only new people can be stored in any order.
+    let added = people.chunk_by_mut(|(one, _), (next, _)| one.revision == 0 && next.revision == 0);
+    for part in added.flat_map(|people| people.chunks_exact_mut(SORTED_TOGETHER)) {
+        part.sort_by_cached_key(|(person, _)| (person.department.clone(), person.name.clone()));
+    }
     let (mut people, mut batches) = (people.into_iter().peekable(), Vec::new());
     while people.peek().is_some() {
         let (mut changes, mut entries, mut bytes) = (Vec::new(), Vec::new(), 0);

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use people::{BadChangeKind, ImportPlan, Served};
 use placement::PresentityKey;
 use proto::v1::{self, AuditEntry, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Status};
 
@@ -16,6 +17,10 @@ use super::Pieces;
 use crate::api_link::{Api, ApiLink};
 use crate::config::LinkLimits;
 use crate::roster_link::{new_id, refusal, refuse_lists};
+
+/// After 4 s without a sign of this manager the HTTP role reports an interruption. An import that went on then could undo later changes,
+/// such as an erasure.
+const MAX_SILENCE: Duration = Duration::from_millis(3_500);
 
 pub async fn import(
     link: &ApiLink,
@@ -88,13 +93,17 @@ pub async fn import(
     }));
     if !request.is_preview && plan.refused == 0 {
         let link = link.clone();
-        // It goes on without its client, so that a lost connection leaves no half of a file.
         tokio::spawn(async move {
             let (_turn, all, moved, mut done) = (turn, plan.changes.len(), plan.moves.len(), 0);
+            let mut reported_at = Instant::now();
             let mut progress = |stored: usize, version| {
                 done = stored;
-                let _ =
-                    sender.send(Ok(ImportPiece { stored: stored as u32, version, ..ImportPiece::default() }));
+                let piece = ImportPiece { stored: stored as u32, version, ..ImportPiece::default() };
+                let silence = std::mem::replace(&mut reported_at, Instant::now()).elapsed();
+                match sender.send(Ok(piece)).is_ok() && silence < MAX_SILENCE || stored == all {
+                    true => Ok(()),
+                    false => Err(Status::aborted("the managers paused for several seconds")),
+                }
             };
             let store = async {
                 link.store_people(plan.changes, &actor, &mut progress).await?;
