@@ -123,7 +123,7 @@ async fn continue_session(
     match is_same
         && lasts(pages, RequestKind::Write, &visitor.caller, &visitor.session).await.unwrap_or(false)
     {
-        true => Ok(see_other(if next.is_empty() { menu::home(&visitor.caller) } else { next })),
+        true => Ok(see_other(menu::landing(&visitor.caller, next))),
         false => begin_session(pages, visitor, user, how, next).await,
     }
 }
@@ -144,7 +144,11 @@ async fn begin_session(
             // The operator's token opens the state of the cluster also while no manager answers.
             Err(_) => stated_caller(pages, &session, &visitor.caller).as_ref().map_or("/home", menu::home),
         },
-        next => next,
+        next if !session.is_stored => next,
+        next => match identify(pages, RequestKind::Read, &visitor.caller, &session).await {
+            Ok(Some(found)) => menu::landing(&found.caller, next),
+            _ => next,
+        },
     };
     Ok(([(header::SET_COOKIE, pages.sessions.cookie(&session, visitor.is_https))], see_other(first))
         .into_response())

@@ -38,9 +38,15 @@ pub fn home(caller: &Caller) -> &'static str {
     }
 }
 
+/// Returns `next`, or the first page if `next` is empty or for administrators only. The former person may have left it open.
+pub fn landing<'a>(caller: &Caller, next: &'a str) -> &'a str {
+    let is_closed = !administers(caller) && (is_within(next, "/admin") || is_within(next, "/operator"));
+    if next.is_empty() || is_closed { home(caller) } else { next }
+}
+
 /// Returns the main menu. `path` is that of the open page.
 pub fn sections(caller: &Caller, path: &str) -> Vec<MenuLink> {
-    let administers = matches!(caller.rights, Some(Rights::Everything | Rights::Domains(_)));
+    let administers = administers(caller);
     let pages = [
         (caller.own_address().is_some(), ("/me", "My status")),
         (administers || matches!(caller.rights, Some(Rights::Reception(_))), ("/reception", "Reception")),
@@ -79,6 +85,10 @@ pub fn pages_of_section(caller: &Caller, path: &str) -> Vec<MenuLink> {
 /// Returns whether a path, with or without a query, is a page or below that page.
 pub fn is_within(path: &str, page: &str) -> bool {
     path.strip_prefix(page).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '?']))
+}
+
+fn administers(caller: &Caller) -> bool {
+    matches!(caller.rights, Some(Rights::Everything | Rights::Domains(_)))
 }
 
 fn permitted<T>(pages: impl IntoIterator<Item = (bool, T)>) -> impl Iterator<Item = T> {
@@ -125,6 +135,10 @@ mod tests {
             };
             let caller = Caller::at("192.0.2.1:9".parse().unwrap()).holding(&holder).unwrap();
 
+            assert_eq!(
+                landing(&caller, "/admin?x"),
+                if menus.contains("Administration") { "/admin?x" } else { first }
+            );
             let links =
                 sections(&caller, "/operator").into_iter().chain(pages_of_section(&caller, "/operator"));
 

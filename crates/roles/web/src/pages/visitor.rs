@@ -150,7 +150,11 @@ impl Visitor {
     }
 
     pub fn must_log_in(&self) -> Refusal {
-        Refusal::LogIn(self.path.clone())
+        // The confirmation of a change is not for the next person.
+        let (page, query) = self.path.split_once('?').unwrap_or((&self.path, ""));
+        let kept: Vec<_> =
+            query.split('&').filter(|pair| !pair.is_empty() && !pair.starts_with("done=")).collect();
+        Refusal::LogIn(if kept.is_empty() { page.to_owned() } else { format!("{page}?{}", kept.join("&")) })
     }
 
     /// Returns a name by which a page notices that the browser has another session; empty for a guest. It is no secret.

@@ -77,6 +77,7 @@ async fn a_user_logs_in_with_the_password_of_the_phone_and_out_again() {
     let mut browser = Browser::new(&api);
 
     assert_eq!(location(&browser.get("/me").await), "/login?next=%2Fme");
+    assert_eq!(location(&browser.get("/me?done=status").await), "/login?next=%2Fme");
     let answer = browser.log_in(PASSWORD).await;
     assert_eq!((answer.status().as_u16(), location(&answer)), (303, "/me"));
     let page = browser.text("/me").await;
