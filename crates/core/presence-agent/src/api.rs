@@ -335,7 +335,7 @@ pub enum Cause {
     NotServing,
     #[error("this manager does not reach a majority of the managers that hold this data")]
     NoMajority,
-    #[error("the managers have no leader, so a majority of them may be down")]
+    #[error("the managers that hold this data have no leader, so a majority of them may be down")]
     NoLeader,
     #[error("this manager has too many waiting requests (`limits.pending`)")]
     Overloaded,

@@ -73,11 +73,16 @@ pub async fn run(
 
 async fn until_removed(client: &Client, name: &str, mut members: Members) -> Result<Members, Failure> {
     let (mut deadline, mut shown) = (Instant::now() + REMOVAL, Vec::new());
+    let mut before: Vec<String> = Vec::new();
     while members.members.iter().any(|member| member.name == name) {
         // Its groups move first, one after the other.
         let progress =
             client.status().await.map(|cluster| super::group::progress(&cluster)).unwrap_or_default();
-        for line in progress.into_iter().filter(|line| !shown.contains(line)).collect::<Vec<_>>() {
+        // A group has no leader for a moment at each handover.
+        let lasting = progress.iter().filter(|line| before.contains(line) && !shown.contains(*line));
+        let new: Vec<_> = lasting.cloned().collect();
+        before = progress;
+        for line in new {
             eprintln!("vedette: {line}");
             deadline = Instant::now() + REMOVAL;
             shown.push(line);

@@ -258,7 +258,11 @@ impl ApiLink {
         if address.is_domain() {
             return Ok(Owner { main: address, addresses: Vec::new(), is_account: false, is_denied: false });
         }
-        let group = self.api()?.demux.group_of(&address);
+        // Any group can ask billing, and the owner may be in a group that serves.
+        let api = self.api()?;
+        let group = Some(api.demux.group_of(&address))
+            .filter(|group| !api.demux.is_lost(*group))
+            .unwrap_or_else(|| api.home());
         Ok(call!(self, group, ApiRequest::Resolve(address), Resolved(owner)))
     }
 

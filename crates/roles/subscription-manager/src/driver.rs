@@ -551,7 +551,7 @@ impl Driver {
         self.shell.record.flush(self.agent.applied());
         self.shell.own.set_serving(self.agent.is_serving() || self.agent.is_opening());
         self.shell.own.set_opening(self.agent.is_opening());
-        self.shell.own.erased.store(self.agent.erased(), Ordering::Relaxed);
+        self.shell.own.erased.store(self.agent.erased(), Ordering::Release);
         self.note_readiness();
     }
 }

@@ -56,7 +56,9 @@ impl Agent {
                 }
                 self.finish_input(now);
             }
-            RosterMessage::Erased(group, upto) => self.roster_copies.set_erased(&self.config, group, upto),
+            RosterMessage::Erased(group, progress) => {
+                self.roster_copies.handle_progress(&self.config, group, progress)
+            }
         }
     }
 

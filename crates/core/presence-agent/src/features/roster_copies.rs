@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 use people::{Roster, RosterNews};
 use placement::{GroupId, Slot};
+use proto::v1::ErasureProgress;
 
 use crate::config::Config;
 
 #[derive(Debug)]
 pub enum RosterMessage {
     Roster(Box<Roster>, RosterNews),
-    /// The group has done all erasures up to this version.
-    Erased(GroupId, u64),
+    Erased(GroupId, ErasureProgress),
 }
 
 #[derive(Debug)]
@@ -70,12 +70,21 @@ impl RosterCopies {
         }
     }
 
+    /// Ignores the report of a group that has split without the knowledge of this manager: the new group may still have the people. The
+    /// relay repeats the report when the split is known.
+    pub fn handle_progress(&mut self, config: &Config, group: GroupId, progress: ErasureProgress) {
+        if config.slots.slots_of(group).count() <= progress.slots as usize {
+            self.set_erased(config, group, progress.upto);
+        }
+    }
+
     /// Takes the progress of a group, and reports that of this group to the group of the roster.
     pub fn set_erased(&mut self, config: &Config, group: GroupId, upto: u64) {
         let Some(known) = self.erased.get_mut(&group).filter(|known| **known < upto) else { return };
         *known = upto;
         if group == config.group {
-            self.unsent.insert(self.home, RosterMessage::Erased(group, upto));
+            let slots = config.slots.slots_of(group).count() as u32;
+            self.unsent.insert(self.home, RosterMessage::Erased(group, ErasureProgress { upto, slots }));
         }
     }
 
@@ -90,5 +99,28 @@ impl RosterCopies {
 
     pub fn take_message_for(&mut self, group: GroupId) -> Option<RosterMessage> {
         self.unsent.remove(&group)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use placement::SlotTable;
+
+    use super::*;
+
+    #[test]
+    fn the_progress_of_a_group_counts_only_if_it_covers_all_its_known_slots() {
+        let slots = SlotTable::round_robin(2);
+        let home = slots.group_of(Slot::of(&people::roster_key()));
+        let other = slots.groups().into_iter().find(|group| *group != home).unwrap();
+        let config = Config { slots, group: home, ..crate::agent::testing::config(true) };
+        let mut copies = RosterCopies::new(&config);
+
+        let erased = [256, 512].map(|slots| {
+            copies.handle_progress(&config, other, ErasureProgress { upto: 7, slots });
+            copies.erased_elsewhere(&config)
+        });
+
+        assert_eq!(erased, [Some(0), Some(7)]);
     }
 }

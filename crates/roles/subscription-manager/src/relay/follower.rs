@@ -207,7 +207,7 @@ impl Relay {
     fn follow_routes(&mut self) {
         let has_driver = self.routes.borrow_and_update().groups.contains_key(&self.group);
         self.accounts.set_counted(!has_driver);
-        // The agent of the roster may be new.
+        // The agent of the roster may be new, or may have ignored a report from after a split.
         self.erased = 0;
     }
 
@@ -263,11 +263,11 @@ impl Relay {
         let Neighbours { recorder, connectors, pbxs, .. } = &self.neighbours;
         match kind {
             Some(Kind::News(news)) => self.spread(decode(&news)?).await,
-            Some(Kind::Erased(upto)) if upto > self.erased => {
+            Some(Kind::Erased(progress)) if progress.upto > self.erased => {
                 let home = self.routes.borrow().home().cloned();
-                let progress = Input::Agent(driver::Input::Roster(RosterMessage::Erased(self.group, upto)));
-                if home.is_some_and(|home| home.inputs.try_send(progress).is_ok()) {
-                    self.erased = upto;
+                let report = Input::Agent(driver::Input::Roster(RosterMessage::Erased(self.group, progress)));
+                if home.is_some_and(|home| home.inputs.try_send(report).is_ok()) {
+                    self.erased = progress.upto;
                 }
             }
             Some(Kind::Record(part)) => {

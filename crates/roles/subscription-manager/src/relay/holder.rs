@@ -15,7 +15,9 @@ use presence_agent::{GroupMessage, LinkId, driver};
 use proto::v1::from_holder::Kind;
 use proto::v1::groups_server::Groups;
 use proto::v1::to_holder::Kind as Asked;
-use proto::v1::{FollowGroup, FromHolder, GroupCall, PassedMessage, PassedName, StoredSettings, ToHolder};
+use proto::v1::{
+    ErasureProgress, FollowGroup, FromHolder, GroupCall, PassedMessage, PassedName, StoredSettings, ToHolder,
+};
 use sip::Message;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, timeout};
@@ -239,7 +241,10 @@ impl Followed {
                     if !self.driver.serves() || had_lease.elapsed() > WITHOUT_LEASE {
                         return Err(not_served());
                     }
-                    Some(Kind::Erased(self.driver.erased.load(Ordering::Relaxed)))
+                    // In this order, so that the slots are not older than the progress.
+                    let upto = self.driver.erased.load(Ordering::Acquire);
+                    let slots = api.demux.slots().slots_of(GroupId(self.begin.group)).count() as u32;
+                    Some(Kind::Erased(ErasureProgress { upto, slots }))
                 }
                 Some(message) = unsent.recv() => Some(match message {
                     Unsent::News(news) => Kind::News(encode(&news)?),
