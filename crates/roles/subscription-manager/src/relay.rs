@@ -6,6 +6,7 @@
 
 mod follower;
 pub mod holder;
+mod passed_requests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

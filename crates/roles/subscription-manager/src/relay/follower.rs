@@ -13,6 +13,7 @@ use proto::v1::from_holder::Kind;
 use proto::v1::groups_client::GroupsClient;
 use proto::v1::to_holder::Kind as Asked;
 use proto::v1::{FollowGroup, FromHolder, GroupCall, MovePresentity, PassedMessage, PassedName, ToHolder};
+use sip::Message;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -20,12 +21,14 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 use tracing::{debug, info, warn};
 
+use super::passed_requests::PassedRequests;
 use super::{MAX_MESSAGE, decode, encode, holders_in_order};
 use crate::codec;
 use crate::demux::{DriverHandle, Routes};
 use crate::driver::{Input, Neighbours};
 use crate::followers::{Followers, TooMany};
 use crate::metrics::{FULL, HOLDER_REACHED, RELAYED};
+use crate::sip_link::LIMITS;
 
 /// A holder sends four messages a second.
 const SILENCE: Duration = Duration::from_secs(1);
@@ -54,6 +57,7 @@ pub struct Relay {
     /// Deleted histories for which the record had no room.
     deleted: Vec<(Box<str>, u64)>,
     erased: u64,
+    passed: PassedRequests,
 }
 
 /// The stream to one holder.
@@ -95,6 +99,7 @@ impl Relay {
             outdated: Vec::new(),
             deleted: Vec::new(),
             erased: 0,
+            passed: PassedRequests::new(),
         }
     }
 
@@ -108,6 +113,7 @@ impl Relay {
             let ended = self.serve(&mut connection, &mut inputs, &stop).await;
             self.handle.set_serving(false);
             reached.set(0);
+            self.passed.end_stream();
             match ended {
                 Ok(()) => drop(tokio::spawn(connection.finish(self.neighbours.clone()))),
                 Err(status) => {
@@ -134,7 +140,7 @@ impl Relay {
                 if !std::mem::replace(&mut is_reported, true) {
                     warn!(%group, "No manager serves this group, so its users are refused: is a majority of its managers running?");
                 }
-                refuse(&self.neighbours, input);
+                refuse(&self.neighbours, &mut self.passed, input);
             }
             std::future::pending().await
         };
@@ -215,6 +221,7 @@ impl Relay {
         match input {
             Input::Agent(driver::Input::Request { link, message, main }) => {
                 counter!(RELAYED).increment(1);
+                self.passed.add(&message, Instant::now());
                 let (link, main) =
                     (connection.number_of(link), main.map(|main| main.to_string()).unwrap_or_default());
                 connection.send(Asked::Request(PassedMessage {
@@ -279,6 +286,9 @@ impl Relay {
                 connectors.set_all(self.group, settings.connectors.into_iter().collect());
                 pbxs.set_all(self.group, settings.pbxs.into_iter().collect());
             }
+            Some(answer)
+                if as_503(&answer)
+                    .is_some_and(|refusal| !self.passed.may_refuse(&refusal, Instant::now())) => {}
             Some(answer) => {
                 match connection.deliver(&self.neighbours, answer) {
                     Some((Waiting::Follow(program, reply), ApiReply::State(state))) => {
@@ -376,8 +386,8 @@ impl Connection {
         while let Ok(Ok(Some(FromHolder { kind }))) =
             tokio::time::timeout_at(deadline, self.incoming.message()).await
         {
-            // The changes for the record are no longer read here.
-            kind.filter(|kind| !matches!(kind, Kind::Reported(_)))
+            // The changes for the record are no longer read here, and a later copy of a refused request may have gone another way.
+            kind.filter(|kind| !matches!(kind, Kind::Reported(_)) && as_503(kind).is_none())
                 .and_then(|answer| self.deliver(&neighbours, answer));
         }
     }
@@ -419,10 +429,21 @@ async fn open(
     Some(Connection { holder, outgoing, incoming, links: Vec::new(), waiting: BTreeMap::new(), last_call: 0 })
 }
 
+fn as_503(answer: &Kind) -> Option<Message> {
+    match answer {
+        Kind::Response(response) if response.message.starts_with(b"SIP/2.0 503") => {
+            Message::parse(response.message.clone(), &LIMITS).ok()
+        }
+        _ => None,
+    }
+}
+
 /// Nothing of the input was passed on.
-fn refuse(neighbours: &Neighbours, input: Input) {
+fn refuse(neighbours: &Neighbours, passed: &mut PassedRequests, input: Input) {
     match input {
-        Input::Agent(driver::Input::Request { link, message, .. }) if message.answerable() => {
+        Input::Agent(driver::Input::Request { link, message, .. })
+            if message.answerable() && passed.may_refuse(&message, Instant::now()) =>
+        {
             neighbours.links.respond(link, presence_agent::unavailable(&message));
         }
         Input::Api(_, reply) => drop(reply.send(ApiReply::Unavailable(Cause::NoLeader))),
