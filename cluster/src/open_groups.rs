@@ -47,8 +47,8 @@ pub struct GroupStarter {
     forward: ProposalClient,
     appends: Calls<AppendRequest>,
     splits: SplitLink,
-    /// The groups that this start of the node has removed.
-    removed: BTreeSet<GroupId>,
+    /// A group has moved away since the start of the node.
+    has_removed: bool,
 }
 
 impl OpenGroups {
@@ -95,7 +95,7 @@ impl GroupStarter {
         let starter = GroupStarter {
             groups: OpenGroups::default(),
             tasks: BTreeMap::new(),
-            removed: BTreeSet::new(),
+            has_removed: false,
             forward: ProposalClient::new(local.header(), peers.clone()),
             appends: Calls::new(peers.clone(), config.timings.append_wait()),
             splits: SplitLink { children, directory: local.watch_directory() },
@@ -136,7 +136,7 @@ impl GroupStarter {
         let Some((group, _)) = self.groups.0.write().remove(&id) else { return Ok(()) };
         self.tasks.remove(&id).unwrap_or_default().shutdown().await;
         group.leave().await;
-        self.removed.insert(id);
+        self.has_removed = true;
         self.store.marks.insert(id, group.mark());
         self.store.remove(id).await
     }
@@ -163,8 +163,7 @@ impl GroupStarter {
         let header = self.local.header();
         let clock = SharedClock::default();
         log_now.into_iter().for_each(|now| clock.follow_leader(now));
-        let incarnation =
-            if self.removed.contains(&id) { self.count_start().await? } else { header.incarnation };
+        let incarnation = if self.has_removed { self.count_start().await? } else { header.incarnation };
         let proposals = Arc::new(Proposals::new(id, header.node, incarnation, limits));
         let (sender, events) = events::channel(limits.events);
 
@@ -245,7 +244,7 @@ impl GroupStarter {
     }
 
     /// Returns a number that no start of this node has had or will have. A group that returns needs one, because its log has the tickets of the
-    /// earlier copy.
+    /// earlier copy. So do the groups that are split off from it, because their states have its number.
     async fn count_start(&self) -> Result<u64, StartError> {
         let (data, running) = (self.config.data.clone(), self.local.identity());
         blocking(move || {

@@ -249,7 +249,7 @@ def main(asked):
             writes = Writes(partial(hosts.command, PHONES), program, places, asked.writes, 60 * asked.minutes)
         print(f"seed {asked.seed}: {asked.minutes} minutes", flush=True)
         time.sleep(asked.rest)
-        faults, order, count = Faults(cluster, asked.seed), [], 0
+        faults, order, count, exits = Faults(cluster, asked.seed), [], 0, []
         began = time.monotonic()
         long_at = began + 30 * asked.minutes if asked.long else float("inf")
         while (now := time.monotonic()) < began + 60 * asked.minutes and phones.poll() is None:
@@ -271,11 +271,13 @@ def main(asked):
                 split.wait()
             if ended := cluster.ended():
                 print(f"restarted after an exit: hosts {ended}", flush=True)
+                exits += [f"host {host} has exited by itself during fault {count}" for host in ended]
             if writes:
                 cluster.show_usage()
         output, _ = phones.communicate("\n", timeout=300)
         *violations, counts = output.splitlines() or sys.exit("the phones failed")
         print(f"{count} faults; {counts}")
+        violations += exits
         if writes:
             violations += writes.violations()
         if asked.splits or len(MANAGERS) > COPIES:

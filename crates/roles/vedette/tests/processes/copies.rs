@@ -73,7 +73,17 @@ fn phones_and_lists_continue_while_a_manager_takes_its_part_and_gives_it_back() 
 
     cluster.add_manager();
     change_while(&cluster, |cluster| until_spread(cluster, 4));
-    change_while(&cluster, |cluster| assert!(!cluster.ctl(&["member", "remove", "manager-2"]).is_null()));
+    change_while(&cluster, |cluster| {
+        let groups = cluster.ctl(&["group"]);
+        let has_left =
+            |group: &&serde_json::Value| !group["managers"].as_array().unwrap().contains(&"manager-1".into());
+        let returning =
+            groups["groups"].as_array().unwrap().iter().find(has_left).unwrap()["group"].to_string();
+        assert!(!cluster.ctl(&["member", "remove", "manager-2"]).is_null());
+        until("the split of a group that has returned", || {
+            !cluster.ctl(&["group", "split", &returning]).is_null()
+        });
+    });
 
     assert_eq!(slots_held(&cluster).into_values().collect::<Vec<_>>(), [1_024; 3]);
     // The managers answer in turn.
@@ -81,6 +91,8 @@ fn phones_and_lists_continue_while_a_manager_takes_its_part_and_gives_it_back() 
         let changes = || cluster.export().iter().filter(|line| line.contains("round ")).count();
         until("a whole record", || changes() == rounds * USERS.len());
     }
+    cluster.terminate("manager-1");
+    assert!(cluster.ends_well("manager-1"));
 }
 
 #[test]
