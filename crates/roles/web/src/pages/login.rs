@@ -108,7 +108,7 @@ async fn log_out(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     Ok(error.with_body((removal, refusal_page("Logged out in this browser only", text))))
 }
 
-/// Keeps the session that the user has begun in another tab, so that its forms stay valid. Otherwise begins a session.
+/// Keeps the session that the user has lately begun in another tab, so that its forms stay valid. Otherwise begins a session.
 async fn continue_session(
     pages: &Pages,
     visitor: &Visitor,
@@ -120,11 +120,20 @@ async fn continue_session(
         (User::Account(present, _), User::Account(new, _)) => present == new,
         (present, new) => present == new,
     };
+    let is_recent = visitor.session.seconds_left(unix_now()) > LIFETIME * 3 / 4;
     match is_same
+        && is_recent
         && lasts(pages, RequestKind::Write, &visitor.caller, &visitor.session).await.unwrap_or(false)
     {
         true => Ok(see_other(menu::landing(&visitor.caller, next))),
-        false => begin_session(pages, visitor, user, how, next).await,
+        false => {
+            let response = begin_session(pages, visitor, user, how, next).await?;
+            if visitor.session.is_stored {
+                // After a failure the replaced session is listed until it expires.
+                let _ = end_session(pages, visitor).await;
+            }
+            Ok(response)
+        }
     }
 }
 
