@@ -1,5 +1,6 @@
 //! The gRPC API: presence for the HTTP role, and administration for operators.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -260,10 +261,13 @@ impl ApiLink {
         }
         // Any group can ask billing, and the owner may be in a group that serves.
         let api = self.api()?;
-        let group = Some(api.demux.group_of(&address))
-            .filter(|group| !api.demux.is_lost(*group))
-            .unwrap_or_else(|| api.home());
-        Ok(call!(self, group, ApiRequest::Resolve(address), Resolved(owner)))
+        let own = api.demux.group_of(&address);
+        let group = if api.demux.is_lost(own) { api.home() } else { own };
+        let owner = call!(self, group, ApiRequest::Resolve(address), Resolved(owner));
+        match group != own && api.demux.is_lost(api.demux.group_of(&owner.main)) {
+            true => Err(failure(ApiReply::Unavailable(Cause::NoLeader))),
+            false => Ok(owner),
+        }
     }
 
     /// Changes a stored document. `change` makes the new one from the present one and its position, again if another change
@@ -313,12 +317,20 @@ impl ApiLink {
 }
 
 impl Api {
-    /// Returns all groups in turn, also those that a split makes while the caller works on the earlier ones.
-    pub fn each_group(&self) -> impl Iterator<Item = GroupId> {
-        let mut last = GroupId::SYSTEM;
-        std::iter::from_fn(move || {
-            self.demux.ids().into_iter().find(|id| *id > last).inspect(|id| last = *id)
-        })
+    /// Returns the groups, and whether these are all. During a split it waits for the new group, which may serve before it is known here.
+    pub async fn all_groups(&self) -> (Vec<GroupId>, bool) {
+        let expected = {
+            let directory = self.directory.borrow();
+            let split = directory.splitting.as_ref().filter(|split| !self.demux.is_lost(split.parent));
+            directory
+                .slots
+                .groups()
+                .into_iter()
+                .chain(split.map(|split| split.child))
+                .collect::<BTreeSet<_>>()
+        };
+        let is_complete = self.learns_of_split(|slots| slots.groups().is_superset(&expected)).await;
+        (self.demux.ids(), is_complete)
     }
 
     /// Returns whether the table of slots shows a split, after a wait if needed: only the holders of a group know of its split before the end.
@@ -493,15 +505,16 @@ impl Presence for ApiLink {
         let position = done(self.call(own, ApiRequest::SetDocument(change)).await?)?;
         // The same document again keeps its position, by which the client names it.
         let stored = self.document(own, key.clone(), fact).await.unwrap_or_default();
-        let position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
+        let mut position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
         if key.is_domain() && api.demux.ids().len() > 1 {
             let write = WriteId { actor: None, ..write };
             let spread = crate::domain_copies::spread(self, own, &key, fact, &document, write).await;
-            spread.map_err(|_| {
+            let moved = spread.map_err(|_| {
                 Status::deadline_exceeded(
                     "the document does not apply to the whole domain yet; send it again",
                 )
             })?;
+            position = moved.unwrap_or(position);
         }
         Ok(Response::new(Document { document, position: position.to_string() }))
     }

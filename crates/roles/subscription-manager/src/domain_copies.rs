@@ -10,6 +10,7 @@ use bytes::Bytes;
 use facts::Fact;
 use futures_util::future::join_all;
 use placement::{GroupId, PresentityKey, Slot, SlotTable};
+use presence::position::Position;
 use presence_agent::api::{ApiReply, ApiRequest, DomainDocuments, SetDocument, Write};
 use presence_agent::shard::CommandRefusal;
 use tls::LogLimit;
@@ -20,7 +21,8 @@ use crate::api_link::{ATTEMPTS, ApiLink, WriteId, call, done};
 
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
 
-/// Copies a document that was just stored in the group `written`. A lost group gets its copy when it returns.
+/// Copies a document that was just stored in the group `written`. A lost group gets its copy when it returns. Returns the position
+/// of the original if a split has moved it to another group.
 pub async fn spread(
     link: &ApiLink,
     written: GroupId,
@@ -28,13 +30,19 @@ pub async fn spread(
     fact: Fact,
     document: &Bytes,
     write: WriteId,
-) -> Result<(), Status> {
-    let (demux, original) = (&link.api()?.demux, group_of_original(link, written, key).await?);
+) -> Result<Option<Position>, Status> {
+    let (api, original) = (link.api()?, group_of_original(link, written, key).await?);
+    let mut position = None;
     if original != written {
-        link.change_document(original, key, fact, write, |_, _| Ok(document.clone())).await?;
+        position =
+            Some(link.change_document(original, key, fact, write, |_, _| Ok(document.clone())).await?.0);
     }
-    let groups = demux.ids().into_iter().filter(|group| !demux.is_lost(*group));
-    join_all(groups.map(|group| copy(link, group, key, fact))).await.into_iter().collect()
+    let lost: Vec<_> = api.demux.ids().into_iter().filter(|group| api.demux.is_lost(*group)).collect();
+    let (groups, is_complete) = api.all_groups().await;
+    let copies =
+        groups.into_iter().filter(|group| !lost.contains(group)).map(|group| copy(link, group, key, fact));
+    join_all(copies).await.into_iter().collect::<Result<(), _>>()?;
+    is_complete.then_some(position).ok_or_else(|| Status::unavailable("a group is being split"))
 }
 
 /// Never returns while the manager is a member.

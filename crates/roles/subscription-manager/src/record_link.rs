@@ -84,8 +84,9 @@ impl Record for ApiLink {
         let record = self.record()?;
         let place = record.reserve()?;
         let is_adopted = record.is_adopted().await;
-        let reports = self.api()?.demux.ids().into_iter().map(|group| self.ask(group, Input::ReportRecord));
-        let has_all_groups = join_all(reports).await.iter().all(Result::is_ok);
+        let (groups, is_complete) = self.api()?.all_groups().await;
+        let reports = groups.into_iter().map(|group| self.ask(group, Input::ReportRecord));
+        let has_all_groups = join_all(reports).await.iter().all(Result::is_ok) && is_complete;
         let incomplete = record.with(|recorder| {
             recorder.sync();
             !recorder.store().gaps().is_empty()
@@ -116,11 +117,18 @@ impl Record for ApiLink {
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
         let write = WriteId::of(&request);
         // A further address has a history if it was the main address earlier.
-        for address in self.resolve(key.clone()).await?.addresses.iter().filter(|address| **address != key) {
+        let further = self.resolve(key.clone()).await?.addresses;
+        let (position, _) =
+            self.change_document(group, &key, Fact::HistoryDeleted, write.clone(), document).await?;
+        for address in further.iter().filter(|address| **address != key) {
             let group = self.api()?.demux.group_of(address);
-            self.change_document(group, address, Fact::HistoryDeleted, write.part(address), document).await?;
+            let deleted = self
+                .change_document(group, address, Fact::HistoryDeleted, write.part(address), document)
+                .await;
+            deleted.map_err(|_| {
+                Status::deadline_exceeded("the history is partly deleted; send the request again")
+            })?;
         }
-        let (position, _) = self.change_document(group, &key, Fact::HistoryDeleted, write, document).await?;
         Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
     }
 

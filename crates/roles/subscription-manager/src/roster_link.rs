@@ -180,12 +180,13 @@ impl ApiLink {
     }
 
     /// Stores people in as few commands as possible. `progress` gets the number of stored people and the version after each command;
-    /// its error ends the work.
+    /// `may_continue` is asked before each.
     pub(crate) async fn store_people(
         &self,
         people: Vec<PersonChange>,
         actor: &AuditEntry,
-        mut progress: impl FnMut(usize, u64) -> Result<(), Status>,
+        mut progress: impl FnMut(usize, u64),
+        mut may_continue: impl FnMut() -> bool,
     ) -> Result<(), Status> {
         let (actor, mut stored) = (actor.clone(), 0);
         let batches = allocator::spawn_large(move || batches(people, &actor)).await;
@@ -195,7 +196,10 @@ impl ApiLink {
                 v1::ChangeRoster::decode(&*batch).map_err(unreadable)?;
             let audit = v1::AuditEntries::decode(audit).map_err(unreadable)?.entries;
             stored += changes.len();
-            progress(stored, self.change_roster(changes, audit).await?)?;
+            if !may_continue() {
+                return Err(Status::aborted("the managers paused for several seconds"));
+            }
+            progress(stored, self.change_roster(changes, audit).await?);
         }
         Ok(())
     }

@@ -133,7 +133,7 @@ async fn supply(
     supply.problems.splice(..0, supply.doubts);
     let actor =
         AuditEntry { who: "accounts".to_owned(), door: "accounts".to_owned(), ..AuditEntry::default() };
-    link.store_people(supply.changes, &actor, |_, _| Ok(())).await.map(|()| supply.problems)
+    link.store_people(supply.changes, &actor, |_, _| {}, || true).await.map(|()| supply.problems)
 }
 
 fn has_level(api: &Api) -> bool {

@@ -19,21 +19,21 @@ use crate::driver::Input;
 
 /// The lines of one piece.
 const PIECE: usize = 1_000;
+const INCOMPLETE: &str = "some presence servers do not answer, so the latest entries may be missing";
 
 pub async fn read(link: &ApiLink, request: AuditRequest) -> Result<Pieces<AuditPiece>, Status> {
     let (api, record) = (link.api()?, link.record()?);
-    let (place, mut warning) = (record.reserve()?, String::new());
-    for group in api.demux.ids() {
+    let place = record.reserve()?;
+    let (groups, mut is_complete) = api.all_groups().await;
+    for group in groups {
         // The client may just have made a change at another manager.
         match link.catch_up(group).await {
             Ok(_) => link.ask(group, Input::ReportRecord).await?,
-            Err(_) if api.demux.is_lost(group) => {
-                warning =
-                    "some presence servers do not answer, so the latest entries may be missing".to_owned()
-            }
+            Err(_) if api.demux.is_lost(group) => is_complete = false,
             Err(error) => return Err(error),
         }
     }
+    let warning = if is_complete { String::new() } else { INCOMPLETE.to_owned() };
     let state = api.roster()?;
     let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited, warning };
     let pieces = record.stream_with(place, first, move |recorder, send| {

@@ -95,23 +95,23 @@ pub async fn import(
         let link = link.clone();
         tokio::spawn(async move {
             let (_turn, all, moved, mut done) = (turn, plan.changes.len(), plan.moves.len(), 0);
-            let mut reported_at = Instant::now();
             let mut progress = |stored: usize, version| {
                 done = stored;
-                let piece = ImportPiece { stored: stored as u32, version, ..ImportPiece::default() };
-                let silence = std::mem::replace(&mut reported_at, Instant::now()).elapsed();
-                match sender.send(Ok(piece)).is_ok() && silence < MAX_SILENCE || stored == all {
-                    true => Ok(()),
-                    false => Err(Status::aborted("the managers paused for several seconds")),
-                }
+                let _ =
+                    sender.send(Ok(ImportPiece { stored: stored as u32, version, ..ImportPiece::default() }));
+            };
+            let mut checked_at = None;
+            let mut is_awaited = || {
+                !sender.is_closed()
+                    && checked_at.replace(Instant::now()).is_none_or(|at| at.elapsed() < MAX_SILENCE)
             };
             let store = async {
-                link.store_people(plan.changes, &actor, &mut progress).await?;
+                link.store_people(plan.changes, &actor, &mut progress, &mut is_awaited).await?;
                 if plan.moves.is_empty() {
                     return Ok(());
                 }
                 let moves = link.served().await?.roster.with_addresses(plan.moves);
-                link.store_people(moves, &actor, |_, version| progress(all, version)).await
+                link.store_people(moves, &actor, |_, version| progress(all, version), is_awaited).await
             };
             if let Err(status) = store.await {
                 let done = done.min(all - moved);

@@ -34,9 +34,13 @@ pub async fn set(link: &ApiLink, actor: &AuditEntry, request: &v1::SetTenantRequ
 /// Refuses to release a domain for which anything is stored, because its next tenant would get that.
 async fn check_empty(link: &ApiLink, domain: &str) -> Result<(), Status> {
     let (api, mut kept) = (link.api()?, Vec::new());
-    for group in api.each_group() {
+    let (groups, _) = api.all_groups().await;
+    for &group in &groups {
         link.catch_up(group).await?;
         kept.extend(call!(link, group, ApiRequest::StoredIn(domain.to_owned()), Addresses(keys)));
+    }
+    if api.all_groups().await != (groups, true) {
+        return Err(Status::unavailable("a group is being split; retry in a few seconds"));
     }
     kept.sort();
     kept.dedup();
