@@ -8,7 +8,7 @@
 //! while the last one is replaced, a request waits for the first that does; after [`Timings::hold`] the sender gets 503.
 //!
 //! The keys of answered requests are kept while their senders may retransmit them ([`answered`]): a retransmission that crossed the
-//! response is never answered 503.
+//! response is never answered 503. One that crossed a 503 gets 503 again: its sender assumes that nothing was stored.
 //!
 //! Pure. After each call that changes something, the caller performs the outputs of [`PendingRequests::poll_output`] until there
 //! are none; it calls [`PendingRequests::handle_timeout`] at the time that [`PendingRequests::poll_timeout`] returns.
@@ -31,11 +31,15 @@ mod pending_request;
 use answered::Answered;
 use pending_request::PendingRequest;
 
+/// For so long after a 503 a retransmission may have crossed it. A later retransmission shows that the 503 was lost.
+const CROSSING: Duration = Duration::from_secs(2);
+
 pub struct PendingRequests {
     limits: Limits,
     timings: Timings,
     entries: BTreeMap<Key, PendingRequest>,
     answered: Answered,
+    just_refused: Answered,
     bytes: usize,
     admitted: u64,
     timers: BTreeSet<(Instant, Key)>,
@@ -75,6 +79,7 @@ impl PendingRequests {
             timings: Timings { patience, pause, ..*timings },
             entries: BTreeMap::new(),
             answered: Answered::new(limits.answered, timings.give_up),
+            just_refused: Answered::new(limits.answered, CROSSING),
             bytes: 0,
             admitted: 0,
             timers: BTreeSet::new(),
@@ -115,6 +120,10 @@ impl PendingRequests {
 
     pub fn holds(&self, key: Key) -> bool {
         self.entries.contains_key(&key)
+    }
+
+    pub fn was_just_refused(&mut self, key: Key, now: Instant) -> bool {
+        self.just_refused.holds(key, now)
     }
 
     /// Keeps a pending request as its phone sent it, because a manager may send it onward.
@@ -246,7 +255,7 @@ impl PendingRequests {
             None if !entry.is_refused() => entry.rest(self.timings.patience),
             None => match entry.wait(healths, &self.timings, now) {
                 Some(wait) => wait,
-                None => return self.refuse(key),
+                None => return self.refuse(key, now),
             },
         };
         self.timers.remove(&(entry.due, key));
@@ -254,7 +263,8 @@ impl PendingRequests {
         self.timers.insert((entry.due, key));
     }
 
-    fn refuse(&mut self, key: Key) {
+    fn refuse(&mut self, key: Key, now: Instant) {
+        self.just_refused.add(key, now);
         if let Some(entry) = self.remove(key) {
             self.outputs.push_back(Output::Refuse { request: entry.request });
         }

@@ -281,6 +281,9 @@ impl Proxy {
                 // The phone retransmits the request, and a load balancer then sends it to another dispatcher.
                 return network.note(Note::Dropped(DropReason::Draining));
             }
+            if self.pending.was_just_refused(key, now) {
+                return self.refuse(request, from, self.unavailable(), network);
+            }
             network.note(Note::Pending(from));
         }
         let admitted = self.with_pending(now, network, |pending, managers, now| {

@@ -85,6 +85,19 @@ fn a_retransmission_that_crossed_its_response_never_gets_503() {
     );
 }
 
+#[test]
+fn a_refusal_is_remembered_while_a_retransmission_may_cross_it() {
+    let (mut pending, refused_at) = (admitted(&all(Down)), START + 3 * SECOND);
+    assert!(!pending.was_just_refused(KEY, START));
+
+    pending.handle_timeout(&all(Down), refused_at);
+
+    assert_eq!(
+        [HALF, CROSSING].map(|later| pending.was_just_refused(KEY, refused_at + later)),
+        [true, false]
+    );
+}
+
 // No manager accepts
 
 #[test]
