@@ -275,8 +275,8 @@ impl Managers {
         self.each(async |manager| manager.people().reach(RosterChanged { version }).await).await;
     }
 
-    /// Begins an export at a manager with a complete record, or at any if there is none.
-    pub async fn export(&self, request: &ExportRequest) -> Result<Streaming<ExportPiece>, Status> {
+    /// Begins an export at a manager with a complete record, or at any if there is none. Also returns whether it is complete.
+    pub async fn export(&self, request: &ExportRequest) -> Result<(Streaming<ExportPiece>, bool), Status> {
         let mut incomplete = None;
         let mut failures = Failures::default();
         for manager in self.in_turn() {
@@ -286,8 +286,8 @@ impl Managers {
                 Ok((first, pieces))
             });
             match begun.await {
-                Ok(Ok((first, pieces))) if !first.incomplete => return Ok(pieces),
-                Ok(Ok((_, pieces))) => incomplete = Some(pieces),
+                Ok(Ok((first, pieces))) if !first.incomplete => return Ok((pieces, true)),
+                Ok(Ok((_, pieces))) => incomplete = Some((pieces, false)),
                 Ok(Err(status)) => failures.record(&manager, status, false),
                 Err(_) => failures.record(&manager, timed_out(), false),
             }

@@ -229,14 +229,14 @@ impl Service {
     }
 
     /// Returns the recorded changes of a domain, or of all presentities that the caller's token covers, between two times
-    /// in milliseconds; `to` is 0 without an end.
+    /// in milliseconds; `to` is 0 without an end. Also returns whether the record is complete.
     pub async fn export(
         &self,
         caller: &Caller,
         domain: Option<&str>,
         from: u64,
         to: u64,
-    ) -> Result<Streaming<v1::ExportPiece>, ApiError> {
+    ) -> Result<(Streaming<v1::ExportPiece>, bool), ApiError> {
         self.count(RequestKind::Read, caller)?;
         let domain = domain.map(|domain| domain.trim_start_matches('@').to_ascii_lowercase());
         let domains = self.access.may_export(caller, domain)?;

@@ -136,7 +136,12 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
         (1..users.len()).contains(&served)
             && cluster.ctl(&["people", "list", "--status", "away"])["count"] == served
     });
-    for command in [&["audit"][..], &["audit", "--format", "csv"], &["people", "list", "--status", "away"]] {
+    for command in [
+        &["audit"][..],
+        &["audit", "--format", "csv"],
+        &["history", "--from", "2020-01-01"],
+        &["people", "list", "--status", "away"],
+    ] {
         until("an answer with a warning", || {
             let output = cluster.asking(api).args(command).output().unwrap();
             output.status.success() && String::from_utf8_lossy(&output.stderr).contains("may be missing")

@@ -32,6 +32,7 @@ const PAGE: u32 = 10_000;
 /// The changes in an answer without a range.
 const LATEST: u32 = 32;
 const ONLY_LATEST: &str = "these are the latest 32 changes; `since` or `limit` gives earlier ones";
+const INCOMPLETE: &str = "no manager that answers has the whole record, so changes may be missing";
 /// How long the record is searched for a domain that is not served.
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 
@@ -205,7 +206,7 @@ pub async fn export(
     let ExportQuery { format, domain, from, to } = parameters(query, hint)?;
     let (from, to) = range(from.as_deref(), to.as_deref())?;
     let domain = domain.as_deref().map(domain_of).transpose()?;
-    let mut pieces = service.export(&caller, domain.as_deref(), from, to).await?;
+    let (mut pieces, is_complete) = service.export(&caller, domain.as_deref(), from, to).await?;
     let first = match &domain {
         Some(domain) => first_if_not_served(&service, domain, &mut pieces).await?,
         None => None,
@@ -216,13 +217,14 @@ pub async fn export(
         let (service, caller) = (service.clone(), caller.clone());
         async move { Ok(exported(&service, &caller, piece, format).await) }
     });
-    Ok(match format {
+    let body = match format {
         ExportFormat::Csv => csv::download(
             "history.csv",
             Body::from_stream(stream::iter([Ok(csv::export_head())]).chain(rows)),
         ),
         ExportFormat::Ndjson => ([(header::CONTENT_TYPE, NDJSON)], Body::from_stream(rows)).into_response(),
-    })
+    };
+    Ok(((!is_complete).then_some([(WARNING, INCOMPLETE)]), body).into_response())
 }
 
 /// Returns a page of the changes before a change, or of the latest changes, newest first. Also returns `before` of the next page.
