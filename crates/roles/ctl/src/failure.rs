@@ -107,7 +107,9 @@ impl Failure {
 fn remedy_for_silence(reason: &str) -> &'static str {
     match reason.contains("the proxy ") {
         true => "check --api-proxy",
-        false => "start one with `vedette up`, or set --api URL or VEDETTE_API to another",
+        false => {
+            "start one with `vedette up`, or set --api URL or VEDETTE_API to another; without both, --config FILE asks the managers"
+        }
     }
 }
 
