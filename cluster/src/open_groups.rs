@@ -47,8 +47,10 @@ pub struct GroupStarter {
     forward: ProposalClient,
     appends: Calls<AppendRequest>,
     splits: SplitLink,
-    /// A group has moved away since the start of the node.
-    has_removed: bool,
+    /// The groups that this start of the node has removed.
+    removed: BTreeSet<GroupId>,
+    /// The last result of [`Self::count_start`]. No later group gets a lower number: a half of a group has that group's number in its state.
+    counted_start: u64,
 }
 
 impl OpenGroups {
@@ -95,7 +97,8 @@ impl GroupStarter {
         let starter = GroupStarter {
             groups: OpenGroups::default(),
             tasks: BTreeMap::new(),
-            has_removed: false,
+            removed: BTreeSet::new(),
+            counted_start: 0,
             forward: ProposalClient::new(local.header(), peers.clone()),
             appends: Calls::new(peers.clone(), config.timings.append_wait()),
             splits: SplitLink { children, directory: local.watch_directory() },
@@ -136,7 +139,7 @@ impl GroupStarter {
         let Some((group, _)) = self.groups.0.write().remove(&id) else { return Ok(()) };
         self.tasks.remove(&id).unwrap_or_default().shutdown().await;
         group.leave().await;
-        self.has_removed = true;
+        self.removed.insert(id);
         self.store.marks.insert(id, group.mark());
         self.store.remove(id).await
     }
@@ -163,7 +166,10 @@ impl GroupStarter {
         let header = self.local.header();
         let clock = SharedClock::default();
         log_now.into_iter().for_each(|now| clock.follow_leader(now));
-        let incarnation = if self.has_removed { self.count_start().await? } else { header.incarnation };
+        if self.removed.contains(&id) {
+            self.counted_start = self.count_start().await?;
+        }
+        let incarnation = header.incarnation.max(self.counted_start);
         let proposals = Arc::new(Proposals::new(id, header.node, incarnation, limits));
         let (sender, events) = events::channel(limits.events);
 
@@ -244,7 +250,7 @@ impl GroupStarter {
     }
 
     /// Returns a number that no start of this node has had or will have. A group that returns needs one, because its log has the tickets of the
-    /// earlier copy. So do the groups that are split off from it, because their states have its number.
+    /// earlier copy.
     async fn count_start(&self) -> Result<u64, StartError> {
         let (data, running) = (self.config.data.clone(), self.local.identity());
         blocking(move || {
