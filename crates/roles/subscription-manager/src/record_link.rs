@@ -86,7 +86,9 @@ impl Record for ApiLink {
         let is_adopted = record.is_adopted().await;
         let (groups, is_complete) = self.api()?.all_groups().await;
         let reports = groups.into_iter().map(|group| self.ask(group, Input::ReportRecord));
-        let has_all_groups = join_all(reports).await.iter().all(Result::is_ok) && is_complete;
+        let has_all_groups = join_all(reports).await.iter().all(Result::is_ok)
+            && is_complete
+            && !self.api()?.demux.has_lost_group();
         let incomplete = record.with(|recorder| {
             recorder.sync();
             !recorder.store().gaps().is_empty()

@@ -113,6 +113,10 @@ impl Browser {
         self.open_url(&format!("{}{path}", self.site));
     }
 
+    pub fn forget_cookies(&mut self) {
+        self.call("Network.clearBrowserCookies", json!({}));
+    }
+
     pub fn open_url(&mut self, url: &str) {
         self.loading(|browser| {
             let answer = browser.call("Page.navigate", json!({ "url": url }));

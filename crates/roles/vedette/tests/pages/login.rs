@@ -52,8 +52,10 @@ fn an_invited_person_sets_a_password_once_and_manages_the_sessions() {
     site.log_in_as("anna@mail.test", BETTER);
     site.browser.shows(&["password is wrong"]);
     site.was_refused_with(403);
-    site.log_in_as("Anna@mail.test", PASSWORD);
-    site.log_in_as("bob", PASSWORD);
+    for account in ["Anna@mail.test", "bob"] {
+        site.browser.forget_cookies();
+        site.log_in_as(account, PASSWORD);
+    }
     site.browser.follow("link", "Anna <b>");
     site.browser.shows(&["by invitation", "by password", "This browser"]);
     site.browser.look_at("account");

@@ -236,7 +236,9 @@ fn a_wallboard_follows_its_people_and_survives_a_lost_connection() {
     site.browser.waits_until("document.getElementById('connection').hidden");
     let errors = site.browser.errors();
     assert!(
-        errors.iter().all(|error| error.contains("Failed to load resource") && error.ends_with("?of=team")),
+        errors
+            .iter()
+            .all(|error| error.contains("Failed to load resource") && error.contains("/events?of=team&")),
         "only attempts to connect: {errors:#?}"
     );
     site.ends();
