@@ -23,6 +23,7 @@ pub type PersonChange = (Person, Vec<&'static str>);
 
 /// The bytes of the people and audit entries in one command, which has at most 60 KiB.
 const BATCH_BYTES: usize = 40 * 1024;
+/// The new people of an import who are sorted at a time; see [`batches`].
 const SORTED_TOGETHER: usize = 4_096;
 /// How long a manager waits for a version that another one has committed.
 const REACH: Duration = Duration::from_secs(2);

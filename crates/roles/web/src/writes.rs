@@ -66,7 +66,7 @@ pub struct Stamp {
     log_deadline: Option<u64>,
     /// The deadline on the clock of this process.
     pub deadline: Instant,
-    /// An encoded `AuditEntry` with who makes the change.
+    /// Who makes the change.
     actor: AuditEntry,
 }
 
