@@ -235,10 +235,10 @@ fn a_wallboard_follows_its_people_and_survives_a_lost_connection() {
     site.browser.waits_for("Missed meanwhile");
     site.browser.waits_until("document.getElementById('connection').hidden");
     let errors = site.browser.errors();
+    // After a refused stream the page asks for itself, to learn whether its session has ended.
+    let is_attempt = |error: &String| error.contains("/events?of=team&") || error.ends_with("/wall?of=team");
     assert!(
-        errors
-            .iter()
-            .all(|error| error.contains("Failed to load resource") && error.contains("/events?of=team&")),
+        errors.iter().all(|error| error.contains("Failed to load resource") && is_attempt(error)),
         "only attempts to connect: {errors:#?}"
     );
     site.ends();
