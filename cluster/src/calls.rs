@@ -96,6 +96,17 @@ impl<C: Call> Calls<C> {
         stream.outgoing.try_send(message.numbered(UNANSWERED)).map_err(|_| closed())
     }
 
+    /// Keeps a stream to each standby open, so that a new leader does not spend some long round trips on it. Never returns.
+    pub async fn stay_connected_to_standbys(self) {
+        loop {
+            tokio::time::sleep(FAR_WAIT).await;
+            let (me, directory) = (self.peers.local.identity().id, self.peers.local.directory());
+            if !directory.standby.contains(&me) {
+                directory.standby.iter().for_each(|standby| drop(self.stream(*standby)));
+            }
+        }
+    }
+
     fn stream(&self, target: NodeId) -> Arc<Stream<C>> {
         let mut streams = self.streams.lock();
         if let Some(stream) = streams.get(&target).filter(|stream| !stream.open_calls.lock().ended) {

@@ -121,6 +121,8 @@ impl Node {
         startup.discovery_service.open(members.clone());
         let ((stop, stopped), (sender, opened)) = (oneshot::channel(), mpsc::unbounded_channel());
         let opener = Opener { made, guide, opened: sender };
+        let connecting = starter.appends.clone().stay_connected_to_standbys();
+        starter.tasks_of(GroupId::SYSTEM).spawn(connecting);
         let supervisor = tokio::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
         let opened = Mutex::new(opened);
         Node {

@@ -41,11 +41,11 @@ pub struct GroupStarter {
     /// The tasks of each group. Those of the system group include the tasks that concern all groups.
     pub tasks: BTreeMap<GroupId, JoinSet<()>>,
     pub peers: Peers,
+    pub appends: Calls<AppendRequest>,
     config: NodeConfig,
     local: LocalNode,
     store: Store,
     forward: ProposalClient,
-    appends: Calls<AppendRequest>,
     splits: SplitLink,
     /// The groups that this start of the node has removed.
     removed: BTreeSet<GroupId>,

@@ -23,6 +23,9 @@ impl Default for AppendSize {
 }
 
 impl AppendSize {
+    /// For a standby, where each doubling would take a long round trip.
+    pub const FULL: AppendSize = AppendSize { max: APPEND_RECORDS, is_open: false };
+
     /// Returns how many of `waiting` records are sent now.
     pub fn send(&mut self, waiting: usize) -> usize {
         if waiting > 0 && std::mem::replace(&mut self.is_open, true) {
@@ -31,7 +34,7 @@ impl AppendSize {
         waiting.min(self.max)
     }
 
-    /// Records the answer to an append with records. `took_some`: the follower accepted at least one.
+    /// Records the answer to an append with records. `took_some`: the follower accepted at least one, or has said which it wants.
     pub fn answered(&mut self, took_some: bool) {
         self.is_open = false;
         self.max = if took_some { APPEND_RECORDS.min(2 * self.max) } else { 1 };

@@ -42,6 +42,8 @@ pub(super) const CALLS_AT_ONCE: usize = 2;
 /// Committed entries that may wait for a slow consumer. Beyond this number no more records are accepted from the
 /// leader.
 const UNAPPLIED: u64 = 1024;
+/// The same at a standby. Its leader does not wait for it, and a promotion loses what it has turned away.
+const UNAPPLIED_AT_STANDBY: u64 = 8 * UNAPPLIED;
 /// How long an append with records waits for the consumer. The leader needs the answer well within its lease; leaders
 /// of level 1 wait for 100 ms.
 const ROOM_WAIT: Duration = Duration::from_millis(50);
@@ -269,7 +271,8 @@ impl RaftGroup {
     /// Returns whether the consumer keeps up with the committed entries; waits up to `ROOM_WAIT` for that.
     async fn has_room(&self) -> bool {
         let Network { log, progress, .. } = &self.0.network;
-        let room = progress.reaches(|applied| log.committed().saturating_sub(applied) <= UNAPPLIED);
+        let most = if self.is_standby() { UNAPPLIED_AT_STANDBY } else { UNAPPLIED };
+        let room = progress.reaches(|applied| log.committed().saturating_sub(applied) <= most);
         tokio::time::timeout(ROOM_WAIT, room).await.is_ok()
     }
 

@@ -129,6 +129,13 @@ impl GroupLog {
         self.0.writer.erase_step(self.0.group, upto).await
     }
 
+    /// Returns the id of the record `index`, and the records after it that fit into an append, up to `last`. `None` if they are purged.
+    pub async fn read_after(&self, index: u64, last: u64) -> Option<(LogId, Vec<RaftEntry>)> {
+        let entries = self.read(index + 1, last + 1, APPEND_BYTES).await.ok()?;
+        // Read second, so that a purge in between leaves no gap.
+        Some((self.log_id(index).await.ok()??, entries))
+    }
+
     async fn purge_upto(&self, upto: LogId) -> io::Result<()> {
         if let Some(snapshots) = self.0.snapshots.get().cloned() {
             machine::blocking(move || snapshots.cover(wire::log_id(&upto))).await??;

@@ -12,6 +12,7 @@
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
 //! | `network`, `service`, `wire` | openraft's calls to other nodes, and their answers |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
+//! | `standby_feed`, `early_appends` | how a far standby keeps up after a change of the leader and after a split |
 //! | `elections`, `leader_transfer`, `member_sync` | the tasks that decide who votes and leads |
 
 pub mod append_size;
@@ -19,6 +20,7 @@ pub mod applier;
 mod batch;
 pub mod commit_notification;
 pub mod disk;
+mod early_appends;
 pub mod elections;
 mod erasure;
 pub mod group;
@@ -34,6 +36,7 @@ pub mod recovery;
 pub mod removal;
 mod segments;
 pub mod service;
+mod standby_feed;
 pub mod tail;
 pub mod watermark;
 pub mod wire;

@@ -31,6 +31,7 @@ use super::append_size::AppendSize;
 use super::applier::Progress;
 use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
 use super::group_log::GroupLog;
+use super::standby_feed::StandbyFeed;
 use super::wire::{self, Malformed};
 use super::{LogId, TypeConfig, Vote};
 use crate::calls::{Call, Calls};
@@ -180,6 +181,7 @@ pub struct GroupLink {
     their_clock: Option<(u64, Instant)>,
     notifications: CommitNotifications,
     size: AppendSize,
+    feed: StandbyFeed,
 }
 
 impl Network {
@@ -189,7 +191,8 @@ impl Network {
             network: self.clone(),
             their_clock: None,
             notifications: CommitNotifications::default(),
-            size: AppendSize::default(),
+            size: if self.peers.local.is_standby(target) { AppendSize::FULL } else { AppendSize::default() },
+            feed: StandbyFeed::default(),
         }
     }
 }
@@ -208,56 +211,24 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         mut rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
-        let (leader_id, sent) = (wire::leader_id(&rpc.vote), Instant::now());
-        let wanted = rpc.entries.len();
-        rpc.entries.truncate(self.size.send(wanted));
-        let is_part = rpc.entries.len() < wanted;
-        let sending = self.notifications.sending(&rpc, sent);
-        if sending == Sending::Skipped {
+        if !self.is_to_standby() {
+            return self.send_append(rpc).await;
+        }
+        if self.feed.has_stored(&rpc) {
             return Ok(AppendEntriesResponse::Success);
         }
-        let (target, committed) = (NodeId(self.to.target), self.commit_index(&rpc));
-        let message = v1::AppendRequest {
-            to: Some(self.to),
-            vote: Some(wire::vote(&rpc.vote)),
-            previous: rpc.prev_log_id.as_ref().map(wire::log_id),
-            records: rpc.entries.iter().map(wire::record).collect(),
-            committed: committed.as_ref().map(wire::log_id),
-            log_now_ms: self.network.clock.synced().unwrap_or(0),
-            quorum_age_ms: self.granted_age(leader_id, sent).map(wire::millis_up),
-            your_clock_ms: self.their_clock.map(|(clock, came)| wire::clock_at(clock, came, sent)),
-            log_end: self.network.log.last().map_or(0, |id| id.index),
-            call: 0,
-        };
-        if sending == Sending::Unanswered {
-            self.network.appends.send_unanswered(target, message).map_err(|status| self.failed(status))?;
-            return Ok(AppendEntriesResponse::Success);
+        let (previous, asked) = (rpc.prev_log_id, last_of(&rpc));
+        self.feed.advance(&mut rpc, &self.network.log).await;
+        let (has_skipped, last) = (rpc.prev_log_id != previous, last_of(&rpc));
+        match self.send_append(rpc).await? {
+            AppendEntriesResponse::Success => Ok(self.feed.acknowledge(last, asked)),
+            AppendEntriesResponse::PartialSuccess(stored) => Ok(self.feed.acknowledge(stored, asked)),
+            // It says nothing about the record that openraft has named.
+            AppendEntriesResponse::Conflict if has_skipped => {
+                Err(RPCError::Network(NetworkError::new(&NotTaken::Gap)))
+            }
+            refusal => Ok(refusal),
         }
-        let reply = self.network.appends.call(target, message);
-        let wait = if self.is_to_standby() { 2 * FAR_WAIT } else { self.network.append_wait };
-        let reply = tokio::time::timeout(wait, reply)
-            .await
-            .map_err(|late| RPCError::Network(NetworkError::new(&late)))?;
-        let reply = reply.map_err(|status| self.failed(status))?;
-        self.their_clock = Some((reply.clock_ms, Instant::now()));
-        let response = read_append_reply(&rpc, reply).map_err(invalid_reply)?;
-        let last = last_of(&rpc);
-        if !rpc.entries.is_empty() {
-            self.size.answered(match &response {
-                AppendEntriesResponse::Success => true,
-                AppendEntriesResponse::PartialSuccess(matching) => *matching > rpc.prev_log_id,
-                AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => false,
-            });
-        }
-        if matches!(response, AppendEntriesResponse::Success) {
-            self.notifications.confirm(last, committed, sent);
-        }
-        let followed = !matches!(response, AppendEntriesResponse::HigherVote(_));
-        self.answer_received(followed.then_some((leader_id, sent)));
-        Ok(match response {
-            AppendEntriesResponse::Success if is_part => AppendEntriesResponse::PartialSuccess(last),
-            response => response,
-        })
     }
 
     async fn vote(
@@ -357,6 +328,68 @@ impl GroupLink {
         matches!(reply, Ok(Ok(reply)) if reply.get_ref().stands)
     }
 
+    async fn send_append(
+        &mut self,
+        mut rpc: AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendEntriesResponse<u64>, RpcError> {
+        let (leader_id, sent) = (wire::leader_id(&rpc.vote), Instant::now());
+        let wanted = rpc.entries.len();
+        rpc.entries.truncate(self.size.send(wanted));
+        let is_part = rpc.entries.len() < wanted;
+        let sending = self.notifications.sending(&rpc, sent);
+        if sending == Sending::Skipped {
+            return Ok(AppendEntriesResponse::Success);
+        }
+        let (target, committed) = (NodeId(self.to.target), self.commit_index(&rpc));
+        let message = v1::AppendRequest {
+            to: Some(self.to),
+            vote: Some(wire::vote(&rpc.vote)),
+            previous: rpc.prev_log_id.as_ref().map(wire::log_id),
+            records: rpc.entries.iter().map(wire::record).collect(),
+            committed: committed.as_ref().map(wire::log_id),
+            log_now_ms: self.network.clock.synced().unwrap_or(0),
+            quorum_age_ms: self.granted_age(leader_id, sent).map(wire::millis_up),
+            your_clock_ms: self.their_clock.map(|(clock, came)| wire::clock_at(clock, came, sent)),
+            log_end: self.network.log.last().map_or(0, |id| id.index),
+            call: 0,
+        };
+        if sending == Sending::Unanswered {
+            self.network.appends.send_unanswered(target, message).map_err(|status| self.failed(status))?;
+            return Ok(AppendEntriesResponse::Success);
+        }
+        let reply = self.network.appends.call(target, message);
+        let wait = if self.is_to_standby() { 2 * FAR_WAIT } else { self.network.append_wait };
+        let reply = tokio::time::timeout(wait, reply)
+            .await
+            .map_err(|late| RPCError::Network(NetworkError::new(&late)))?;
+        let reply = reply.map_err(|status| self.failed(status))?;
+        self.feed.resume_after(reply.resume_after);
+        if reply.outcome() == AppendOutcome::NoGroup {
+            self.size.answered(reply.resume_after >= last_of(&rpc).map(|id| id.index));
+            return Err(RPCError::Unreachable(Unreachable::new(&NotTaken::NoGroup)));
+        }
+        self.their_clock = Some((reply.clock_ms, Instant::now()));
+        let response = read_append_reply(&rpc, reply).map_err(invalid_reply)?;
+        let last = last_of(&rpc);
+        if !rpc.entries.is_empty() {
+            self.size.answered(match &response {
+                AppendEntriesResponse::Success => true,
+                AppendEntriesResponse::PartialSuccess(matching) => *matching > rpc.prev_log_id,
+                AppendEntriesResponse::Conflict => reply.resume_after.is_some(),
+                AppendEntriesResponse::HigherVote(_) => false,
+            });
+        }
+        if matches!(response, AppendEntriesResponse::Success) {
+            self.notifications.confirm(last, committed, sent);
+        }
+        let followed = !matches!(response, AppendEntriesResponse::HigherVote(_));
+        self.answer_received(followed.then_some((leader_id, sent)));
+        Ok(match response {
+            AppendEntriesResponse::Success if is_part => AppendEntriesResponse::PartialSuccess(last),
+            response => response,
+        })
+    }
+
     fn is_to_standby(&self) -> bool {
         self.network.peers.local.is_standby(NodeId(self.to.target))
     }
@@ -432,6 +465,14 @@ impl Call for v1::AppendRequest {
 #[error("node {0} has no address")]
 struct UnknownNode(NodeId);
 
+#[derive(Debug, thiserror::Error)]
+enum NotTaken {
+    #[error("the node has not started the group")]
+    NoGroup,
+    #[error("the standby lacks earlier records")]
+    Gap,
+}
+
 /// Sends the snapshot file piece by piece, as fast as the peer reads.
 async fn feed(
     to: Envelope,
@@ -478,12 +519,14 @@ fn read_append_reply(
             vote if vote > rpc.vote => Ok(AppendEntriesResponse::HigherVote(vote)),
             _ => Err(Malformed("higher vote")),
         },
-        AppendOutcome::Conflict | AppendOutcome::Unspecified => Err(Malformed("outcome")),
+        AppendOutcome::Conflict | AppendOutcome::NoGroup | AppendOutcome::Unspecified => {
+            Err(Malformed("outcome"))
+        }
     }
 }
 
 /// Returns the last record that a node has after accepting this append.
-fn last_of(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+pub(super) fn last_of(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
 }
 

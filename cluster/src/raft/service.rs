@@ -13,9 +13,11 @@ use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 use proto::v1::raft_server::{Raft as RaftService, RaftServer};
 use proto::v1::{self, AppendOutcome, Envelope, ProposeOutcome, snapshot_piece};
+use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::warn;
 
+use super::early_appends::EarlyAppends;
 use super::group::{RaftGroup, Stopped};
 use super::network::{self, MESSAGE_LIMIT};
 use super::wire::{self, Malformed};
@@ -37,6 +39,9 @@ const APPENDS_AT_ONCE: usize = 64;
 const BATCHES_AT_ONCE: usize = 64;
 /// A snapshot without a new piece for this time is given up.
 const PIECE_WAIT: Duration = Duration::from_secs(30);
+/// How long a standby keeps the appends of a group that does not start, and how often it looks.
+const START_WAIT: Duration = Duration::from_secs(60);
+const START_LOOK: Duration = Duration::from_millis(20);
 
 /// The replies of a stream. A refused message ends it.
 type Answers<T> = BoxStream<'static, Result<T, Status>>;
@@ -48,6 +53,7 @@ pub struct Service(Arc<Shared>);
 struct Shared {
     local: LocalNode,
     serving: OnceLock<Serving>,
+    early: Mutex<EarlyAppends>,
 }
 
 /// Set once the node takes part.
@@ -59,7 +65,7 @@ struct Serving {
 impl Service {
     /// Answers UNAVAILABLE until `open` is called.
     pub fn new(local: LocalNode) -> Service {
-        Service(Arc::new(Shared { local, serving: OnceLock::new() }))
+        Service(Arc::new(Shared { local, serving: OnceLock::new(), early: Mutex::default() }))
     }
 
     pub fn open(&self, groups: OpenGroups) {
@@ -121,20 +127,41 @@ impl Service {
         message: v1::AppendRequest,
         proven: Option<NodeId>,
     ) -> Result<v1::AppendReply, Status> {
-        let group = match self.group(message.to, proven) {
+        match self.group(message.to, proven) {
             Err(status) if status.code() == Code::NotFound => {
-                return Ok(v1::AppendReply { call: UNANSWERED, ..v1::AppendReply::default() });
+                let (call, outcome) = (message.call, AppendOutcome::NoGroup.into());
+                Ok(v1::AppendReply {
+                    call,
+                    outcome,
+                    resume_after: self.keep_early(message),
+                    ..v1::AppendReply::default()
+                })
             }
-            found => found?.0,
-        };
-        let call = message.call;
-        let (log_now, quorum_age) = (message.log_now_ms, message.quorum_age_ms.map(Duration::from_millis));
-        let (our_clock, log_end) = (message.your_clock_ms, message.log_end);
-        let request = read_append(message).map_err(malformed)?;
-        let report =
-            LeaderReport { leader_id: wire::leader_id(&request.vote), quorum_age, our_clock, log_end };
-        let response = group.append(request, report, log_now).await.map_err(stopped)?;
-        Ok(v1::AppendReply { call, clock_ms: group.leader_state().clock(), ..append_reply(response) })
+            found => append_to(&found?.0, message).await,
+        }
+    }
+
+    /// At a standby, keeps an append until its group has started. Returns the index of the last kept record.
+    fn keep_early(&self, message: v1::AppendRequest) -> Option<u64> {
+        let to = message.to.filter(|to| self.0.local.is_standby(NodeId(to.target)))?;
+        let (group, mut early) = (GroupId(to.group), self.0.early.lock());
+        if !early.contains(group) {
+            tokio::spawn(self.clone().deliver_early(group));
+        }
+        early.push(group, message)
+    }
+
+    async fn deliver_early(self, id: GroupId) {
+        let (started, began) = (|| self.0.serving.get()?.groups.get(id), Instant::now());
+        while started().is_none() && began.elapsed() < START_WAIT {
+            tokio::time::sleep(START_LOOK).await;
+        }
+        for message in std::iter::from_fn(|| self.0.early.lock().pop(id)) {
+            if let Some(group) = started() {
+                // The leader repeats what is not acknowledged.
+                let _ = append_to(&group, message).await;
+            }
+        }
     }
 
     async fn accept(
@@ -258,6 +285,22 @@ impl RaftService for Service {
         let answers = request.into_inner().map(answer).buffer_unordered(BATCHES_AT_ONCE);
         Ok(Response::new(Box::pin(answers)))
     }
+}
+
+async fn append_to(group: &RaftGroup, message: v1::AppendRequest) -> Result<v1::AppendReply, Status> {
+    let call = message.call;
+    let (log_now, quorum_age) = (message.log_now_ms, message.quorum_age_ms.map(Duration::from_millis));
+    let (our_clock, log_end) = (message.your_clock_ms, message.log_end);
+    let request = read_append(message).map_err(malformed)?;
+    let report = LeaderReport { leader_id: wire::leader_id(&request.vote), quorum_age, our_clock, log_end };
+    let response = group.append(request, report, log_now).await.map_err(stopped)?;
+    let resume_after = group.is_standby().then(|| group.status().committed).filter(|index| *index > 0);
+    Ok(v1::AppendReply {
+        call,
+        clock_ms: group.leader_state().clock(),
+        resume_after,
+        ..append_reply(response)
+    })
 }
 
 async fn next_piece(pieces: &mut Streaming<v1::SnapshotPiece>) -> Result<Option<v1::SnapshotPiece>, Status> {

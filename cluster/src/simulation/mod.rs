@@ -93,23 +93,11 @@ fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_it
 
 #[test]
 fn seeds_that_found_overlapping_leases_keep_the_promises() {
-    for seed in [38, 53, 3_005] {
+    for seed in [38, 53, 3_003, 3_005] {
         let (result, report) = play(seed, None);
 
         assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
     }
-}
-
-/// This seed also shows an open fault (docs/sites.md): after a move, a split and a new leader the standby lags by two seconds, so its
-/// promotion loses more than the last second. That is checked after the leases. When it is mended, the seed belongs into the test above.
-#[test]
-fn no_leases_overlap_in_the_run_whose_promotion_loses_more_than_a_second() {
-    let (result, report) = play(3_003, None);
-
-    assert!(
-        result.starts_with("ok") || result.ends_with("acknowledged swaps of group 5 are lost"),
-        "{report}"
-    );
 }
 
 #[test]

@@ -410,8 +410,8 @@ impl World {
             },
             limits: Limits {
                 snapshot_every: 40,
-                // As with the default, a standby without faults needs no snapshot.
-                log_kept: if self.loses_site { 40 } else { 10 },
+                // As with the default, a standby without faults needs no snapshot, and a new leader has much to search.
+                log_kept: if self.loses_site { 1_000 } else { 10 },
                 leaderless_wait: Duration::from_secs(1),
                 ..Limits::default()
             },

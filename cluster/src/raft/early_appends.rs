@@ -1,0 +1,88 @@
+//! The appends that a standby gets for a group before it has started that group.
+//!
+//! After a split the new group serves as soon as a majority has its state, which a standby may have seconds later. It keeps the appends of
+//! that time, so a promotion does not lose them. They are not acknowledged: for Raft they are only delayed.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use placement::GroupId;
+use prost::Message;
+use proto::v1::AppendRequest;
+
+/// Beyond this size, of all groups together, the leader keeps the records.
+const MAX_BYTES: usize = 64 * 1024 * 1024;
+
+#[derive(Default)]
+pub struct EarlyAppends {
+    groups: BTreeMap<GroupId, VecDeque<AppendRequest>>,
+    bytes: usize,
+}
+
+impl EarlyAppends {
+    /// Returns whether the group has had appends since [`Self::pop`] last found none.
+    pub fn contains(&self, group: GroupId) -> bool {
+        self.groups.contains_key(&group)
+    }
+
+    /// Keeps an append that has new records. Returns the index of the last kept record.
+    pub fn push(&mut self, group: GroupId, append: AppendRequest) -> Option<u64> {
+        let (kept, bytes) = (self.groups.entry(group).or_default(), append.encoded_len());
+        if last_index(&append) > kept.back().and_then(last_index) && self.bytes + bytes <= MAX_BYTES {
+            self.bytes += bytes;
+            kept.push_back(append);
+        }
+        kept.back().and_then(last_index)
+    }
+
+    /// Takes the oldest append of the group.
+    pub fn pop(&mut self, group: GroupId) -> Option<AppendRequest> {
+        let append = self.groups.get_mut(&group)?.pop_front();
+        match &append {
+            Some(append) => self.bytes -= append.encoded_len(),
+            None => drop(self.groups.remove(&group)),
+        }
+        append
+    }
+}
+
+fn last_index(append: &AppendRequest) -> Option<u64> {
+    Some(append.records.last()?.id?.index)
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::log_record::Payload;
+    use proto::v1::{LogId, LogRecord};
+
+    use super::*;
+
+    const GROUP: GroupId = GroupId(2);
+
+    #[test]
+    fn appends_with_new_records_come_out_in_their_order() {
+        let mut early = EarlyAppends::default();
+
+        let kept = [append(7, 1), append(7, 1), AppendRequest::default(), append(8, 1)]
+            .map(|append| early.push(GROUP, append));
+
+        assert_eq!(kept, [7, 7, 7, 8].map(Some));
+        assert_eq!([(); 3].map(|()| early.pop(GROUP)), [Some(append(7, 1)), Some(append(8, 1)), None]);
+        assert!(!early.contains(GROUP));
+    }
+
+    #[test]
+    fn an_append_is_kept_only_while_there_is_room() {
+        let mut early = EarlyAppends::default();
+        early.push(GROUP, append(7, MAX_BYTES / 2));
+
+        assert_eq!(early.push(GROUP, append(8, MAX_BYTES / 2)), Some(7));
+        early.pop(GROUP);
+        assert_eq!(early.push(GROUP, append(8, MAX_BYTES / 2)), Some(8));
+    }
+
+    fn append(index: u64, bytes: usize) -> AppendRequest {
+        let (id, payload) = (LogId { index, ..LogId::default() }, Payload::Entry(vec![0; bytes].into()));
+        let records = vec![LogRecord { id: Some(id), payload: Some(payload) }];
+        AppendRequest { records, ..AppendRequest::default() }
+    }
+}
