@@ -25,7 +25,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use tokio::runtime::{self, Runtime};
 
 #[global_allocator]
-static ALLOCATOR: allocator::Allocator = allocator::Allocator {};
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 /// A clustered SIP presence service.
 #[derive(Parser)]
