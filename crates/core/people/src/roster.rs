@@ -245,7 +245,10 @@ impl Roster {
             None if person.revision > 0 => return Err(RosterRefusal::Changed),
             None => {}
         }
-        if let Some((name, owner)) = names(&person).find_map(|name| Some((name, self.person(name)?))) {
+        if let Some((name, owner)) = names(&person)
+            .filter(|name| *name != person.address)
+            .find_map(|name| Some((name, self.person(name)?)))
+        {
             return Err(taken(name, owner));
         }
         let before = before.unwrap_or_default();
