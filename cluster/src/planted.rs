@@ -12,6 +12,10 @@ pub enum Planted {
     UnansweredFails,
     /// A leader keeps its lease although its consumer has not performed a split.
     LeaseBeyondSplit,
+    /// A standby keeps no appends of a group that it has not started.
+    EarlyAppendsDropped,
+    /// A new leader sends a standby the records that openraft chooses, few enough at a time for the short logs of a run.
+    StandbyGetsOldRecords,
 }
 
 impl Planted {

@@ -9,6 +9,8 @@ use placement::GroupId;
 use prost::Message;
 use proto::v1::AppendRequest;
 
+use crate::planted::Planted;
+
 /// Beyond this size, of all groups together, the leader keeps the records.
 const MAX_BYTES: usize = 64 * 1024 * 1024;
 
@@ -24,10 +26,16 @@ impl EarlyAppends {
         self.groups.contains_key(&group)
     }
 
-    /// Keeps an append that has new records. Returns the index of the last kept record.
+    /// Keeps an append that continues the kept ones. Returns the index of the last kept record.
     pub fn push(&mut self, group: GroupId, append: AppendRequest) -> Option<u64> {
         let (kept, bytes) = (self.groups.entry(group).or_default(), append.encoded_len());
-        if last_index(&append) > kept.back().and_then(last_index) && self.bytes + bytes <= MAX_BYTES {
+        let end = kept.back().and_then(last_index);
+        let leaves_gap = end.is_some() && append.previous.map(|id| id.index) > end;
+        if last_index(&append) > end
+            && !leaves_gap
+            && !Planted::EarlyAppendsDropped.is_on()
+            && self.bytes + bytes <= MAX_BYTES
+        {
             self.bytes += bytes;
             kept.push_back(append);
         }
@@ -59,11 +67,11 @@ mod tests {
     const GROUP: GroupId = GroupId(2);
 
     #[test]
-    fn appends_with_new_records_come_out_in_their_order() {
+    fn appends_that_continue_each_other_come_out_in_their_order() {
         let mut early = EarlyAppends::default();
 
-        let kept = [append(7, 1), append(7, 1), AppendRequest::default(), append(8, 1)]
-            .map(|append| early.push(GROUP, append));
+        let kept =
+            [append(7, 1), append(7, 1), append(9, 1), append(8, 1)].map(|append| early.push(GROUP, append));
 
         assert_eq!(kept, [7, 7, 7, 8].map(Some));
         assert_eq!([(); 3].map(|()| early.pop(GROUP)), [Some(append(7, 1)), Some(append(8, 1)), None]);
@@ -83,6 +91,10 @@ mod tests {
     fn append(index: u64, bytes: usize) -> AppendRequest {
         let (id, payload) = (LogId { index, ..LogId::default() }, Payload::Entry(vec![0; bytes].into()));
         let records = vec![LogRecord { id: Some(id), payload: Some(payload) }];
-        AppendRequest { records, ..AppendRequest::default() }
+        AppendRequest {
+            previous: Some(LogId { index: index - 1, ..id }),
+            records,
+            ..AppendRequest::default()
+        }
     }
 }

@@ -16,6 +16,7 @@ use openraft::{EmptyNode, ServerState, SnapshotPolicy};
 use placement::{GroupId, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::applier::{Applier, Progress};
 use super::elections::Elections;
@@ -57,6 +58,8 @@ pub(super) struct Inner {
     pub(super) log: GroupLog,
     snapshots: Arc<Snapshots>,
     clock: SharedClock,
+    /// A standby without any record lags since then.
+    started: Instant,
     pub(super) appends: Arc<Semaphore>,
     votes: Arc<Semaphore>,
     installs: Arc<Semaphore>,
@@ -123,6 +126,7 @@ impl RaftGroup {
             log,
             snapshots,
             clock,
+            started: Instant::now(),
             appends,
             votes,
             installs,
@@ -225,7 +229,10 @@ impl RaftGroup {
         let (status, members) = (self.status(), self.members());
         let voters: BTreeSet<_> = members.voters.iter().flatten().collect();
         self.0.elections.show(status.role == Role::Leader, status.term, voters.len());
-        self.0.elections.show_lag(|| self.0.clock.estimate().saturating_sub(self.0.clock.complete_until()));
+        self.0.elections.show_lag(|| match self.0.clock.complete_until() {
+            0 => millis(self.0.started.elapsed()),
+            complete => self.0.clock.estimate().saturating_sub(complete),
+        });
     }
 
     /// Handles an append of a leader, which includes its report about itself. `log_now`: the leader's log time, 0 if

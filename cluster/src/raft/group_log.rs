@@ -129,6 +129,11 @@ impl GroupLog {
         self.0.writer.erase_step(self.0.group, upto).await
     }
 
+    /// See [`LogView::index_before`].
+    pub fn index_before(&self, age_ms: u64) -> Option<u64> {
+        self.0.view.lock().index_before(age_ms)
+    }
+
     /// Returns the id of the record `index`, and the records after it that fit into an append, up to `last`. `None` if they are purged.
     pub async fn read_after(&self, index: u64, last: u64) -> Option<(LogId, Vec<RaftEntry>)> {
         let entries = self.read(index + 1, last + 1, APPEND_BYTES).await.ok()?;

@@ -10,8 +10,12 @@ use super::group_log::GroupLog;
 use super::log_view::next;
 use super::network::last_of;
 use super::{LogId, TypeConfig};
+use crate::planted::Planted;
 
 type Append = AppendEntriesRequest<TypeConfig>;
+
+/// Before the first reply the standby is assumed to lack only the records of this time. More would wait for TCP's slow start.
+const UNSENT_MS: u64 = 500;
 
 /// What one link knows of its standby.
 #[derive(Default)]
@@ -31,17 +35,14 @@ impl StandbyFeed {
 
     /// Removes the records that the standby has, and adds committed ones that follow.
     pub async fn advance(&self, append: &mut Append, log: &GroupLog) {
+        if Planted::StandbyGetsOldRecords.is_on() {
+            return append.entries.truncate(32);
+        }
         let Some(committed) = append.leader_commit else { return };
-        let is_behind = last_of(append) < Some(committed);
-        let Some(resume_after) = self.resume_after else {
-            if is_behind && !self.has_replied {
-                // A small message gets its reply sooner.
-                append.entries.truncate(1);
-            }
-            return;
-        };
+        let resume_after = if self.has_replied { self.resume_after } else { log.index_before(UNSENT_MS) };
+        let Some(resume_after) = resume_after else { return };
         let start = next(append.prev_log_id).max(resume_after.min(committed.index) + 1);
-        if !is_behind {
+        if last_of(append) >= Some(committed) {
             let known = append.entries.partition_point(|entry| entry.log_id.index < start);
             let last_known = append.entries.drain(..known).next_back();
             append.prev_log_id = last_known.map(|entry| entry.log_id).or(append.prev_log_id);

@@ -10,7 +10,8 @@
 //! | `history` | what clients and owners saw, and the checks |
 //!
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
-//! those from 2000 on also move them between the hosts, and those from 3000 on end with the promotion of a second site.
+//! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
+//! on play only that.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -31,12 +32,14 @@ use self::world::World;
 use crate::planted::Planted;
 use crate::random::SeededRandom;
 
-const PLANTS: [Planted; 5] = [
+const PLANTS: [Planted; 7] = [
     Planted::CommitsWithoutMajority,
     Planted::LeaseWithoutMajority,
     Planted::LeaseFromArrival,
     Planted::UnansweredFails,
     Planted::LeaseBeyondSplit,
+    Planted::EarlyAppendsDropped,
+    Planted::StandbyGetsOldRecords,
 ];
 /// A run of a debug build takes some seconds.
 const USUAL_SEEDS: u64 = 5;
@@ -46,6 +49,8 @@ const SPLITS_FROM: u64 = 1_000;
 const MOVES_FROM: u64 = 2_000;
 /// These also lose their first site.
 const PROMOTIONS_FROM: u64 = 3_000;
+/// These have no faults and no moves, and lose the site while the standby is likely to lag: after a split, or with an odd seed after a new leader.
+const LAGS_FROM: u64 = 4_000;
 /// Begins the line of a run that has the result.
 const RESULT: &str = "result: ";
 
@@ -92,6 +97,15 @@ fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_it
 }
 
 #[test]
+fn a_standby_keeps_up_after_a_split_and_after_a_new_leader() {
+    for seed in LAGS_FROM..LAGS_FROM + 4 {
+        let (result, report) = play(seed, None);
+
+        assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
+    }
+}
+
+#[test]
 fn seeds_that_found_overlapping_leases_keep_the_promises() {
     for seed in [38, 53, 3_003, 3_005] {
         let (result, report) = play(seed, None);
@@ -124,6 +138,12 @@ fn a_lease_that_an_old_append_renews_is_found() {
 #[test]
 fn a_lease_that_outlasts_a_split_is_found() {
     assert_found(Planted::LeaseBeyondSplit, SPLITS_FROM + 1, "lease");
+}
+
+#[test]
+fn a_standby_that_lags_is_found() {
+    assert_found(Planted::EarlyAppendsDropped, LAGS_FROM, "are lost");
+    assert_found(Planted::StandbyGetsOldRecords, LAGS_FROM + 1, "are lost");
 }
 
 #[test]

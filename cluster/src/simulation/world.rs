@@ -28,6 +28,7 @@ const MAX_GROUPS: usize = 4;
 const SECOND_SITE: &str = "far";
 
 pub struct World {
+    seed: u64,
     now: u64,
     random: SeededRandom,
     network: Network,
@@ -55,6 +56,7 @@ impl World {
         let declared = Declared { members: (0..first).map(member).collect(), groups };
         let (network, history) = (Network::new(random.below(u64::MAX)), History::default());
         let mut world = World {
+            seed,
             now: 0,
             random,
             network,
@@ -63,7 +65,7 @@ impl World {
             hosts: Vec::new(),
             removed: BTreeSet::new(),
             splits_groups: seed >= super::SPLITS_FROM,
-            moves_groups: seed >= super::MOVES_FROM,
+            moves_groups: (super::MOVES_FROM..super::LAGS_FROM).contains(&seed),
             loses_site,
             is_promoted: false,
         };
@@ -85,7 +87,7 @@ impl World {
         let (end, mut next_fault) = (self.now + FAULTS, self.now);
         let longest_pause = self.random.between(1_500..6_000);
         while self.now < end {
-            if self.now >= next_fault {
+            if self.now >= next_fault && self.seed < super::LAGS_FROM {
                 // The next fault comes in the middle of the split.
                 if self.splits_groups && self.random.one_in(3) {
                     self.split()?;

@@ -18,13 +18,13 @@ impl World {
             return Err("a promotion was not refused while the first site served".to_owned());
         }
         self.run_until(self.now + 3 * MAY_BE_LOST, World::step_with_clients)?;
-        if self.random.one_in(2) {
+        if self.seed.is_multiple_of(2) {
             self.split()?;
         } else if let Some(host) = Some(self.target()).filter(|host| *host != founder) {
             println!("{:6} host {host} is stopped", self.now);
             self.hosts[host].stop();
         }
-        let until = self.now + self.random.below(3 * MAY_BE_LOST);
+        let until = self.now + self.random.between(MAY_BE_LOST..2 * MAY_BE_LOST);
         self.run_until(until, World::step_with_clients)?;
 
         println!("{:6} the first site is lost", self.now);
