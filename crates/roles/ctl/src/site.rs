@@ -114,12 +114,24 @@ fn sites(cluster: &ClusterStatus) -> String {
         table.row([member.site.clone(), member.name.clone(), state.to_owned(), until, lag].map(or_dash));
     }
     match members.iter().any(|member| member.is_standby) {
-        true => table.render(),
+        true => [table.render()].into_iter().chain(silent_site(cluster)).collect::<Vec<_>>().join("\n"),
         false => format!(
             "{}\nthere are no standbys; a former site joins when it starts, and docs/sites.md shows how to add one",
             table.render()
         ),
     }
+}
+
+/// Returns a warning if only the managers of one of two sites answer.
+pub fn silent_site(cluster: &ClusterStatus) -> Option<String> {
+    let has_standbys = nodes(cluster).flat_map(|node| &node.members).any(|member| member.is_standby);
+    let answers = |is_standby| nodes(cluster).any(|node| node.is_standby == is_standby);
+    let warning = match (answers(false), answers(true)) {
+        (false, true) => "only standbys answer: if the serving site is lost, run `vedette ctl site promote`",
+        (true, false) if has_standbys => "no standby answers: the second site may lack the latest changes",
+        _ => return None,
+    };
+    Some(warning.to_owned())
 }
 
 fn lag(copy: &StandbyCopy) -> String {

@@ -22,6 +22,7 @@ pub fn status(cluster: &ClusterStatus) -> String {
     let summary = [summary(cluster)]
         .into_iter()
         .chain(leaderless(cluster))
+        .chain(crate::site::silent_site(cluster))
         .chain(crate::group::progress(cluster))
         .chain(failing)
         .collect::<Vec<_>>()

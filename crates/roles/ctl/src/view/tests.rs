@@ -67,6 +67,19 @@ fn managers_without_a_leader_are_reported() {
 }
 
 #[test]
+fn a_site_that_does_not_answer_is_reported() {
+    let second_line = |node| {
+        let mut manager = up(node, "follower");
+        let answer = manager.status.as_mut().unwrap();
+        (answer.is_standby, answer.members[2].is_standby) = (node == 3, true);
+        status(&ClusterStatus { managers: vec![manager], work: vec![] }).lines().nth(1).unwrap().to_owned()
+    };
+
+    assert!(second_line(1).starts_with("no standby answers"));
+    assert!(second_line(3).ends_with("`vedette ctl site promote`"));
+}
+
+#[test]
 fn a_cluster_without_any_answer_is_still_displayed() {
     let text = status(&ClusterStatus { managers: vec![away(1)], work: vec![] });
 

@@ -77,10 +77,14 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
             problems.push(format!("{} does not answer: {reason}", manager.name));
         }
     }
+    let has_standbys = nodes.iter().flat_map(|node| &node.members).any(|member| member.is_standby);
+    if has_standbys && !nodes.iter().any(|node| node.is_standby) {
+        problems.push("No standby answers: the second site may lack the latest changes".to_owned());
+    }
     let groups = replicas(&nodes);
     for group in groups.iter().filter(|group| group.leader.is_empty()) {
         problems.push(format!(
-            "{} has no leader: changes wait until a majority of its managers is there",
+            "{} has no leader: it refuses changes until a majority of its managers is there",
             group.name
         ));
     }
@@ -125,7 +129,12 @@ pub(super) fn managers(
             site: member.map(|member| member.site.clone()).unwrap_or_default(),
             zone: member.map(|member| member.zone.clone()).unwrap_or_default(),
             address: address.clone(),
-            state: "no answer".to_owned(),
+            state: if member.is_some_and(|member| member.is_standby) {
+                "standby, no answer"
+            } else {
+                "no answer"
+            }
+            .to_owned(),
             ..Manager::default()
         };
         let Ok(node) = answer else { return silent };
