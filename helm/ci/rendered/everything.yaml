@@ -385,7 +385,7 @@
 +          for: 30s
 +          labels: {severity: critical}
 +          annotations:
-+            summary: Half of the managers or more are down in {{ $labels.namespace }}
++            summary: Half or more of the managers of group {{ $labels.group }} are down in {{ $labels.namespace }}
 +            runbook_url: https://runbooks.example.com/vedette#vedettenomajority
 +        - alert: VedetteManagerDown
 +          expr: |
