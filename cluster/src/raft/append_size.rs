@@ -34,7 +34,7 @@ impl AppendSize {
         waiting.min(self.max)
     }
 
-    /// Records the answer to an append with records. `took_some`: the follower accepted at least one, or has said which it wants.
+    /// Records the answer to an append with records. `took_some`: the follower accepted at least one, or its reply has `resume_after`.
     pub fn answered(&mut self, took_some: bool) {
         self.is_open = false;
         self.max = if took_some { APPEND_RECORDS.min(2 * self.max) } else { 1 };

@@ -1,4 +1,4 @@
-//! Keeps a far standby within one round trip of its leader.
+//! Chooses the records of each append to a standby, so that no long round trip is wasted.
 //!
 //! openraft has one append on its way at a time. A new leader first sends thousands of records that the standby has already, and nothing
 //! advances while the standby has not started a new group. So each reply says after which record to go on, and the link sends the committed

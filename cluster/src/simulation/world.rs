@@ -412,8 +412,13 @@ impl World {
             },
             limits: Limits {
                 snapshot_every: 40,
-                // As with the default, a standby without faults needs no snapshot, and a new leader has much to search.
-                log_kept: if self.loses_site { 1_000 } else { 10 },
+                log_kept: match self.seed {
+                    // A new leader has many records to search.
+                    super::LAGS_FROM.. => 1_000,
+                    // As with the default, a standby without faults needs no snapshot.
+                    super::PROMOTIONS_FROM.. => 40,
+                    _ => 10,
+                },
                 leaderless_wait: Duration::from_secs(1),
                 ..Limits::default()
             },

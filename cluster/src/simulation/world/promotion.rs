@@ -4,6 +4,7 @@ use futures_util::FutureExt;
 
 use super::World;
 use crate::NotPromoted;
+use crate::simulation::LAGS_FROM;
 
 /// The swaps that were acknowledged in this time before the loss of the site may be lost.
 const MAY_BE_LOST: u64 = 1_000;
@@ -18,14 +19,11 @@ impl World {
             return Err("a promotion was not refused while the first site served".to_owned());
         }
         self.run_until(self.now + 3 * MAY_BE_LOST, World::step_with_clients)?;
-        if self.seed.is_multiple_of(2) {
+        if self.seed >= LAGS_FROM {
+            self.provoke_lag(founder)?;
+        } else if self.random.one_in(2) {
             self.split()?;
-        } else if let Some(host) = Some(self.target()).filter(|host| *host != founder) {
-            println!("{:6} host {host} is stopped", self.now);
-            self.hosts[host].stop();
         }
-        let until = self.now + self.random.between(MAY_BE_LOST..2 * MAY_BE_LOST);
-        self.run_until(until, World::step_with_clients)?;
 
         println!("{:6} the first site is lost", self.now);
         (0..self.hosts.len())
@@ -48,6 +46,18 @@ impl World {
             self.hosts[host].wakes_at = self.now + self.random.below(2_000);
         }
         self.until_all_serve()
+    }
+
+    /// Splits a group or stops a host, and runs on for longer than may be lost.
+    fn provoke_lag(&mut self, founder: usize) -> Result<(), String> {
+        if self.seed.is_multiple_of(2) {
+            self.split()?;
+        } else if let Some(host) = Some(self.target()).filter(|host| *host != founder) {
+            println!("{:6} host {host} is stopped", self.now);
+            self.hosts[host].stop();
+        }
+        let until = self.now + self.random.between(MAY_BE_LOST..2 * MAY_BE_LOST);
+        self.run_until(until, World::step_with_clients)
     }
 
     fn ask_for_promotion(&mut self, host: usize) -> Result<Result<(), NotPromoted>, String> {
