@@ -182,6 +182,8 @@ pub struct GroupLink {
     notifications: CommitNotifications,
     size: AppendSize,
     feed: StandbyFeed,
+    /// See [`Network::placed_in`].
+    placed_in: u64,
 }
 
 impl Network {
@@ -193,7 +195,17 @@ impl Network {
             notifications: CommitNotifications::default(),
             size: if self.peers.local.is_standby(target) { AppendSize::FULL } else { AppendSize::default() },
             feed: StandbyFeed::default(),
+            placed_in: self.placed_in(target).unwrap_or(0),
         }
+    }
+
+    /// Returns the version of the directory that moves the group to this node, unless the node votes already. openraft makes new links at
+    /// each change of the members.
+    fn placed_in(&self, target: NodeId) -> Option<u64> {
+        let directory = self.peers.local.directory();
+        let holders = directory.holders_of(self.group).filter(|holders| holders.voters.contains(&target))?;
+        let votes = self.progress.members_if_applied(0)?.voter_ids().any(|voter| voter == target.0);
+        (!votes).then_some(holders.moving_since)
     }
 }
 
@@ -352,6 +364,7 @@ impl GroupLink {
             your_clock_ms: self.their_clock.map(|(clock, came)| wire::clock_at(clock, came, sent)),
             log_end: self.network.log.last().map_or(0, |id| id.index),
             call: 0,
+            placed_in: self.placed_in,
         };
         if sending == Sending::Unanswered {
             self.network.appends.send_unanswered(target, message).map_err(|status| self.failed(status))?;

@@ -127,17 +127,16 @@ impl Service {
         message: v1::AppendRequest,
         proven: Option<NodeId>,
     ) -> Result<v1::AppendReply, Status> {
+        let is_placed = message.placed_in == 0 || message.placed_in <= self.0.local.directory().version;
         match self.group(message.to, proven) {
-            Err(status) if status.code() == Code::NotFound => {
-                let (call, outcome) = (message.call, AppendOutcome::NoGroup.into());
-                Ok(v1::AppendReply {
-                    call,
-                    outcome,
-                    resume_after: self.keep_early(message),
-                    ..v1::AppendReply::default()
-                })
-            }
-            found => append_to(&found?.0, message).await,
+            Ok((group, ..)) if is_placed => append_to(&group, message).await,
+            Err(status) if status.code() != Code::NotFound => Err(status),
+            _ => Ok(v1::AppendReply {
+                call: message.call,
+                outcome: AppendOutcome::NoGroup.into(),
+                resume_after: self.keep_early(message),
+                ..v1::AppendReply::default()
+            }),
         }
     }
 
