@@ -403,9 +403,9 @@ impl Cluster {
         http
     }
 
-    /// Returns whether the dispatcher has a manager that accepts requests.
+    /// Returns whether the dispatcher has a manager that accepts requests. Without such a manager it is ready too, with a warning.
     fn serves(&self) -> bool {
-        is_ready(self.ports.http)
+        readiness(self.ports.http).ends_with("\r\n\r\nready\n")
     }
 
     /// Runs `vedette ctl --json`; returns null if there is no answer.
@@ -529,11 +529,16 @@ const TOKEN: &str = "the-operator-of-these-tests";
 const COMMON: &str = "domains = [\"vedette.test\"]\nsecret = \"the secret of these tests\"\n";
 
 pub fn is_ready(http: SocketAddr) -> bool {
+    readiness(http).lines().next().is_some_and(|line| line.contains(" 200 "))
+}
+
+/// Returns the whole response of /readyz; it is empty if the process does not answer.
+fn readiness(http: SocketAddr) -> String {
     let asked = TcpStream::connect(http).and_then(|mut http| {
         http.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
         std::io::read_to_string(http)
     });
-    asked.is_ok_and(|answer| answer.lines().next().is_some_and(|line| line.contains(" 200 ")))
+    asked.unwrap_or_default()
 }
 
 fn vedette() -> Command {
