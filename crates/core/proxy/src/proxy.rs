@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use passed::PassedSubscriptions;
+use restart::Restart;
 use sip::remote::SubscriberTag;
 use sip::{Edit, Instant, Message, Method, Name, OwnRequests, Secret, Transport};
 use smallvec::SmallVec;
@@ -42,6 +43,7 @@ mod phone_side;
 mod registers;
 mod remote_side;
 mod reports;
+mod restart;
 mod undelivered;
 mod upstream_side;
 
@@ -66,6 +68,7 @@ pub struct Proxy {
     deliverer: Deliverer,
     managers: Managers,
     pending: PendingRequests,
+    restart: Restart,
     throttle: Throttle,
     oversize: OversizeRequests,
     kept_flows: KeptFlows,
@@ -102,6 +105,7 @@ impl Proxy {
             deliverer: Deliverer::new(secret),
             managers: Managers::default(),
             pending: PendingRequests::new(limits, timings),
+            restart: Restart::new(limits.answered),
             throttle: Throttle::new(limits.requests_per_source, limits.refusals_per_source),
             oversize: OversizeRequests::new(settings.oversize_udp, limits.datagram),
             kept_flows: KeptFlows::new(settings.keep_alive, limits.kept_flows),
@@ -283,6 +287,9 @@ impl Proxy {
             }
             if self.pending.was_just_refused(key, now) {
                 return self.refuse(request, from, self.unavailable(), network);
+            }
+            if self.restart.may_be_stored(request, from.transport, now) {
+                self.pending.answered(key, now);
             }
             network.note(Note::Pending(from));
         }

@@ -79,6 +79,30 @@ fn a_phone_no_longer_waits_for_a_request_that_was_given_up() {
 }
 
 #[test]
+fn a_publish_that_may_have_been_stored_before_a_restart_gets_no_503() {
+    let is_refused = |tag: &str, second| {
+        let (mut proxy, mut sent) = (proxy(), Sent::default());
+        let first = SUBSCRIBE.replace("SUBSCRIBE", "PUBLISH");
+        proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
+        proxy.handle_phone_message(&parse(&first), &phone(), at(0), &mut sent);
+        let request = parse(&sent.to_managers[0]);
+        let accepted = ResponseWriter::new(&request, 200).to_tag("b").header("SIP-ETag", "new").finish();
+        proxy.handle_manager_response(&parse(accepted), Some(ManagerId(1)), at(0), &mut sent);
+        proxy.manager_disconnected(ManagerId(1), at(0), &mut sent);
+
+        let next =
+            first.replace("bKphone", "bKnext").replace("Event:", &format!("SIP-If-Match: {tag}\r\nEvent:"));
+        proxy.handle_phone_message(&parse(next), &phone(), at(second), &mut sent);
+        while let Some(due) = proxy.poll_timeout() {
+            proxy.handle_timeout(due, &mut sent);
+        }
+        sent.responses.iter().any(|response| parse(response).status() == Some(503))
+    };
+
+    assert_eq!([is_refused("old", 4), is_refused("new", 4), is_refused("old", 9)], [false, true, true]);
+}
+
+#[test]
 fn a_call_through_the_upstream_is_reported_in_signed_requests() {
     let (mut proxy, mut sent, server) = proxy_with_server();
     let mut answer_each = |method: &str, statuses: &[u16]| {

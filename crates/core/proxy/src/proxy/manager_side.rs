@@ -126,6 +126,7 @@ impl Proxy {
             }
             _ => {}
         }
+        self.restart.record_response(response, now);
         self.throttle.record_response(Source::of(&back.to), status, response.method(), now);
         network.note(Note::Responded { key: back.key, status });
         match response.method() {
