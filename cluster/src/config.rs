@@ -258,6 +258,8 @@ pub struct Limits {
     pub log_kept: u64,
     /// Events that wait for the consumer of a group. At the limit the group stops applying entries.
     pub events: usize,
+    /// Bytes of appends that a standby keeps for all groups which it has not started. Beyond that the leader keeps the records.
+    pub standby_bytes: usize,
 }
 
 impl Default for Timings {
@@ -330,6 +332,7 @@ impl Default for Limits {
             snapshot_bytes: 64 * 1024 * 1024,
             log_kept: 1_000,
             events: 256,
+            standby_bytes: 64 * 1024 * 1024,
         }
     }
 }

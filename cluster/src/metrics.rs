@@ -25,6 +25,8 @@ metric_list! {
         "Committed log entries that this node applied, by `group`.";
     counter EVENTS_FULL = "vedette_log_events_full_total"
         "Times that the log waited because the presence agent had not applied earlier entries, by `group`.";
+    counter STANDBY_FULL = "vedette_log_standby_full_total"
+        "Appends that a standby had no room to keep while it was splitting their group off; see limits.standby_bytes.";
     histogram ROUND_SECONDS = "vedette_log_round_seconds"
         "Duration of one write to the log's disk, in seconds: entries, votes and marks.";
     histogram SYNC_SECONDS = "vedette_log_sync_seconds"

@@ -63,7 +63,7 @@ impl Startup {
         info!(name = identity.name, id = %identity.id, incarnation = identity.incarnation, "This node");
         let local = LocalNode::new(&config, identity, directory);
         Ok(Startup {
-            service: Service::new(local.clone()),
+            service: Service::new(local.clone(), config.limits.standby_bytes),
             discovery_service: DiscoveryService::new(local.clone()),
             discovery: DiscoveryClient::default(),
             waiting: watch::Sender::new("starting".to_owned()),

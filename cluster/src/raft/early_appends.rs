@@ -9,18 +9,20 @@ use placement::GroupId;
 use prost::Message;
 use proto::v1::AppendRequest;
 
+use crate::metrics::STANDBY_FULL;
 use crate::planted::Planted;
 
-/// Beyond this size, of all groups together, the leader keeps the records.
-const MAX_BYTES: usize = 64 * 1024 * 1024;
-
-#[derive(Default)]
 pub struct EarlyAppends {
     groups: BTreeMap<GroupId, VecDeque<AppendRequest>>,
     bytes: usize,
+    max_bytes: usize,
 }
 
 impl EarlyAppends {
+    pub fn new(max_bytes: usize) -> EarlyAppends {
+        EarlyAppends { groups: BTreeMap::new(), bytes: 0, max_bytes }
+    }
+
     /// Returns whether the group has had appends since [`Self::pop`] last found none.
     pub fn contains(&self, group: GroupId) -> bool {
         self.groups.contains_key(&group)
@@ -31,13 +33,13 @@ impl EarlyAppends {
         let (kept, bytes) = (self.groups.entry(group).or_default(), append.encoded_len());
         let end = kept.back().and_then(last_index);
         let leaves_gap = end.is_some() && append.previous.map(|id| id.index) > end;
-        if last_index(&append) > end
-            && !leaves_gap
-            && !Planted::EarlyAppendsDropped.is_on()
-            && self.bytes + bytes <= MAX_BYTES
-        {
-            self.bytes += bytes;
-            kept.push_back(append);
+        if last_index(&append) > end && !leaves_gap && !Planted::EarlyAppendsDropped.is_on() {
+            if self.bytes + bytes <= self.max_bytes {
+                self.bytes += bytes;
+                kept.push_back(append);
+            } else {
+                metrics::counter!(STANDBY_FULL).increment(1);
+            }
         }
         kept.back().and_then(last_index)
     }
@@ -65,10 +67,11 @@ mod tests {
     use super::*;
 
     const GROUP: GroupId = GroupId(2);
+    const MAX_BYTES: usize = 1_000;
 
     #[test]
     fn appends_that_continue_each_other_come_out_in_their_order() {
-        let mut early = EarlyAppends::default();
+        let mut early = EarlyAppends::new(MAX_BYTES);
 
         let kept =
             [append(7, 1), append(7, 1), append(9, 1), append(8, 1)].map(|append| early.push(GROUP, append));
@@ -80,7 +83,7 @@ mod tests {
 
     #[test]
     fn an_append_is_kept_only_while_there_is_room() {
-        let mut early = EarlyAppends::default();
+        let mut early = EarlyAppends::new(MAX_BYTES);
         early.push(GROUP, append(7, MAX_BYTES / 2));
 
         assert_eq!(early.push(GROUP, append(8, MAX_BYTES / 2)), Some(7));

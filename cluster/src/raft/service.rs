@@ -64,8 +64,9 @@ struct Serving {
 
 impl Service {
     /// Answers UNAVAILABLE until `open` is called.
-    pub fn new(local: LocalNode) -> Service {
-        Service(Arc::new(Shared { local, serving: OnceLock::new(), early: Mutex::default() }))
+    pub fn new(local: LocalNode, standby_bytes: usize) -> Service {
+        let early = Mutex::new(EarlyAppends::new(standby_bytes));
+        Service(Arc::new(Shared { local, serving: OnceLock::new(), early }))
     }
 
     pub fn open(&self, groups: OpenGroups) {

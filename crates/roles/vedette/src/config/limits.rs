@@ -114,6 +114,7 @@ keys! {
     verdict_timeout_ms: Milliseconds => links.verdict_timeout, not_zero;
     snapshot_every: u64 => cluster.snapshot_every;
     log_kept: u64 => cluster.log_kept;
+    standby_bytes: usize => cluster.standby_bytes;
     history_changes: u32 => http.history_changes, not_zero;
     name_lookups: usize => http.name_lookups;
     spans: usize => traces.spans;
