@@ -1,6 +1,6 @@
 //! Formats the API's answers as text and tables. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use web::json::{
@@ -301,7 +301,18 @@ fn members(cluster: &ClusterStatus) -> String {
     for member in known.values() {
         table.row(absent(Some(member), &member.grpc, "not asked"));
     }
-    table.render()
+    table.render() + &zones(cluster)
+}
+
+/// Formats a line with the managers of each zone.
+fn zones(cluster: &ClusterStatus) -> String {
+    let mut zones = BTreeMap::<_, BTreeSet<_>>::new();
+    for member in nodes(cluster).flat_map(|node| &node.members).filter(|member| !member.zone.is_empty()) {
+        zones.entry(&member.zone).or_default().insert(member.name.as_str());
+    }
+    let line =
+        |(zone, names)| printable(&format!("zone {zone}: {}", Vec::from_iter(names).join(", "))) + "\n";
+    zones.into_iter().map(line).collect()
 }
 
 /// Formats the row of a manager that did not answer.

@@ -31,6 +31,18 @@ m2               3             2        0         0              5      0      0
 }
 
 #[test]
+fn status_names_the_managers_of_each_zone() {
+    let mut manager = up(1, "leader");
+    for (member, zone) in manager.status.as_mut().unwrap().members.iter_mut().zip(["a", "b", "a"]) {
+        member.zone = zone.into();
+    }
+
+    let text = status(&ClusterStatus { managers: vec![manager], work: vec![] });
+
+    assert!(text.contains("\nzone a: m1, m3\nzone b: m2\n"), "{text}");
+}
+
+#[test]
 fn an_upgrade_shows_the_supported_levels_and_the_next_step() {
     let member =
         |node, supports| MemberSupport { node, name: format!("m{node}"), supports, error: "".into() };

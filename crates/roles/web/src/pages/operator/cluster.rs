@@ -208,7 +208,7 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
                 .iter()
                 .map(|(node, group)| Replica {
                     manager: node.name.clone(),
-                    role: group.role.clone(),
+                    role: if node.is_standby { "standby".to_owned() } else { group.role.clone() },
                     lag: Some(committed.saturating_sub(group.applied)),
                 })
                 .chain(absent)
