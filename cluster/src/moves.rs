@@ -44,7 +44,7 @@ impl Moves {
     pub async fn run(self, settle: Duration) {
         let (mut known, mut not_before) = (self.splits.local.directory(), Instant::now());
         let first = if known.is_bootstrapped() { 0 } else { self.spread.initial_copies };
-        let (mut counted, mut changed_at) = (None, Instant::now());
+        let (mut counted, mut changed_at, mut led_term) = (None, Instant::now(), None);
         self.show(&known);
         loop {
             sleep(LOOK_EVERY).await;
@@ -61,7 +61,13 @@ impl Moves {
                 .into_iter()
                 .find(|copies| *copies > 0)
                 .unwrap_or(0);
-            let leading = self.system.leading().filter(|_| directory.is_placed());
+            let leading = self.system.leading();
+            // Silences count from the start of a leadership, so at first a dead member looks alive.
+            if leading.as_ref().is_some_and(|leading| led_term.replace(leading.term) != led_term) {
+                not_before = not_before.max(Instant::now() + SILENT);
+            }
+            let is_due = Instant::now() >= not_before;
+            let leading = leading.filter(|_| directory.is_placed());
             let absent = leading.map(|leading| self.absent(&directory, &leading.silences));
             let planner = absent.as_ref().map(|[silent, away]| Planner {
                 directory: &directory,
@@ -88,9 +94,7 @@ impl Moves {
                         "Changed the number of copies. Set the same `manager.copies` at every manager, or the next leader changes it back"
                     );
                 }
-            } else if Instant::now() >= not_before
-                && let Some(step) = planner.and_then(|planner| planner.next_step())
-            {
+            } else if is_due && let Some(step) = planner.and_then(|planner| planner.next_step()) {
                 self.take_step(&directory, step).await;
             }
         }

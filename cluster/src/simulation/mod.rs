@@ -87,6 +87,7 @@ fn groups_that_move_during_the_faults_keep_the_promises() {
     let (result, report) = play(MOVES_FROM, None);
 
     assert!(result.starts_with("ok") && !result.contains(" 0 copies removed"), "{report}");
+    assert!(report.contains("is away without copies"), "{report}");
 }
 
 #[test]

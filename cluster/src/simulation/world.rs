@@ -1,5 +1,6 @@
 //! One run: founds a cluster, makes faults while clients swap, heals all faults, and checks that the cluster serves with all its data.
 
+mod absence;
 mod promotion;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,6 +112,9 @@ impl World {
         let mut acknowledged = self.check_data()?;
         if self.loses_site {
             self.lose_site()?;
+            acknowledged = self.check_data()?;
+        } else if self.moves_groups {
+            self.lose_host()?;
             acknowledged = self.check_data()?;
         }
         Ok(format!(
