@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tokio::time::Instant;
-use web::json::{ClusterStatus, GroupHolders, GroupSplit, NodeStatus};
+use web::json::{ClusterStatus, GroupHolders, GroupSplit, Member, NodeStatus};
 
 use super::client::Client;
 use super::failure::Failure;
@@ -49,6 +49,8 @@ struct GroupRow {
     leader: Option<String>,
     /// The managers that answer and have it.
     managers: Vec<String>,
+    /// The managers that answer, and keep a copy until its move has ended.
+    leaving: Vec<String>,
     /// Its holders that do not answer.
     away: Vec<String>,
     /// The standbys that answer and have it.
@@ -92,7 +94,12 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
             count(child)
         )
     });
-    let moves = newest.moves().map(|(_, text)| format!("moving: {text}"));
+    let moves = newest.moves().map(|(group, text)| {
+        match names(newest.holders_of(group).filter(|holder| !answers(cluster, holder))).join(", ") {
+            away if away.is_empty() => format!("moving: {text}"),
+            away => format!("moving: {text} (away: {away})"),
+        }
+    });
     let is_led = |group| {
         nodes(cluster).any(|node| node.groups.iter().any(|own| own.group == group && own.leader == node.node))
     };
@@ -101,16 +108,14 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
         .iter()
         .filter(|holders| !is_led(holders.group))
         .map(|holders| {
-            let mut names: Vec<_> =
-                newest.holders_of(holders.group).map(|member| member.name.as_str()).collect();
-            names.sort_unstable();
+            let names = names(newest.holders_of(holders.group).chain(newest.leavers_of(holders.group)));
             format!("not served: group {} has no leader; it is at {}", holders.group, names.join(", "))
         })
         .collect();
     if !newest.holders.is_empty() && !is_led(0) {
         lost.push("not served: every group, until more than half of all managers run".to_owned());
     } else if !lost.is_empty() {
-        lost.push("if this lasts, start these managers; if most have lost their disks, take a backup and restore it".to_owned());
+        lost.push("an election takes a second. If this lasts, start these managers; if most have lost their disks, take a backup and restore it".to_owned());
     }
     let left = Some(steps_left(cluster)).filter(|count| *count > 0);
     let left = left.map(|count| format!("splits and moves still to come: {count}"));
@@ -153,17 +158,21 @@ impl Groups {
                 let meant = copies.iter().filter(|(node, _)| node.is_standby == is_standby);
                 Vec::from_iter(BTreeSet::from_iter(meant.map(|(node, _)| node.name.clone())))
             });
-            let holders = newest(cluster)?.holders_of(furthest.group);
-            let away = holders.filter(|holder| nodes(cluster).all(|node| node.node != holder.node));
+            let newest = newest(cluster)?;
+            let leavers = || newest.leavers_of(furthest.group);
+            let holders = newest.holders_of(furthest.group).chain(leavers());
             Some(GroupRow {
                 group: furthest.group,
                 slots: furthest.slots,
                 presentities: furthest.counts.presentities,
                 subscriptions: furthest.counts.subscriptions,
                 leader: leaders.max_by_key(|(_, group)| group.term).map(|(node, _)| node.name.clone()),
+                leaving: names(
+                    leavers().filter(|holder| answers(cluster, holder) && !managers.contains(&holder.name)),
+                ),
+                away: names(holders.filter(|holder| !answers(cluster, holder))),
                 managers,
                 standbys,
-                away: away.map(|holder| holder.name.clone()).collect(),
             })
         });
         let moving =
@@ -192,7 +201,7 @@ impl Groups {
             let slots = if row.slots == 0 { "-".to_owned() } else { row.slots.to_string() };
             let leader = row.leader.clone().unwrap_or_else(|| "none".to_owned());
             let counts = [row.presentities, row.subscriptions].map(|count| count.to_string());
-            let others = [("away", &row.away), ("standby", &row.standbys)]
+            let others = [("leaving", &row.leaving), ("away", &row.away), ("standby", &row.standbys)]
                 .into_iter()
                 .filter(|(_, names)| !names.is_empty());
             let others: String =
@@ -206,6 +215,15 @@ impl Groups {
         }
         table.render() + &self.progress.iter().map(|line| format!("\n{line}")).collect::<String>()
     }
+}
+
+fn answers(cluster: &ClusterStatus, member: &Member) -> bool {
+    nodes(cluster).any(|node| node.node == member.node)
+}
+
+/// Returns the names sorted.
+fn names<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
+    Vec::from_iter(BTreeSet::from_iter(members.map(|member| member.name.clone())))
 }
 
 fn steps_left(cluster: &ClusterStatus) -> u32 {
@@ -241,6 +259,25 @@ GROUP  SLOTS  PRESENTITIES  SUBSCRIPTIONS  LEADER  MANAGERS
 
 splits and moves still to come: 4";
         assert_eq!(Groups::of(&cluster).view(), expected);
+    }
+
+    #[test]
+    fn a_move_shows_the_holder_that_leaves_and_the_new_one_that_is_away() {
+        let mut managers = vec![up(1, "leader"), up(2, "follower"), away(3)];
+        for node in managers.iter_mut().filter_map(|manager| manager.status.as_mut()) {
+            node.holders.push(GroupHolders {
+                group: 1,
+                voters: vec![1, 3],
+                former: vec![2],
+                is_moving: true,
+            });
+            node.groups.retain(|group| group.group == 0 || node.node == 1);
+        }
+
+        let text = Groups::of(&ClusterStatus { managers, work: vec![] }).view();
+
+        assert!(text.contains("  m1 (leaving: m2) (away: m3)\n"), "{text}");
+        assert!(text.contains("moving: group 1 leaves m2, and will be at m1, m3 (away: m3)"), "{text}");
     }
 
     #[test]

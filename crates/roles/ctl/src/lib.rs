@@ -76,7 +76,7 @@ VEDETTE_* variables have the managers and the certificate. --api overrides them.
 
 A URI needs no `sip:`, and a user, a number or a person's name may stand for it. The token is read from --token-file,
 VEDETTE_TOKEN, or the file that `vedette up` writes for its user. Writes always need one, reads only on some servers.
-Tables are at most 100 characters wide, or COLUMNS. Exits with 1 if the server refused, and with 2 if it was not reached.")]
+Tables are at most 100 characters wide, or COLUMNS. Exits with 1 if the cluster refused or failed, and with 2 if the API was not reached.")]
 pub struct Args {
     /// The URL of the HTTP API, also https:// or with a path [default: the managers in the settings, or http://127.0.0.1:8080]
     #[arg(long, value_name = "URL", global = true, env = "VEDETTE_API")]

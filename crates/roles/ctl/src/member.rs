@@ -136,7 +136,9 @@ async fn until_idle(client: &Client, name: &str) -> Result<(), Failure> {
 pub fn view(Members { members, removed }: &Members) -> String {
     let mut table =
         Table::new([("NAME", Left), ("STATE", Left), ("ADDRESS", Left), ("SIP", Left), ("ID", Right)]);
-    for MemberState { node, name, grpc, sip, state, .. } in members {
+    let mut by_name = Vec::from_iter(members);
+    by_name.sort_by_key(|member| &member.name);
+    for MemberState { node, name, grpc, sip, state, .. } in by_name {
         table.row([name.clone(), state.clone(), grpc.clone(), sip.clone(), node.to_string()]);
     }
     let mut text = table.render();
@@ -166,8 +168,8 @@ mod tests {
         };
         let members = Members {
             members: vec![
-                member("m1", "voter", ""),
                 member("m2", "leaving", "does not answer at m2:7201: timed out"),
+                member("m1", "voter", ""),
             ],
             removed: vec!["m9".into()],
         };

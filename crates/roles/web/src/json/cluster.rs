@@ -90,6 +90,14 @@ impl NodeStatus {
         self.members.iter().filter(votes)
     }
 
+    /// Returns the members that keep a copy and vote until the move of the group has ended. They no longer report the group.
+    pub fn leavers_of(&self, group: u32) -> impl Iterator<Item = &Member> {
+        let placed = self.holders.iter().find(|holders| holders.group == group);
+        self.members
+            .iter()
+            .filter(move |member| placed.is_some_and(|holders| holders.former.contains(&member.node)))
+    }
+
     /// Returns a sentence for each group that is moving.
     pub fn moves(&self) -> impl Iterator<Item = (u32, String)> {
         let names = |nodes: &[u64]| {

@@ -189,14 +189,14 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
                 change.unwrap_or_default()
             )
         });
-        let holders = directory.iter().flat_map(|node| node.holders_of(number));
-        let absent =
-            holders.filter(|holder| copies.iter().all(|(node, _)| node.node != holder.node)).map(|holder| {
-                let role = if nodes.iter().any(|node| node.node == holder.node) {
-                    "catching up"
-                } else {
-                    "no answer"
-                };
+        let holders = directory.iter().flat_map(|node| {
+            let leavers = node.leavers_of(number).map(|holder| (holder, "leaving"));
+            node.holders_of(number).map(|holder| (holder, "catching up")).chain(leavers)
+        });
+        let absent = holders
+            .filter(|(holder, _)| copies.iter().all(|(node, _)| node.node != holder.node))
+            .map(|(holder, role)| {
+                let role = if nodes.iter().any(|node| node.node == holder.node) { role } else { "no answer" };
                 Replica { manager: holder.name.clone(), role: role.to_owned(), lag: None }
             });
         Group {
