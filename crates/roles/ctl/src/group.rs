@@ -57,8 +57,32 @@ struct GroupRow {
     standbys: Vec<String>,
 }
 
+/// Tells the user of a waiting command each line of [`progress`] that lasts, once.
+#[derive(Default)]
+pub struct Progress {
+    before: Vec<String>,
+    shown: BTreeSet<String>,
+}
+
+impl Progress {
+    /// Returns whether there was a new line.
+    pub fn show(&mut self, cluster: &ClusterStatus) -> bool {
+        let (lines, known) = (progress(cluster), self.shown.len());
+        // A group has no leader for a moment at each handover.
+        for line in lines.iter().filter(|line| self.before.contains(line)) {
+            if self.shown.insert(line.clone()) {
+                eprintln!("vedette: {line}");
+            }
+        }
+        self.before = lines;
+        self.shown.len() > known
+    }
+}
+
 /// The split of a million subscriptions takes about 10 s on two cores.
 const SPLIT: Duration = Duration::from_secs(120);
+/// A split that takes longer shows its progress.
+const USUAL_SPLIT: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 pub async fn run(
@@ -123,7 +147,7 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
 }
 
 async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus, Failure> {
-    let deadline = Instant::now() + SPLIT;
+    let (begun, mut progress) = (Instant::now(), Progress::default());
     loop {
         let has_ended = |node: &NodeStatus| node.splitting != Some(split) && has(node, split.child);
         match client.status().await {
@@ -131,7 +155,12 @@ async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus
                 return Ok(cluster);
             }
             Err(failure) if !failure.may_pass() => return Err(failure),
-            _ if Instant::now() < deadline => tokio::time::sleep(LOOK_EVERY).await,
+            status if begun.elapsed() < SPLIT => {
+                if let Some(cluster) = status.ok().filter(|_| begun.elapsed() > USUAL_SPLIT) {
+                    progress.show(&cluster);
+                }
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
             _ => {
                 return Err(Failure::NotDone(format!(
                     "not every manager has group {} yet: the split goes on when a majority answers; `vedette ctl status` shows them",

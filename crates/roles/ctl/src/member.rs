@@ -8,6 +8,7 @@ use web::json::{MemberState, Members};
 
 use super::client::Client;
 use super::failure::Failure;
+use super::group::Progress;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
 
@@ -72,20 +73,11 @@ pub async fn run(
 }
 
 async fn until_removed(client: &Client, name: &str, mut members: Members) -> Result<Members, Failure> {
-    let (mut deadline, mut shown) = (Instant::now() + REMOVAL, Vec::new());
-    let mut before: Vec<String> = Vec::new();
+    let (mut deadline, mut progress) = (Instant::now() + REMOVAL, Progress::default());
     while members.members.iter().any(|member| member.name == name) {
         // Its groups move first, one after the other.
-        let progress =
-            client.status().await.map(|cluster| super::group::progress(&cluster)).unwrap_or_default();
-        // A group has no leader for a moment at each handover.
-        let lasting = progress.iter().filter(|line| before.contains(line) && !shown.contains(*line));
-        let new: Vec<_> = lasting.cloned().collect();
-        before = progress;
-        for line in new {
-            eprintln!("vedette: {line}");
+        if client.status().await.is_ok_and(|cluster| progress.show(&cluster)) {
             deadline = Instant::now() + REMOVAL;
-            shown.push(line);
         }
         if Instant::now() >= deadline {
             return Err(Failure::NotDone(format!(

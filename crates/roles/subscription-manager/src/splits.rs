@@ -17,6 +17,8 @@ use crate::metrics::FULL;
 
 /// Also the least time between two splits that no operator has asked for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// For the read that shows a majority of a group. It is longer than an election.
+const MAJORITY_WAIT: Duration = Duration::from_millis(1500);
 
 impl ApiLink {
     /// Returns the groups that this manager serves itself, with their counts.
@@ -53,6 +55,15 @@ impl ApiLink {
         let split = directory.slots.halve(group, crate::roster_slot());
         let split =
             split.ok_or_else(|| Status::failed_precondition(format!("group {group} has only one slot")))?;
+        // The directory has other voters than the group, and a split that cannot end delays all others.
+        if directory.splitting.is_none()
+            && directory.holders_of(group).is_some()
+            && !self.has_majority(group).await
+        {
+            return Err(Status::failed_precondition(format!(
+                "no majority of the managers of group {group} answers"
+            )));
+        }
         let child = split.child.0;
         let begun = match [0, child].contains(&request.child) {
             true => api.splits.begin(split).await,
@@ -63,6 +74,15 @@ impl ApiLink {
             Err(unknown @ NotSplit::NotCommitted) => Err(Status::deadline_exceeded(unknown.to_string())),
             Err(refusal) => Err(Status::failed_precondition(refusal.to_string())),
         }
+    }
+
+    async fn has_majority(&self, group: GroupId) -> bool {
+        let read = async {
+            while self.catch_up(group).await.is_err() {
+                tokio::time::sleep(MAJORITY_WAIT / 10).await;
+            }
+        };
+        tokio::time::timeout(MAJORITY_WAIT, read).await.is_ok()
     }
 
     /// Returns the group with the most subscriptions of those with several slots, and their number. Among equal groups it is the one with the most slots.

@@ -129,7 +129,7 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
     }
     let api = cluster.start_api();
 
-    let lost = kill_a_majority_beside_the_domain(&mut cluster);
+    let (stopped, lost) = kill_a_majority_beside_the_domain(&mut cluster);
 
     until("a search that finds the users who are served", || {
         let served = users.iter().filter(|user| !cluster.ctl(&["presence", user]).is_null()).count();
@@ -153,6 +153,10 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
         let ready: Vec<_> = users.iter().filter(is_refused).map(|_| is_ready(api)).collect();
         !ready.is_empty() && !ready.contains(&false)
     });
+    until("the refusal of a split", || {
+        let output = cluster.asking(api).args(["group", "split", &stopped]).output().unwrap();
+        String::from_utf8_lossy(&output.stderr).contains("(409): no majority of the managers of group")
+    });
     until("a rule", || !cluster.ctl(&["policy", "vedette.test", "block", "eve@vedette.test"]).is_null());
 
     lost.into_iter().for_each(|manager| cluster.start_manager(manager));
@@ -163,16 +167,17 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
 }
 
 /// Kills two holders of a group, such that the group with the rules of the domain keeps its majority. Only a trial shows which that is.
-fn kill_a_majority_beside_the_domain(cluster: &mut Cluster) -> [Number; 2] {
+/// Returns the number of the group, and the holders.
+fn kill_a_majority_beside_the_domain(cluster: &mut Cluster) -> (String, [Number; 2]) {
     let groups = cluster.ctl(&["group"]);
-    let holders =
-        groups["groups"].as_array().unwrap().iter().map(|group| group["managers"].as_array().unwrap());
     let number = |name: &serde_json::Value| name.as_str().unwrap()["manager-".len()..].parse().unwrap();
-    for pair in holders.filter(|names| names.len() == 3).map(|names| [&names[0], &names[2]].map(number)) {
+    for group in groups["groups"].as_array().unwrap() {
+        let [first, _, last] = &group["managers"].as_array().unwrap()[..] else { continue };
+        let pair = [first, last].map(number);
         pair.into_iter().for_each(|manager| cluster.kill(manager));
         // The first answers may be those of an election.
         if (0..3).any(|_| !cluster.ctl(&["policy", "vedette.test"]).is_null()) {
-            return pair;
+            return (group["group"].to_string(), pair);
         }
         pair.into_iter().for_each(|manager| cluster.start_manager(manager));
         until("the domain", || !cluster.ctl(&["policy", "vedette.test"]).is_null());
