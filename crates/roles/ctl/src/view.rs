@@ -245,7 +245,11 @@ fn work(all: &[web::json::Work]) -> String {
 
 fn summary(cluster: &ClusterStatus) -> String {
     let (all, reachable) = (cluster.managers.len(), cluster.managers.iter().filter(|m| m.reachable).count());
+    let members = nodes(cluster).max_by_key(|node| node.directory).map_or(0, |node| node.members.len());
     let managers = match all - reachable {
+        0 if members > all => {
+            format!("{}, {} not asked yet", counted(members as u32, "manager"), members - all)
+        }
         0 => format!("{}, all answer", counted(all as u32, "manager")),
         away => format!("{}, {away} not answering", counted(all as u32, "manager")),
     };

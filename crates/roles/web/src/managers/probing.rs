@@ -126,7 +126,11 @@ impl Managers {
                 "it belongs to the new cluster {theirs}, which this API uses from its next probe on"
             )));
         }
-        let remedy = if ours.succeeds(theirs) { "restart it" } else { "start it with an empty data folder" };
+        let remedy = if ours.succeeds(theirs) {
+            "restart it unless it does that itself"
+        } else {
+            "start it with an empty data folder"
+        };
         let reason =
             format!("it belongs to the cluster {theirs} and not to {ours}: {remedy}, so that it joins");
         if !was_foreign {

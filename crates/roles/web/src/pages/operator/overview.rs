@@ -113,9 +113,13 @@ fn refusals(nodes: &[&v1::NodeStatus], vitals: &[v1::NodeVitals], now: u64) -> V
     if nodes.is_empty() {
         return vec!["No manager answers. Start the managers, or look at the network to them.".to_owned()];
     }
-    let has_standby = nodes.iter().any(|node| node.is_standby);
+    // A promotion is refused while most managers of the serving site answer.
+    let voters =
+        nodes.iter().map(|node| node.members.iter().filter(|member| !member.is_standby).count()).max();
+    let answering = nodes.iter().filter(|node| !node.is_standby).count();
+    let can_promote = answering < nodes.len() && Some(2 * answering) <= voters;
     let or_promote =
-        if has_standby { ", or promote the second site with `vedette ctl site promote`" } else { "" };
+        if can_promote { ", or promote the second site with `vedette ctl site promote`" } else { "" };
     let leaderless = replicas(nodes).into_iter().filter(|group| group.leader.is_empty());
     let mut all: Vec<_> = leaderless
         .map(|group| {
@@ -261,6 +265,23 @@ mod tests {
         assert!(reasons(0, &["d"], 200).starts_with("Group 1 has no leader"));
         assert!(reasons(1, &[], 200).starts_with("No dispatcher"));
         assert!(refusals(&[], &[], 200)[0].starts_with("No manager answers"));
+    }
+
+    #[test]
+    fn a_promotion_is_advised_only_if_the_serving_site_has_no_majority() {
+        let member = |node| v1::Member { node, is_standby: node == 4, ..Default::default() };
+        let [first, second, standby] = [1, 2, 4].map(|node| v1::NodeStatus {
+            node,
+            is_standby: node == 4,
+            members: (1..=4).map(member).collect(),
+            groups: vec![v1::GroupStatus { group: 1, ..Default::default() }],
+            ..Default::default()
+        });
+        let advises = |nodes: &[&v1::NodeStatus]| refusals(nodes, &[], 0)[0].contains("site promote");
+
+        assert!(advises(&[&first, &standby]));
+        assert!(!advises(&[&first, &second, &standby]));
+        assert!(!advises(&[&first]));
     }
 
     #[test]
