@@ -513,8 +513,7 @@ impl Agent {
                 return None;
             }
         };
-        self.account_counts.end(&self.config, &before);
-        self.account_counts.begin(&self.config, &self.shard);
+        self.account_counts.count_again(&self.config, &self.shard, None);
         self.status.applied = index;
         self.status.raised_at = Some(now.monotonic);
         self.jobs.restart(&mut context!(self, now));

@@ -33,11 +33,6 @@ impl Agent {
         self.introduce(follower);
     }
 
-    /// Takes this agent out of what the agents of the manager count together, because its group has moved away.
-    pub fn leave(&mut self) {
-        self.account_counts.end(&self.config, &self.shard);
-    }
-
     /// Returns whether every other group has reported its lists.
     pub fn knows_all_groups(&self) -> bool {
         self.notifier.lists().knows_all_groups()

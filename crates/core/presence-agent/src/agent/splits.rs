@@ -31,9 +31,9 @@ pub(super) const MOVED: ApiReply = ApiReply::Refused(CommandRefusal::Moved);
 impl Agent {
     /// Performs the split that follows the last entry applied. Returns the first state of the new group.
     pub fn split(&mut self, split: &Split, now: Now) -> ShardSnapshot {
-        self.account_counts.end(&self.config, &self.shard);
+        self.account_counts.begin_anyway(&self.config, &self.shard);
         let child = self.shard.split(split, self.status.applied);
-        self.account_counts.begin(&self.config, &self.shard);
+        self.account_counts.count_again(&self.config, &self.shard, Some(split.child));
         // A job would take the missing state of a moved user for a change.
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);

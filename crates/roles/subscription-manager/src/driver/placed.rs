@@ -53,7 +53,6 @@ impl Driver {
     pub(super) fn leave(mut self) -> GroupEvents {
         self.shell.own.set_serving(false);
         self.shell.record.report(self.agent.applied());
-        self.agent.leave();
         self.gauges.show(&Counts::default(), 0);
         let Driver { agent, events, .. } = self;
         allocator::spawn_large(move || drop(agent));

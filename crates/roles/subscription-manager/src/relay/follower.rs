@@ -94,7 +94,7 @@ impl Relay {
             routes: neighbours.demux.routes(),
             neighbours,
             members,
-            accounts: RemoteAccounts::new(accounts),
+            accounts: RemoteAccounts::new(&accounts, group),
             followers: Followers::new(followers),
             outdated: Vec::new(),
             deleted: Vec::new(),
@@ -211,8 +211,7 @@ impl Relay {
     }
 
     fn follow_routes(&mut self) {
-        let has_driver = self.routes.borrow_and_update().groups.contains_key(&self.group);
-        self.accounts.set_counted(!has_driver);
+        self.routes.mark_unchanged();
         // The agent of the roster may be new, or may have ignored a report from after a split.
         self.erased = 0;
     }

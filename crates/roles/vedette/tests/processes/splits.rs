@@ -124,6 +124,16 @@ fn the_quota_of_an_account_counts_its_subscriptions_in_all_groups() {
     assert!(!column(&cluster.ctl(&["group"]), "subscriptions").contains(&0));
     assert_eq!(first.refresh(&dialog, 0).status(), Some(200));
     assert_eq!(subscribe("bob").0, Some(200));
+
+    cluster.until_all_have_applied();
+    std::thread::scope(|scope| {
+        let splits = scope.spawn(|| ["1", "2"].map(|group| cluster.ctl(&["group", "split", group])));
+        for user in ["alice", "carol", "dave", "erin"].iter().cycle().take_while(|_| !splits.is_finished()) {
+            let (answer, _) = Phone::new("bob", cluster.sip()).subscribe(user);
+            assert_eq!(answer.status(), Some(480), "{user}, during a split");
+        }
+        assert!(!splits.join().unwrap().contains(&Value::Null));
+    });
 }
 
 /// Returns a number of each group from the answer of `ctl group`.
