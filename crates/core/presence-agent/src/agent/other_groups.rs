@@ -35,7 +35,7 @@ impl Agent {
 
     /// Returns whether every other group has reported its lists.
     pub fn knows_all_groups(&self) -> bool {
-        self.notifier.lists().knows_all_groups()
+        self.notifier.lists().unknown_groups().next().is_none()
     }
 
     /// Returns the version of the roster up to which this group has erased people.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use placement::{PresentityKey, Slot, SlotTable, Split};
+use placement::{GroupId, PresentityKey, Slot, SlotTable, Split};
 use sip::{Instant, Message};
 
 use super::pending::{AuthorisationPurpose, ClientRequest, Intent};
@@ -18,6 +18,7 @@ use crate::shard::{CommandRefusal, ShardSnapshot};
 #[derive(Debug)]
 pub(super) struct Opening {
     until: Instant,
+    needs_lists: bool,
     requests: Vec<Input>,
 }
 
@@ -58,7 +59,15 @@ impl Agent {
     /// Lets requests wait for some seconds instead of refusing them. Call it first for a group that a split has just made: it begins at all
     /// managers at once, so no other manager could serve them.
     pub fn await_opening(&mut self, now: Now) {
-        self.opening = Some(Opening { until: now.monotonic + OPENING, requests: Vec::new() });
+        self.opening =
+            Some(Opening { until: now.monotonic + OPENING, needs_lists: true, requests: Vec::new() });
+    }
+
+    /// Ends the wait for the lists of other groups if all that are missing have no majority. Returns whether it did.
+    pub fn open_without(&mut self, is_lost: impl Fn(GroupId) -> bool) -> bool {
+        let Some(opening) = &mut self.opening else { return false };
+        opening.needs_lists = !self.notifier.lists().unknown_groups().all(is_lost);
+        !opening.needs_lists
     }
 
     pub fn is_opening(&self) -> bool {
@@ -79,7 +88,8 @@ impl Agent {
     }
 
     pub(super) fn end_opening(&mut self, now: Now) {
-        let can_serve = self.is_serving() && now.has_lease() && self.knows_all_groups();
+        let Some(Opening { needs_lists, .. }) = self.opening else { return };
+        let can_serve = self.is_serving() && now.has_lease() && (!needs_lists || self.knows_all_groups());
         let is_over =
             |opening: &mut Opening| can_serve || self.status.draining || now.monotonic >= opening.until;
         for request in self.opening.take_if(is_over).into_iter().flat_map(|opening| opening.requests) {
@@ -164,5 +174,27 @@ impl Agent {
         main: Option<PresentityKey>,
     ) {
         self.outbox.push(Output::PassOn { slot, request: Box::new(Input::Request { link, message, main }) });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::testing::{Manager, config, now};
+
+    #[test]
+    fn a_new_group_waits_only_for_the_lists_of_groups_with_a_majority() {
+        let mut config = config(true);
+        (config.group, config.slots) = (GroupId(1), SlotTable::round_robin(3));
+        let mut agent = Manager::start(config, None).agent;
+        agent.await_opening(now());
+        let mut opens_without = |lost: &[u32]| {
+            agent.open_without(|group| lost.contains(&group.0));
+            agent.handle_timeout(now(), None);
+            !agent.is_opening()
+        };
+
+        assert!(!opens_without(&[2]));
+        assert!(opens_without(&[2, 3]));
     }
 }

@@ -39,11 +39,12 @@ impl Driver {
 
     /// Lets the requests of this manager come here once the agent can tell lists from users.
     pub(super) fn note_readiness(&mut self) {
+        let lacks_only_lost = self.agent.open_without(|group| self.shell.demux.is_lost(group));
         if self.shell.own.is_ready() || !self.agent.is_serving() {
             return;
         }
         let since = *self.serves_since.get_or_insert_with(Instant::now);
-        if self.agent.knows_all_groups() || since.elapsed() >= LISTS_WAIT {
+        if self.agent.knows_all_groups() || lacks_only_lost || since.elapsed() >= LISTS_WAIT {
             self.shell.own.set_ready();
             self.follow_directory();
         }

@@ -185,8 +185,9 @@ impl Lists {
         self.groups.unsent.remove(&group).unwrap_or_default()
     }
 
-    pub fn knows_all_groups(&self) -> bool {
-        self.groups.have_started()
+    /// Returns the groups that have not reported their lists.
+    pub fn unknown_groups(&self) -> impl Iterator<Item = GroupId> {
+        self.groups.starting.iter().copied()
     }
 
     /// Adds the groups that splits have made, and asks again about the watches that have moved. A new group gets the lists of this group
