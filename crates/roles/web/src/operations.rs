@@ -185,9 +185,12 @@ impl Service {
 }
 
 /// Returns a higher value for a manager whose backup has more: it has a majority, or else the longest logs; then it has the record.
-fn backup_rank(status: &v1::NodeStatus) -> (bool, u64, bool) {
+/// A standby lags, so it comes last while the first site serves.
+fn backup_rank(status: &v1::NodeStatus) -> (bool, bool, u64, bool) {
+    let site_serves =
+        !status.is_standby && status.groups.iter().any(|group| group.group == 0 && group.leader != 0);
     let has_majority = status.groups.iter().all(|group| group.leader != 0);
-    (has_majority, if has_majority { 0 } else { entries(status) }, status.backs_up_record)
+    (site_serves, has_majority, if has_majority { 0 } else { entries(status) }, status.backs_up_record)
 }
 
 /// Of the standbys that are at most a second behind the best one, returns one with the whole record, and of those the one with the most entries.
@@ -213,6 +216,19 @@ fn entries(status: &v1::NodeStatus) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_standby_takes_the_backup_only_while_the_first_site_has_no_majority() {
+        let rank = |is_standby, leaders: [u64; 2], last_log| {
+            let group = |(group, leader)| v1::GroupStatus { group, leader, last_log, ..Default::default() };
+            let groups = (0..).zip(leaders).map(group).collect();
+            backup_rank(&v1::NodeStatus { is_standby, groups, ..Default::default() })
+        };
+
+        assert!(rank(false, [1, 1], 5) > rank(true, [1, 1], 5));
+        assert!(rank(false, [1, 0], 5) > rank(true, [1, 1], 5), "during an election");
+        assert!(rank(false, [0, 0], 5) < rank(true, [0, 0], 6));
+    }
 
     #[test]
     fn the_founder_has_the_whole_record_unless_that_standby_is_behind() {

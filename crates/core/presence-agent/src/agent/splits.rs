@@ -185,16 +185,18 @@ mod tests {
     #[test]
     fn a_new_group_waits_only_for_the_lists_of_groups_with_a_majority() {
         let mut config = config(true);
-        (config.group, config.slots) = (GroupId(1), SlotTable::round_robin(3));
+        config.slots = SlotTable::round_robin(3);
+        config.group = config.slots.group_of(Slot::of(&people::roster_key()));
+        let others = Vec::from_iter(config.slots.groups().into_iter().filter(|group| *group != config.group));
         let mut agent = Manager::start(config, None).agent;
         agent.await_opening(now());
-        let mut opens_without = |lost: &[u32]| {
-            agent.open_without(|group| lost.contains(&group.0));
+        let mut opens_without = |lost: &[GroupId]| {
+            agent.open_without(|group| lost.contains(&group));
             agent.handle_timeout(now(), None);
             !agent.is_opening()
         };
 
-        assert!(!opens_without(&[2]));
-        assert!(opens_without(&[2, 3]));
+        assert!(!opens_without(&others[..1]));
+        assert!(opens_without(&others));
     }
 }
