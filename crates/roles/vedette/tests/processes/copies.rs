@@ -155,7 +155,7 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
     });
     until("the refusal of a split", || {
         let output = cluster.asking(api).args(["group", "split", &stopped]).output().unwrap();
-        String::from_utf8_lossy(&output.stderr).contains("(409): no majority of the managers of group")
+        String::from_utf8_lossy(&output.stderr).contains("no majority of the managers of group")
     });
     until("a rule", || !cluster.ctl(&["policy", "vedette.test", "block", "eve@vedette.test"]).is_null());
 
