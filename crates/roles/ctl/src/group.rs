@@ -136,7 +136,9 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
             format!("not served: group {} has no leader; it is at {}", holders.group, names.join(", "))
         })
         .collect();
-    if !newest.holders.is_empty() && !is_led(0) {
+    let (present, absent): (Vec<_>, Vec<_>) =
+        newest.holders_of(0).partition(|member| answers(cluster, member));
+    if !newest.holders.is_empty() && !is_led(0) && present.len() <= absent.len() {
         lost.push("not served: every group, until more than half of all managers run".to_owned());
     } else if !lost.is_empty() {
         lost.push("an election takes a second. If this lasts, start these managers; if most have lost their disks, take a backup and restore it".to_owned());
@@ -307,6 +309,25 @@ splits and moves still to come: 4";
 
         assert!(text.contains("  m1 (leaving: m2) (away: m3)\n"), "{text}");
         assert!(text.contains("moving: group 1 leaves m2, and will be at m1, m3 (away: m3)"), "{text}");
+    }
+
+    #[test]
+    fn an_election_of_the_system_group_is_no_outage_while_most_managers_answer() {
+        let lines = |mut managers: Vec<web::json::ManagerStatus>| {
+            for node in managers.iter_mut().filter_map(|manager| manager.status.as_mut()) {
+                node.holders.push(GroupHolders {
+                    group: 1,
+                    voters: vec![1, 2, 3],
+                    former: vec![],
+                    is_moving: false,
+                });
+                node.groups.iter_mut().filter(|group| group.group == 0).for_each(|group| group.leader = 0);
+            }
+            progress(&ClusterStatus { managers, work: vec![] }).join("\n")
+        };
+
+        assert_eq!(lines(vec![up(1, "leader"), up(2, "follower"), away(3)]), "");
+        assert!(lines(vec![up(1, "leader"), away(2), away(3)]).contains("not served: every group"));
     }
 
     #[test]

@@ -108,6 +108,9 @@ fn sites(cluster: &ClusterStatus) -> String {
             None => "away",
             Some(_) if member.is_standby => least.map_or("copying", |_| "standby"),
             Some(node) if node.groups.iter().all(|group| group.leader != 0) => "serving",
+            Some(node) if node.groups.iter().any(|group| group.group == 0 && group.leader != 0) => {
+                "serving in part"
+            }
             Some(_) => "no majority",
         };
         let (until, lag) = least.map(|copy| (copy.complete_until.clone(), lag(copy))).unwrap_or_default();
