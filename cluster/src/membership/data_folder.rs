@@ -15,7 +15,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use placement::{ClusterId, NodeId};
+use placement::{ClusterId, Directory, NodeId};
 
 use crate::atomic_file::{self, FileError};
 use crate::directory::copy;
@@ -161,6 +161,11 @@ pub fn quarantine(data: &Path) -> io::Result<PathBuf> {
 /// Returns the path of the newest quarantine folder.
 pub fn last_quarantine(data: &Path) -> io::Result<Option<PathBuf>> {
     Ok(numbers(data)?.last().map(|number| data.join(format!("{PREFIX}{number}"))))
+}
+
+/// Returns the directory in the newest quarantine folder, if it can be read.
+pub fn former_directory(data: &Path) -> Option<Directory> {
+    copy::read(&last_quarantine(data).ok()??).ok()?
 }
 
 /// Moves the files of a quarantine folder back, the identity last, and removes the folder.

@@ -50,6 +50,28 @@ impl DiscoveryClient {
         answers
     }
 
+    /// Asks the members of a cluster that this node has left, unless they are `known`. Returns the answers of those in its successor, whose
+    /// founder need not be a declared member.
+    pub async fn ask_for_successor(
+        &self,
+        local: &LocalNode,
+        former: &Directory,
+        known: &[Answer],
+    ) -> Vec<Answer> {
+        let me = local.identity().name;
+        let is_new = |name: &String| *name != me && known.iter().all(|answer| answer.name != *name);
+        let others = former.members.values().filter(|member| is_new(&member.name));
+        let places: Vec<_> = others.map(|member| (member.name.clone(), member.grpc.clone())).collect();
+        let mut answers = self.ask_all(local, &places).await;
+        answers.retain(|answer| {
+            answer
+                .expected()
+                .and_then(NodeInfo::cluster)
+                .is_some_and(|cluster| cluster.succeeds(former.cluster))
+        });
+        answers
+    }
+
     /// Asks every other member of the directory at its latest known address.
     pub async fn ask_members(&self, local: &LocalNode) -> Vec<Answer> {
         let (me, directory) = (local.header().node, local.directory());

@@ -101,8 +101,14 @@ impl Startup {
 
     async fn find_cluster(&mut self) -> Result<(), StartError> {
         loop {
-            let answers = self.discovery.ask_known_nodes(&self.local, &self.config.declared).await;
+            let mut answers = self.discovery.ask_known_nodes(&self.local, &self.config.declared).await;
             let me = self.local.info();
+            if me.set_aside && me.directory.is_none() {
+                let data = self.config.data.clone();
+                if let Some(former) = blocking(move || Ok(data_folder::former_directory(&data))).await? {
+                    answers.extend(self.discovery.ask_for_successor(&self.local, &former, &answers).await);
+                }
+            }
             let next = match (secrets::check(&me, &without_lost(&answers, me.cluster()))?, &me.directory) {
                 (Some(waiting), _) => Some(waiting),
                 (None, Some(own)) => self.rejoin(&me, own, &answers).await?,

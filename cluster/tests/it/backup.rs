@@ -36,6 +36,28 @@ fn a_restored_cluster_has_everything_committed_before_the_backup_and_continues_a
 }
 
 #[test]
+fn a_former_member_joins_a_founder_that_is_not_in_its_settings() {
+    let mut cluster = Cluster::start(1, patient());
+    let undeclared = cluster.newcomer();
+    cluster.run(undeclared);
+    cluster.until_voters(&[0, 1, 2, undeclared]);
+    cluster.commit(0, GROUP, 0..1);
+    let page = cluster.ledger(0, GROUP).until("the command", |page| page.state.len() == 1);
+    let backup = cluster.backup(0, page.entries.last().unwrap().0).expect("no other backup is being taken");
+    (0..=undeclared).for_each(|at| cluster.stop(at));
+    cluster.wipe(undeclared);
+    let (config, now) = (cluster.config(undeclared), UNIX_EPOCH.elapsed().unwrap().as_millis() as u64);
+    let founder = Founder { data: &config.data, replace: false, name: Some(&config.name), now };
+    restore(&backup[..], founder, unchanged, |_| {}).unwrap();
+
+    cluster.run(undeclared);
+    until("the birth", || cluster.directory(undeclared).is_bootstrapped());
+    cluster.run(0);
+
+    cluster.until_voters(&[0, undeclared]);
+}
+
+#[test]
 fn a_node_takes_one_backup_at_a_time() {
     let cluster = Cluster::start(1, patient());
     // More bytes than may wait for a reader.
