@@ -177,18 +177,18 @@ class Report:
         self.is_good &= is_good
         print(f"{'ok' if is_good else 'NO':3} {row:34} {text}", flush=True)
 
-    def phones(self, row, all_figures, note="", replaced=False, slowest: int = 300):
+    def phones(self, row, all_figures, note="", replaced=False):
         """`replaced`: the dispatchers were replaced. Phones on UDP behind a Service then get no NOTIFY until they refresh."""
         for transport, figures in all_figures.items():
             refused = sum(figures["refused"].values()) + figures["unanswered"]
             waited = (REFRESH + 1) * 1000 if replaced and transport == "UDP" else 1500
-            is_good = refused == figures["lost"] == 0 and figures["slowest_ms"] <= slowest and figures["waited_ms"] <= waited
+            is_good = refused == figures["lost"] == 0 and figures["slowest_ms"] <= 300 and figures["waited_ms"] <= waited
             is_good &= figures["elsewhere"] == 0 or replaced
             detail = f" {figures['refused']}" if figures["refused"] else ""
             self.line(
                 f"{row}, {transport}",
                 is_good,
-                f"{figures['published']} PUBLISHes, {refused} refused{detail}, slowest {figures['slowest_ms']} ms (at most {slowest}), "
+                f"{figures['published']} PUBLISHes, {refused} refused{detail}, slowest {figures['slowest_ms']} ms (at most 300), "
                 f"{figures['slow']} over 300 ms; watchers waited {figures['waited_ms']} ms (at most {waited}); "
                 f"{figures['elsewhere']} NOTIFYs from elsewhere, {figures['lost']} lost{note}",
             )
@@ -309,9 +309,7 @@ class Trial:
             helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=number)
             until(lambda: all_ready(number, MANAGERS), f"{number} ready managers")
             until(lambda: len(self.directory()) == number and are_spread(number), f"groups that are spread over {number} managers")
-            # The first growth splits groups, and a new group waits out the lease of its parent: 450 ms.
-            slowest = 300 + (450 if number == 6 else 0)
-            self.noticed(f"{number} managers by helm", slowest=slowest, note=f"; the groups were in place after {time.monotonic() - began:.0f} s")
+            self.noticed(f"{number} managers by helm", note=f"; the groups were in place after {time.monotonic() - began:.0f} s")
 
     def scale_and_upgrade(self) -> None:
         """helm upgrade keeps the numbers of kubectl scale, and a changed value replaces them"""
