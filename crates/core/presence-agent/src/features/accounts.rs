@@ -4,7 +4,7 @@
 //! several groups at the same moment can exceed a quota by those in flight. With one group nothing is counted here. The counts of
 //! groups at other managers arrive with their [`GroupMessage`]s.
 //!
-//! During a move both an agent and a relay may count a group, or neither; and nobody counts the new group of a split until it has started. So
+//! During a move both an agent and a relay may count a group, or neither; and the new group of a split has no source until it has started. So
 //! the counts are kept for each group and [`Source`], and the last ones of a group stay until it has others.
 
 use std::collections::BTreeMap;
@@ -142,7 +142,7 @@ impl Counter {
         }
     }
 
-    /// A `child` that nobody counts yet inherits what the group has lost.
+    /// A `child` without a tally gets the difference between the old counts and the new ones.
     fn replace(&self, tally: Tally, child: Option<GroupId>) {
         let mut groups = self.shared.groups();
         let before = groups.get_mut(&self.group).and_then(|tallies| tallies.remove(&self.source));
