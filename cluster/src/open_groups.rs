@@ -156,15 +156,16 @@ impl GroupStarter {
         snapshots::path_of(&self.store.snapshots, group).exists()
     }
 
-    /// Starts a group from what the disk has. `log_now`: the log time of its parent, if this node knows it.
+    /// Starts a group from what the disk has. `parent`: the group whose consumer has just split it off.
     pub async fn start(
         &mut self,
         id: GroupId,
-        log_now: Option<u64>,
+        parent: Option<RaftGroup>,
     ) -> Result<(Group, GroupEvents), StartError> {
         let NodeConfig { limits, timings, .. } = &self.config;
         let header = self.local.header();
         let clock = SharedClock::default();
+        let log_now = parent.as_ref().and_then(|parent| parent.clock().synced());
         log_now.into_iter().for_each(|now| clock.follow_leader(now));
         if self.removed.contains(&id) {
             self.counted_start = self.count_start().await?;
@@ -205,6 +206,12 @@ impl GroupStarter {
         let tasks = self.tasks.entry(id).or_default();
         let raft = RaftGroup::start(network, applier, snapshots, timings, limits, tasks);
         let raft = raft.await.map_err(not_started)?;
+        if let Some(parent) = parent {
+            raft.leader_state().split_off();
+            if parent.is_leader() {
+                tokio::spawn(raft.clone().elect_after_split(timings.lease));
+            }
+        }
 
         let (queue, items) =
             LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));

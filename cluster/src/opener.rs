@@ -99,7 +99,7 @@ impl Opener {
                 (id, Some(parent))
             }
         };
-        let (group, events) = starter.start(id, parent.and_then(|parent| parent.clock().synced())).await?;
+        let (group, events) = starter.start(id, parent).await?;
         starter.tasks_of(id).spawn(member_sync::sync_members(group.raft().clone(), self.guide.clone()));
         info!(group = %id, "Started a group that is new at this manager");
         // Without a receiver the node is stopping.

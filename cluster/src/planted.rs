@@ -12,6 +12,8 @@ pub enum Planted {
     UnansweredFails,
     /// A leader keeps its lease although its consumer has not performed a split.
     LeaseBeyondSplit,
+    /// A new group elects its leader at once, although a member has not performed the split.
+    ElectionBeforeSplit,
     /// A standby keeps no appends of a group that it has not started.
     EarlyAppendsDropped,
     /// A new leader sends a standby the records that openraft chooses, few enough at a time for the short logs of a run.

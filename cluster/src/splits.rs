@@ -3,7 +3,7 @@
 //! 1. The directory announces the split.
 //! 2. The leader of the parent writes it into the parent's log. Each member makes the first snapshot of the child from its own state at that
 //!    entry, and starts the child with the members of the parent. So no state travels, and the child's positions continue those of the parent.
-//!    The child waits one lease before its first election, so no node still acts on these slots for the parent.
+//!    The child's first election waits for all members or for one lease, so no node still acts on these slots for the parent.
 //! 3. When the child has committed an entry, a majority has its state, and the directory ends the split.
 //!
 //! Each step follows from the logs, so any node continues after a failure. A member that gets a snapshot of the parent instead of the entry

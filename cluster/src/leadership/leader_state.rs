@@ -40,6 +40,8 @@ struct Known {
     split: Option<OwnSplit>,
     /// The newest group that the consumer has split off.
     last_child: GroupId,
+    /// The consumer of the parent has split this group off.
+    is_split_off: bool,
 }
 
 /// A leader's lease does not need the latest entries, but the child of a split may get another leader. So the lease ends unless the
@@ -82,6 +84,7 @@ impl LeaderState {
             election_timer: ElectionTimer::new(me, group, timings, started),
             split: None,
             last_child: GroupId::SYSTEM,
+            is_split_off: false,
         };
         LeaderState { me, known: Mutex::new(known), started, set_to: machine::wall() }
     }
@@ -226,6 +229,15 @@ impl LeaderState {
         known.last_child = known.last_child.max(child);
     }
 
+    /// Records that the consumer of the parent has removed the state of this group.
+    pub fn split_off(&self) {
+        self.known.lock().is_split_off = true;
+    }
+
+    pub fn is_split_off(&self) -> bool {
+        self.known.lock().is_split_off
+    }
+
     /// Lets the first election of a group that a split has made wait until the leases of its parent have ended.
     pub fn await_parent(&self) {
         let mut known = self.known.lock();
@@ -273,7 +285,7 @@ impl LeaderState {
         self.known.lock().election_timer.candidate_seen(Instant::now());
     }
 
-    /// Records that this node starts an election because its leader asked for it.
+    /// Records that this node starts an election without pre-votes.
     pub fn election_started(&self) {
         self.known.lock().election_timer.election_started(Instant::now());
     }

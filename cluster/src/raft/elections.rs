@@ -24,9 +24,12 @@ use crate::leadership::election_timer::ElectionStep;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::raft_role::{RaftRole, Voters};
 use crate::metrics::ElectionMetrics;
+use crate::planted::Planted;
 
 /// Pre-votes that wait to be read. A round brings one per voter; one that finds no room counts as refused.
 const ANSWERS: usize = 64;
+/// The interval at which members are asked whether they have performed a split.
+const ASK_EVERY: Duration = Duration::from_millis(10);
 
 pub struct Elections {
     group: RaftGroup,
@@ -143,11 +146,34 @@ impl RaftGroup {
     pub fn answer_pre_vote(&self, last: Option<LogId>) -> HearsReply {
         self.note_append_in_progress();
         let longer_log = self.last_log() > last || !self.0.log.covers_forgotten(last);
-        let reply = HearsReply { leader: self.leader_state().has_leader(), longer_log };
+        let state = self.leader_state();
+        let reply = HearsReply { leader: state.has_leader(), longer_log, has_split: state.is_split_off() };
         if reply.leader || reply.longer_log {
             self.0.elections.prevotes_refused.increment(1);
         }
         reply
+    }
+
+    /// Starts the first election of a new group as soon as every member has performed the split: then no lease of the parent is left to
+    /// wait for. After `lease` the election timers take over.
+    pub async fn elect_after_split(self, lease: Duration) {
+        let (state, me) = (self.leader_state(), self.node());
+        let all_have_split = async {
+            // The members are known when `Elections` has run.
+            while !state.role().voters.contains(me) {
+                tokio::time::sleep(ASK_EVERY).await;
+            }
+            for member in state.role().members.into_iter().filter(|member| *member != me) {
+                let link = self.0.network.link(member);
+                while !link.has_split(lease).await && !Planted::ElectionBeforeSplit.is_on() {
+                    tokio::time::sleep(ASK_EVERY).await;
+                }
+            }
+        };
+        if tokio::time::timeout(lease, all_have_split).await.is_ok() && !state.has_leader() {
+            state.election_started();
+            self.start_election().await;
+        }
     }
 
     /// Returns how long it takes at present until a record is on the disk.

@@ -314,6 +314,11 @@ impl GroupLink {
         self.call_hears(None, wait).await.is_some_and(|reply| reply.leader)
     }
 
+    /// Returns whether the other node has performed the split that made this group.
+    pub async fn has_split(&self, wait: Duration) -> bool {
+        self.call_hears(None, wait).await.is_some_and(|reply| reply.has_split)
+    }
+
     async fn call_hears(&self, last: Option<LogId>, wait: Duration) -> Option<v1::HearsReply> {
         let message = v1::HearsRequest { to: Some(self.to), last: last.as_ref().map(wire::log_id) };
         let mut client = self.peer().ok()?.log();

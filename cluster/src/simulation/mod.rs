@@ -32,12 +32,13 @@ use self::world::World;
 use crate::planted::Planted;
 use crate::random::SeededRandom;
 
-const PLANTS: [Planted; 7] = [
+const PLANTS: [Planted; 8] = [
     Planted::CommitsWithoutMajority,
     Planted::LeaseWithoutMajority,
     Planted::LeaseFromArrival,
     Planted::UnansweredFails,
     Planted::LeaseBeyondSplit,
+    Planted::ElectionBeforeSplit,
     Planted::EarlyAppendsDropped,
     Planted::StandbyGetsOldRecords,
 ];
@@ -139,6 +140,11 @@ fn a_lease_that_an_old_append_renews_is_found() {
 #[test]
 fn a_lease_that_outlasts_a_split_is_found() {
     assert_found(Planted::LeaseBeyondSplit, SPLITS_FROM + 1, "lease");
+}
+
+#[test]
+fn an_election_before_every_member_has_split_is_found() {
+    assert_found(Planted::ElectionBeforeSplit, SPLITS_FROM, "lease");
 }
 
 #[test]
