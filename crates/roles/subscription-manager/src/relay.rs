@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::Members;
-use placement::{Directory, GroupId, Slot};
+use placement::{Directory, GroupId, NodeId, Slot};
 use presence_agent::SharedAccounts;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -108,7 +108,7 @@ impl Relays {
 }
 
 /// Returns the other holders of a group in the order in which `me` tries them. Managers begin at different ones.
-fn holders_in_order(directory: &Directory, group: GroupId, me: placement::NodeId) -> Vec<placement::NodeId> {
+fn holders_in_order(directory: &Directory, group: GroupId, me: NodeId) -> Vec<NodeId> {
     let mut holders: Vec<_> =
         directory.active().filter(|node| *node != me && directory.holds(*node, group)).collect();
     let first = directory.active().position(|node| node == me).unwrap_or(0) + group.0 as usize;
@@ -116,6 +116,12 @@ fn holders_in_order(directory: &Directory, group: GroupId, me: placement::NodeId
     holders.rotate_left(first % count);
     holders.sort_by_key(|node| directory.withdrawn_from(group).any(|withdrawn| withdrawn == *node));
     holders
+}
+
+/// Returns the holders to which `me` should change from `holder`: none unless that one is drained or gives the group away.
+fn successors(directory: &Directory, group: GroupId, me: NodeId, holder: NodeId) -> Vec<NodeId> {
+    let stays = |node: &NodeId| directory.withdrawn_from(group).all(|withdrawn| withdrawn != *node);
+    holders_in_order(directory, group, me).into_iter().filter(|node| stays(node) && !stays(&holder)).collect()
 }
 
 /// Writes the names of fields, so that neighbouring releases read each other's values.

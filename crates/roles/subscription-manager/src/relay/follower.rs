@@ -1,6 +1,7 @@
 //! The relay of one group: reads the queue of that group in the place of a driver, and follows the group at one of its holders.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,11 +19,12 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 use tracing::{debug, info, warn};
 
 use super::passed_requests::PassedRequests;
-use super::{MAX_MESSAGE, decode, encode, holders_in_order};
+use super::{MAX_MESSAGE, decode, encode, holders_in_order, successors};
 use crate::codec;
 use crate::demux::{DriverHandle, Routes};
 use crate::driver::{Input, Neighbours};
@@ -58,6 +60,8 @@ pub struct Relay {
     deleted: Vec<(Box<str>, u64)>,
     erased: u64,
     passed: PassedRequests,
+    /// The result of [`Self::find_successor`], which the next stream tries first.
+    successor: Option<(NodeId, Channel)>,
 }
 
 /// The stream to one holder.
@@ -100,6 +104,7 @@ impl Relay {
             deleted: Vec::new(),
             erased: 0,
             passed: PassedRequests::new(),
+            successor: None,
         }
     }
 
@@ -145,7 +150,7 @@ impl Relay {
             std::future::pending().await
         };
         let connection = tokio::select! {
-            connection = find_holder(&self.neighbours, &self.members, group) => connection,
+            connection = find_holder(&self.neighbours, &self.members, group, self.successor.take()) => connection,
             never = refuse => never,
         };
         if is_reported {
@@ -163,10 +168,8 @@ impl Relay {
     ) -> Result<(), Status> {
         let (mut directory, mut next_by) =
             (self.neighbours.directory.clone(), Instant::now() + FIRST_SILENCE);
-        let is_former = |directory: &placement::Directory, (group, holder)| {
-            directory.withdrawn_from(group).any(|node| node == holder)
-        };
-        let (place, outgoing) = ((self.group, connection.holder), connection.outgoing.clone());
+        let (mut successor, outgoing) =
+            (pin!(self.find_successor(connection.holder)), connection.outgoing.clone());
         let (mut asks_again, mut silence) = (false, FIRST_SILENCE);
         self.follow_routes();
         loop {
@@ -188,12 +191,14 @@ impl Relay {
                     asks_again = true;
                 }
                 Ok(()) = directory.changed() => {
-                    let directory = directory.borrow_and_update();
-                    let best = holders_in_order(&directory, self.group, self.neighbours.system.node()).first().copied();
-                    let has_better = is_former(&directory, place) && best.is_some_and(|best| !is_former(&directory, (self.group, best)));
-                    if has_better || !directory.holds(connection.holder, self.group) {
+                    if !directory.borrow_and_update().holds(connection.holder, self.group) {
                         return Ok(());
                     }
+                    successor.set(self.find_successor(connection.holder));
+                }
+                found = &mut successor => {
+                    self.successor = Some(found);
+                    return Ok(());
                 }
                 Some(input) = inputs.recv(), if has_room => self.pass(connection, input)?,
                 message = connection.incoming.message() => {
@@ -207,6 +212,28 @@ impl Relay {
                 _ = outgoing.reserve(), if !has_room => {}
                 () = sleep_until(next_by) => return Err(Status::deadline_exceeded("the holder is silent")),
             }
+        }
+    }
+
+    /// If `holder` is drained or gives the group away, waits until a holder serves that stays. The stream to `holder` serves meanwhile, so
+    /// no request waits for a new copy or a new connection.
+    fn find_successor(&self, holder: NodeId) -> impl Future<Output = (NodeId, Channel)> + use<> {
+        let directory = self.neighbours.directory.borrow().clone();
+        let candidates: Vec<_> = successors(&directory, self.group, self.neighbours.system.node(), holder)
+            .into_iter()
+            .filter_map(|node| Some((node, self.members.channel(node)?)))
+            .collect();
+        let asked =
+            FollowGroup { cluster: directory.cluster.0, group: self.group.0, ..FollowGroup::default() };
+        async move {
+            for (node, channel) in candidates.iter().cycle() {
+                sleep(CONNECT_PAUSE).await;
+                let mut client = GroupsClient::new(channel.clone());
+                if let Ok(Ok(_)) = timeout(CONNECT_WAIT, client.probe(asked.clone())).await {
+                    return (*node, channel.clone());
+                }
+            }
+            std::future::pending().await
         }
     }
 
@@ -392,13 +419,19 @@ impl Connection {
     }
 }
 
-async fn find_holder(neighbours: &Neighbours, members: &Members, group: GroupId) -> Connection {
+async fn find_holder(
+    neighbours: &Neighbours,
+    members: &Members,
+    group: GroupId,
+    mut first: Option<(NodeId, Channel)>,
+) -> Connection {
     loop {
         let holders =
             holders_in_order(&neighbours.directory.borrow().clone(), group, neighbours.system.node());
-        for holder in holders {
+        let others = holders.into_iter().filter_map(|holder| Some((holder, members.channel(holder)?)));
+        for (holder, channel) in first.take().into_iter().chain(others) {
             if let Ok(Some(connection)) =
-                timeout(CONNECT_WAIT, open(neighbours, members, group, holder)).await
+                timeout(CONNECT_WAIT, open(neighbours, channel, group, holder)).await
             {
                 return connection;
             }
@@ -409,7 +442,7 @@ async fn find_holder(neighbours: &Neighbours, members: &Members, group: GroupId)
 
 async fn open(
     neighbours: &Neighbours,
-    members: &Members,
+    channel: Channel,
     group: GroupId,
     holder: NodeId,
 ) -> Option<Connection> {
@@ -423,7 +456,7 @@ async fn open(
         FollowGroup { cluster: neighbours.directory.borrow().cluster.0, group: group.0, slots, recorded };
     let (outgoing, stream) = mpsc::channel(QUEUE);
     outgoing.try_send(ToHolder { kind: Some(Asked::Begin(begin)) }).ok()?;
-    let mut client = GroupsClient::new(members.channel(holder)?).max_decoding_message_size(MAX_MESSAGE);
+    let mut client = GroupsClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
     let incoming = client.follow(ReceiverStream::new(stream)).await.ok()?.into_inner();
     Some(Connection { holder, outgoing, incoming, links: Vec::new(), waiting: BTreeMap::new(), last_call: 0 })
 }

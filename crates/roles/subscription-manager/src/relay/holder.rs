@@ -16,7 +16,8 @@ use proto::v1::from_holder::Kind;
 use proto::v1::groups_server::Groups;
 use proto::v1::to_holder::Kind as Asked;
 use proto::v1::{
-    ErasureProgress, FollowGroup, FromHolder, GroupCall, PassedMessage, PassedName, StoredSettings, ToHolder,
+    ErasureProgress, FollowGroup, FromHolder, GroupCall, GroupServed, PassedMessage, PassedName,
+    StoredSettings, ToHolder,
 };
 use sip::Message;
 use tokio::sync::{mpsc, oneshot};
@@ -128,6 +129,10 @@ impl RelaySender {
 impl Groups for ApiLink {
     type FollowStream = ReceiverStream<Result<FromHolder, Status>>;
 
+    async fn probe(&self, request: Request<FollowGroup>) -> Result<Response<GroupServed>, Status> {
+        current_driver(self.api()?, request.get_ref()).await.map(|_| Response::new(GroupServed {}))
+    }
+
     async fn follow(
         &self,
         request: Request<Streaming<ToHolder>>,
@@ -138,14 +143,7 @@ impl Groups for ApiLink {
         else {
             return Err(Status::invalid_argument("the stream must name its group first"));
         };
-        let is_ours = begin.cluster == api.directory.borrow().cluster.0 && !api.members.is_standby();
-        let driver = api
-            .demux
-            .driver(GroupId(begin.group))
-            .filter(|driver| is_ours && driver.serves())
-            .ok_or_else(not_served)?;
-        // The relay may have had newer states from another holder.
-        done(call(&driver, ApiRequest::CatchUp).await?.await.map_err(|_| not_served())?)?;
+        let driver = current_driver(api, &begin).await?;
         let (relay, unsent) = api.links.relays().add()?;
         let followed = Followed { link: self.clone(), begin, driver, relay };
         followed.pass(Input::AddRelay(followed.relay.clone(), followed.begin.recorded)).await?;
@@ -276,6 +274,15 @@ impl Followed {
             pbxs: pbxs.filter_map(|(domain, known)| Some((domain, known.stored?.1))).collect(),
         }
     }
+}
+
+/// Returns the driver of a group once it has caught up, because the relay may have had newer states from another holder.
+async fn current_driver(api: &Api, asked: &FollowGroup) -> Result<Arc<DriverHandle>, Status> {
+    let is_ours = asked.cluster == api.directory.borrow().cluster.0 && !api.members.is_standby();
+    let driver = api.demux.driver(GroupId(asked.group)).filter(|driver| is_ours && driver.serves());
+    let driver = driver.ok_or_else(not_served)?;
+    done(call(&driver, ApiRequest::CatchUp).await?.await.map_err(|_| not_served())?)?;
+    Ok(driver)
 }
 
 /// Passes a request to the agent at this manager, never to another relay.
