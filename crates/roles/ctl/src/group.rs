@@ -12,7 +12,7 @@ use super::client::Client;
 use super::failure::Failure;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
-use super::view::nodes;
+use super::view::{newest, nodes};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
@@ -259,11 +259,6 @@ fn names<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
 
 fn steps_left(cluster: &ClusterStatus) -> u32 {
     nodes(cluster).map(|node| node.steps_left).max().unwrap_or(0)
-}
-
-/// Returns the answer with the newest directory.
-fn newest(cluster: &ClusterStatus) -> Option<&NodeStatus> {
-    nodes(cluster).max_by_key(|node| node.directory)
 }
 
 /// Returns whether a manager serves the group, or knows that others do.

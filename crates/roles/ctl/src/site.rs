@@ -11,7 +11,7 @@ use super::failure::Failure;
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, printable};
 use super::terminal::confirm;
-use super::view::{nodes, or_dash, span};
+use super::view::{newest, nodes, or_dash, span};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
@@ -82,7 +82,7 @@ fn promoted(Promotion { founder, groups, .. }: &Promotion) -> String {
 }
 
 fn sites(cluster: &ClusterStatus) -> String {
-    let Some(newest) = nodes(cluster).max_by_key(|node| node.directory) else {
+    let Some(newest) = newest(cluster) else {
         return "no manager answers; `vedette ctl status` has the reasons".to_owned();
     };
     let mut members: Vec<_> = newest.members.iter().collect();

@@ -245,7 +245,7 @@ fn work(all: &[web::json::Work]) -> String {
 
 fn summary(cluster: &ClusterStatus) -> String {
     let (all, reachable) = (cluster.managers.len(), cluster.managers.iter().filter(|m| m.reachable).count());
-    let members = nodes(cluster).max_by_key(|node| node.directory).map_or(0, |node| node.members.len());
+    let members = newest(cluster).map_or(0, |node| node.members.len());
     let managers = match all - reachable {
         0 if members > all => {
             format!("{}, {} not asked yet", counted(members as u32, "manager"), members - all)
@@ -412,6 +412,11 @@ impl<'a> Names<'a> {
 
 pub fn nodes(cluster: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
     cluster.managers.iter().filter_map(|manager| manager.status.as_ref())
+}
+
+/// Returns the answer with the newest directory.
+pub fn newest(cluster: &ClusterStatus) -> Option<&NodeStatus> {
+    nodes(cluster).max_by_key(|node| node.directory)
 }
 
 fn leads(node: &NodeStatus) -> String {
