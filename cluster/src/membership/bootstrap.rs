@@ -82,7 +82,7 @@ pub enum StartRefusal {
     )]
     AnotherCluster { ours: ClusterId, theirs: ClusterId },
     #[error(
-        "this node belongs to cluster {ours}, which the restored cluster {theirs} has replaced; it joins that one when it starts"
+        "this node belongs to cluster {ours}, which the restored or promoted cluster {theirs} has replaced; it joins that one when it starts"
     )]
     Replaced { ours: ClusterId, theirs: ClusterId },
     #[error(
