@@ -20,8 +20,9 @@ from typing import Any
 
 LOCAL_SH = Path(__file__).resolve().parents[1] / "cluster/local.sh"
 SIZES = [3, 6, 9]
-# The groups have settled if no step is in progress or planned for this long. Also the time for which idle processes are measured.
-QUIET_SECONDS = 6
+# The groups have settled if no step is in progress or planned for this long: a leader is changed 10 s after the plan for it. Also the time
+# for which idle processes are measured.
+QUIET_SECONDS = 14
 
 
 class Cluster:
@@ -43,12 +44,12 @@ class Cluster:
         return json.loads(subprocess.check_output(command, env=os.environ | {"VEDETTE_TOKEN": stored["TOKEN"]}))
 
     def settle(self) -> float:
-        """Waits until no group moves. Returns the time of the last change."""
+        """Waits until no group moves or changes its leader. Returns the time of the last change."""
         last, changed = None, time.monotonic()
         while time.monotonic() < changed + QUIET_SECONDS:
             time.sleep(1)
             answer = self.groups()
-            places = [group["managers"] for group in answer["groups"]]
+            places = [(group["leader"], group["managers"]) for group in answer["groups"]]
             if places != last or answer["moving"] or answer["splitting"] or answer["steps_left"]:
                 last, changed = places, time.monotonic()
         return changed
