@@ -225,4 +225,5 @@ async def main():
     print(json.dumps(network.counts))
 
 
-asyncio.run(main())
+if __name__ == "__main__":
+    asyncio.run(main())
