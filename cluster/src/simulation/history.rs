@@ -4,6 +4,7 @@
 //! * No acknowledged command is lost, and no command that was reported as failed takes effect.
 //! * The swaps are linearizable: the final order gives each swap its answer, and has no swap before one that was answered earlier.
 //! * All nodes split a group at the same entry. The new group keeps the swaps from before, and its positions are higher.
+//! * Once the new group has an entry, no node has a lease of the parent without having performed the split.
 //! * No two nodes have the lease of the owner at the same time, and no two get true from `leads_with_lease`.
 
 use std::collections::BTreeMap;
@@ -125,6 +126,15 @@ impl History {
             .filter(|(_, (parent, ..))| *parent == group)
             .map(|(child, _)| *child)
             .collect()
+    }
+
+    /// Records that a host has a lease of the parent, with the state from before this split.
+    pub fn hold_lease_before(&self, child: GroupId, host: usize) {
+        let State { entries, violation, .. } = &mut *self.0.lock();
+        if entries.range((child, 0)..=(child, u64::MAX)).next().is_some() {
+            violation
+                .get_or_insert(format!("host {host} has a lease for an outdated state of group {child}"));
+        }
     }
 
     pub fn splits(&self) -> usize {

@@ -144,7 +144,7 @@ fn a_lease_that_outlasts_a_split_is_found() {
 
 #[test]
 fn an_election_before_every_member_has_split_is_found() {
-    assert_found(Planted::ElectionBeforeSplit, SPLITS_FROM, "lease");
+    assert_found(Planted::ElectionBeforeSplit, SPLITS_FROM + 7, "outdated state");
 }
 
 #[test]

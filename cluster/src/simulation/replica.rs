@@ -101,6 +101,9 @@ impl Replica {
         for child in
             history.children(group.id()).into_iter().filter(|child| u64::from(child.0) > state.last_child)
         {
+            if group.lease_until(state.applied).is_some() {
+                history.hold_lease_before(child, host);
+            }
             for (kind, until) in [(LeaseKind::Owner, as_owner), (LeaseKind::Leader, as_leader)] {
                 let until = until.map(|until| self.machine.time_of(Instant::from_std(until)));
                 until.into_iter().for_each(|until| history.hold_lease(child, kind, host, until));
