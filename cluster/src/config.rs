@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::{Slot, host_port};
+use placement::{Directory, Slot, host_port};
 
 use crate::membership::secrets::Keys;
 
@@ -172,6 +172,11 @@ impl Declared {
     /// Returns the site whose members found the cluster.
     pub fn first_site(&self) -> &str {
         self.members.first().map_or("", |member| &member.site)
+    }
+
+    /// Returns whether a new node finds the cluster of this directory.
+    pub fn lists_any_of(&self, directory: &Directory) -> bool {
+        directory.members.values().any(|member| self.members.iter().any(|listed| listed.name == member.name))
     }
 
     /// Returns a digest that is equal for the same founders in any order. It is 0 at the second site, which may know the founders by other

@@ -99,8 +99,15 @@ fn end(ended: &watch::Sender<Option<String>>, reason: String) {
 
 pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: watch::Sender<Option<String>>) {
     let discovery = DiscoveryClient::default();
-    let mut changes = local.watch_directory();
+    let (mut changes, mut was_listed) = (local.watch_directory(), true);
     loop {
+        let is_listed = declared.lists_any_of(&local.directory());
+        if std::mem::replace(&mut was_listed, is_listed) && !is_listed {
+            warn!(
+                "No manager of `manager.members` is a member. Write the present members into the settings of all roles: \
+                 otherwise a new manager does not find this cluster, and the listed ones may found an empty one"
+            );
+        }
         tokio::select! {
             () = local.recheck_requested() => {}
             // A promoted site may have new addresses, so that no message is rejected.

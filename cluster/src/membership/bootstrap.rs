@@ -251,7 +251,7 @@ impl fmt::Display for WaitReason {
             WaitReason::DataSetAside(who) => write!(
                 f,
                 "waiting for a member that has the data of the cluster: {} belonged to one and set their stores aside; \
-                 start a member that still has its data, and add it to `manager.members` if it has restored or promoted the cluster; \
+                 start a member that still has its data, and add it to `manager.members` if it is not there; \
                  if none has, stop them and move what is in the newest `quarantine-` folder \
                  back on a majority; or empty all data folders, quarantine included, to start over",
                 who.join(", ")

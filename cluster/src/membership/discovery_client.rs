@@ -50,9 +50,9 @@ impl DiscoveryClient {
         answers
     }
 
-    /// Asks the members of a cluster that this node has left, unless they are `known`. Returns the answers of those in its successor, whose
-    /// founder need not be a declared member.
-    pub async fn ask_for_successor(
+    /// Asks the members of a cluster that this node has left, unless they are `known`. Returns the answers of those in that cluster or its
+    /// successor, neither of which needs to have a declared member.
+    pub async fn ask_former_members(
         &self,
         local: &LocalNode,
         former: &Directory,
@@ -67,7 +67,7 @@ impl DiscoveryClient {
             answer
                 .expected()
                 .and_then(NodeInfo::cluster)
-                .is_some_and(|cluster| cluster.succeeds(former.cluster))
+                .is_some_and(|cluster| cluster == former.cluster || cluster.succeeds(former.cluster))
         });
         answers
     }

@@ -106,7 +106,7 @@ fn outdated(me: &NodeInfo, newest: &Directory, phase: Phase) -> Option<StartRefu
 }
 
 /// Returns a refusal if most declared members belong to another cluster, or at the start to several others, as after a restore on
-/// every machine. A minority in another cluster does not stop this node.
+/// every machine. A minority in another cluster does not stop this node, nor do founders that its cluster has outgrown.
 fn other_cluster(
     own: &Directory,
     declared: &Declared,
@@ -119,7 +119,15 @@ fn other_cluster(
     let theirs = *strangers.first()?;
     let counted = strangers.iter().filter(|cluster| **cluster == theirs || phase == Phase::Start);
     let is_majority = counted.count() > declared.members.len() / 2;
-    is_majority.then_some(StartRefusal::AnotherCluster { ours: own.cluster, theirs })
+    (is_majority && !stands_alone(own, answers))
+        .then_some(StartRefusal::AnotherCluster { ours: own.cluster, theirs })
+}
+
+/// Returns whether a cluster has a majority without its members that are in other clusters now. One or two managers may be a stray restore.
+fn stands_alone(own: &Directory, answers: &[Answer]) -> bool {
+    let clusters = own.active().map(|node| info_of(answers, &own.name_of(node)).and_then(NodeInfo::cluster));
+    let remaining = clusters.filter(|cluster| cluster.is_none_or(|cluster| cluster == own.cluster)).count();
+    remaining > 2 && remaining > own.active().count() / 2
 }
 
 fn founder_action(me: &NodeInfo, initial: &Directory, answers: &[Answer], phase: Phase) -> RejoinAction {
@@ -239,6 +247,21 @@ mod tests {
         let refused = StartRefusal::AnotherCluster { ours: ClusterId(2), theirs: ClusterId(1) };
         assert_eq!(at_start("c", 9, &theirs, &[answer_of(&a), answer_of(&b)]), RejoinAction::Refuse(refused));
         assert_eq!(at_start("c", 9, &theirs, &[answer_of(&a), no_answer("b")]), RejoinAction::Continue);
+    }
+
+    #[test]
+    fn founders_in_a_new_cluster_do_not_stop_a_cluster_that_has_a_majority_without_them() {
+        let wiped = [node("a", 21), node("b", 22), node("c", 23)];
+        let empty = bootstrapped(&initial(2, &wiped.each_ref()));
+        let answers = wiped.each_ref().map(|founder| answer_of(&with(founder, &empty)));
+        let continues = |names: &str| {
+            let members: Vec<_> = names.split(' ').zip(1..).map(|(name, id)| node(name, id)).collect();
+            let own = bootstrapped(&initial(1, &Vec::from_iter(&members)));
+            at_start("d", 1, &own, &answers) == RejoinAction::Continue
+        };
+
+        assert_eq!(["d e f", "d e f g a b c"].map(continues), [true; 2]);
+        assert_eq!(["d e", "d e f a b c"].map(continues), [false; 2]);
     }
 
     #[test]

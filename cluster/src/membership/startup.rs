@@ -106,7 +106,7 @@ impl Startup {
             if me.set_aside && me.directory.is_none() {
                 let data = self.config.data.clone();
                 if let Some(former) = blocking(move || Ok(data_folder::former_directory(&data))).await? {
-                    answers.extend(self.discovery.ask_for_successor(&self.local, &former, &answers).await);
+                    answers.extend(self.discovery.ask_former_members(&self.local, &former, &answers).await);
                 }
             }
             let next = match (secrets::check(&me, &without_lost(&answers, me.cluster()))?, &me.directory) {

@@ -71,6 +71,24 @@ fn a_removed_leader_transfers_its_groups_and_joins_again_only_with_permission() 
 }
 
 #[test]
+fn a_removed_founder_joins_again_although_its_settings_list_no_member() {
+    let mut cluster = Cluster::prepare_many(1, 1, patient());
+    cluster.be_born();
+    let newcomer = cluster.newcomer();
+    cluster.run(newcomer);
+    cluster.until_members(&[0, newcomer]);
+    cluster.wish_at_last(newcomer, MemberAction::Remove, 0);
+    cluster.ended(0);
+    cluster.stop(0);
+    cluster.until_members(&[newcomer]);
+
+    cluster.wish_at_last(newcomer, MemberAction::Add, 0);
+    cluster.run(0);
+
+    cluster.until_voters(&[0, newcomer]);
+}
+
+#[test]
 fn an_unreachable_member_is_removed_and_one_whose_vote_is_needed_is_not() {
     let mut cluster = Cluster::start(1, patient());
     cluster.kill(2);
