@@ -120,6 +120,7 @@ impl Admin for ApiLink {
             node: api.system.node().0,
             name: api.name.clone(),
             is_standby: api.members.is_standby(),
+            is_withdrawn: directory.withdrawn.contains_key(&api.system.node()),
             refuses_requests: !api.demux.serves_all() && !api.demux.serves_some(),
             splitting: directory
                 .splitting

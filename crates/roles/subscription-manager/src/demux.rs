@@ -169,6 +169,17 @@ impl Demux {
         own.filter_map(|(_, driver)| driver.group.get().cloned()).collect()
     }
 
+    /// Returns the groups that this manager leads, although a relay takes their requests: it is giving them away, or has just got them.
+    pub fn led_while_relayed(&self) -> Vec<(Group, Arc<DriverHandle>)> {
+        let Routes { groups, relays, .. } = &*self.0.routes.borrow();
+        let drivers = relays.keys().filter_map(|id| groups.get(id)).filter(|driver| driver.serves());
+        drivers
+            .filter_map(|driver| {
+                Some((driver.group.get().filter(|group| group.is_leader())?.clone(), driver.clone()))
+            })
+            .collect()
+    }
+
     /// Returns whether every relay is connected to a holder.
     pub fn reaches_holders(&self) -> bool {
         self.0.routes.borrow().relays.values().all(|relay| relay.serves())

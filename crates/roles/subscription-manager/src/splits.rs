@@ -14,6 +14,7 @@ use tracing::{debug, info};
 
 use crate::api_link::{ApiLink, call};
 use crate::metrics::FULL;
+use crate::relay::holder;
 
 /// Also the least time between two splits that no operator has asked for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -21,13 +22,22 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const MAJORITY_WAIT: Duration = Duration::from_millis(1500);
 
 impl ApiLink {
-    /// Returns the groups that this manager serves itself, with their counts.
+    /// Returns the groups that this manager serves itself or leads, with their counts.
     pub(crate) async fn counts(&self) -> Result<Vec<(Group, Counts)>, Status> {
-        let mut all = Vec::new();
-        for group in self.api()?.demux.groups() {
+        let (demux, mut all) = (&self.api()?.demux, Vec::new());
+        let (led, served) = (demux.led_while_relayed(), demux.groups());
+        for (group, driver) in
+            led.into_iter().filter(|(led, _)| served.iter().all(|group| group.id() != led.id()))
+        {
+            if let Ok(ApiReply::Counts(counts)) = holder::call(&driver, ApiRequest::Counts).await?.await {
+                all.push((group, counts));
+            }
+        }
+        for group in served {
             let counts = call!(self, group.id(), ApiRequest::Counts, Counts(counts));
             all.push((group, counts));
         }
+        all.sort_by_key(|(group, _)| group.id());
         Ok(all)
     }
 

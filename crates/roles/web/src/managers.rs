@@ -79,6 +79,8 @@ struct Manager {
     is_foreign: AtomicBool,
     /// Its cluster has groups that can fail one by one, so a refusal says nothing about other requests.
     is_placed: AtomicBool,
+    /// It is drained or leaves, so the others get the calls. A write would hang there when it loses its vote.
+    is_withdrawn: AtomicBool,
 }
 
 /// The gRPC clients for one manager, which share a connection.
@@ -355,7 +357,9 @@ impl Managers {
         let (before, from) = used.split_at(first);
         let mut order: Vec<_> =
             from.iter().chain(before).filter(|manager| !manager.is_foreign()).cloned().collect();
-        order.sort_by_key(|manager| !manager.is_serving());
+        order.sort_by_cached_key(|manager| {
+            (!manager.is_serving(), manager.is_withdrawn.load(Ordering::Relaxed))
+        });
         order
     }
 }
@@ -418,6 +422,7 @@ impl Manager {
             serving: AtomicBool::new(false),
             is_foreign: AtomicBool::new(false),
             is_placed: AtomicBool::new(false),
+            is_withdrawn: AtomicBool::new(false),
         })
     }
 

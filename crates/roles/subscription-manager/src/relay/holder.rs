@@ -286,7 +286,7 @@ async fn current_driver(api: &Api, asked: &FollowGroup) -> Result<Arc<DriverHand
 }
 
 /// Passes a request to the agent at this manager, never to another relay.
-async fn call(driver: &DriverHandle, request: ApiRequest) -> Result<oneshot::Receiver<ApiReply>, Status> {
+pub async fn call(driver: &DriverHandle, request: ApiRequest) -> Result<oneshot::Receiver<ApiReply>, Status> {
     let (reply, answer) = oneshot::channel();
     driver.inputs.send(Input::Api(request, reply)).await.map_err(|_| not_served())?;
     Ok(answer)

@@ -60,7 +60,7 @@ pub struct NodeStatus {
     /// The number of managers that hold each group; 0: all.
     #[serde(default)]
     pub copies: u32,
-    /// Every manager holds the groups that are not here. `groups` has only those that this manager serves itself.
+    /// Every manager holds the groups that are not here. `groups` has only those that this manager serves itself or leads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holders: Vec<GroupHolders>,
     /// The splits and moves that are planned after those in progress. Only the leader of the system group counts them.
@@ -90,7 +90,7 @@ impl NodeStatus {
         self.members.iter().filter(votes)
     }
 
-    /// Returns the members that keep a copy and vote until the move of the group has ended. They no longer report the group.
+    /// Returns the members that keep a copy and vote until the move of the group has ended. They report it only while they lead it.
     pub fn leavers_of(&self, group: u32) -> impl Iterator<Item = &Member> {
         let placed = self.holders.iter().find(|holders| holders.group == group);
         self.members
@@ -296,6 +296,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             backs_up_record: _,
             issuers: _,
             refuses_requests: _,
+            is_withdrawn: _,
         } = status;
         NodeStatus {
             node,

@@ -183,6 +183,7 @@ impl Manager {
         let serves = status.as_ref().is_ok_and(|status| has_leaders(status) && !status.refuses_requests);
         self.is_placed
             .store(status.as_ref().is_ok_and(|status| !status.holders.is_empty()), Ordering::Relaxed);
+        self.is_withdrawn.store(status.as_ref().is_ok_and(|status| status.is_withdrawn), Ordering::Relaxed);
         let failed = !self.set_serving(serves);
         let problem = match &status {
             Err(status) => Some(proto::reason(status)),

@@ -29,6 +29,18 @@ async fn managers_take_turns_and_one_that_failed_comes_last() {
 }
 
 #[tokio::test]
+async fn a_leaving_manager_comes_after_those_that_stay_and_before_one_that_failed() {
+    let managers = managers(&["failed:1", "leaving:1", "staying:1"]).unwrap();
+    managers.configured[0].set_serving(false);
+    for (manager, is_withdrawn) in managers.configured[1..].iter().zip([true, false]) {
+        let groups = vec![proto::v1::GroupStatus { leader: 1, ..Default::default() }];
+        manager.record(Ok(NodeStatus { groups, is_withdrawn, ..Default::default() }));
+    }
+
+    assert_eq!(order(&managers), ["staying:1", "leaving:1", "failed:1"]);
+}
+
+#[tokio::test]
 async fn a_manager_with_leaders_does_not_serve_until_it_accepts_requests() {
     let managers = managers(&["a:1"]).unwrap();
     let serves = |refuses_requests| {
