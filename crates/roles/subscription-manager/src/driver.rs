@@ -343,7 +343,10 @@ impl Driver {
             {
                 false
             }
-            is_placed => directory.withdrawn.contains_key(&node) || is_placed && !self.shell.own.is_ready(),
+            is_placed => {
+                placed::may_withdraw(&directory, self.shell.group.id(), node)
+                    || is_placed && !self.shell.own.is_ready()
+            }
         };
         self.agent.set_withdrawn(is_withdrawn || directory.standby.contains(&node));
         self.agent.set_level(directory.level);

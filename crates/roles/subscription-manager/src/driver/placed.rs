@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use cluster::GroupEvents;
-use placement::GroupId;
+use placement::directory::Holders;
+use placement::{Directory, GroupId, NodeId};
 use presence_agent::api::Counts;
 use tokio::time::Instant;
 
@@ -68,5 +69,36 @@ impl Driver {
     fn own_listeners(&self) -> Vec<GroupId> {
         let groups = self.shell.routes.groups.keys().copied();
         groups.filter(|group| *group != self.shell.group.id() && !self.shell.is_relayed()).collect()
+    }
+}
+
+/// Returns whether a drained or leaving manager may send the dispatchers elsewhere. New managers serve only once they have the roster, so it
+/// waits until a manager that stays holds this group.
+pub(super) fn may_withdraw(directory: &Directory, group: GroupId, node: NodeId) -> bool {
+    let stays = |node: &NodeId| !directory.withdrawn.contains_key(node);
+    let is_handed_over = |holders: &Holders| !holders.is_moving() && holders.voters.iter().any(stays);
+    !stays(&node) && directory.holders_of(group).is_none_or(is_handed_over)
+}
+
+#[cfg(test)]
+mod tests {
+    use placement::directory::Withdrawal;
+    use placement::{ClusterId, SlotTable};
+
+    use super::*;
+
+    #[test]
+    fn leaving_managers_serve_until_one_that_stays_has_the_roster() {
+        let mut directory = Directory::initial(ClusterId(1), SlotTable::round_robin(1), [].into());
+        directory.withdrawn = [1, 2, 3].map(|node| (NodeId(node), Withdrawal::Removed)).into();
+        let mut withdraws = |voters: [u64; 3], moving_since| {
+            let holders = Holders { voters: voters.map(NodeId).into(), moving_since, ..Holders::default() };
+            directory.holders.insert(GroupId(1), holders);
+            may_withdraw(&directory, GroupId(1), NodeId(1))
+        };
+
+        assert!(!withdraws([1, 2, 3], 0));
+        assert!(!withdraws([4, 5, 6], 7));
+        assert!(withdraws([1, 2, 4], 0));
     }
 }
