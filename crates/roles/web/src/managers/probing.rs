@@ -127,12 +127,12 @@ impl Managers {
             )));
         }
         let remedy = if ours.succeeds(theirs) {
-            "restart it unless it does that itself"
+            "restart it unless it does that itself, so that it joins"
         } else {
-            "start it with an empty data folder"
+            "find out which cluster has your data. Start the managers of the other one with empty data folders, and with a `manager.members` \
+             that lists yours"
         };
-        let reason =
-            format!("it belongs to the cluster {theirs} and not to {ours}: {remedy}, so that it joins");
+        let reason = format!("it belongs to the cluster {theirs} and not to {ours}: {remedy}");
         if !was_foreign {
             warn!(manager = manager.address, reason, "A manager gets no requests");
         }
