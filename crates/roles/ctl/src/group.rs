@@ -185,12 +185,13 @@ impl Groups {
         let rows = copies.into_values().filter_map(|copies| {
             let (_, furthest) = copies.iter().max_by_key(|(_, group)| group.applied)?;
             let leaders = copies.iter().filter(|(node, group)| group.leader == node.node);
-            let [managers, standbys] = [false, true].map(|is_standby| {
+            let [mut managers, standbys] = [false, true].map(|is_standby| {
                 let meant = copies.iter().filter(|(node, _)| node.is_standby == is_standby);
                 Vec::from_iter(BTreeSet::from_iter(meant.map(|(node, _)| node.name.clone())))
             });
             let newest = newest(cluster)?;
             let leavers = || newest.leavers_of(furthest.group);
+            managers.retain(|name| leavers().all(|leaver| leaver.name != *name));
             let holders = newest.holders_of(furthest.group).chain(leavers());
             Some(GroupRow {
                 group: furthest.group,
@@ -198,9 +199,7 @@ impl Groups {
                 presentities: furthest.counts.presentities,
                 subscriptions: furthest.counts.subscriptions,
                 leader: leaders.max_by_key(|(_, group)| group.term).map(|(node, _)| node.name.clone()),
-                leaving: names(
-                    leavers().filter(|holder| answers(cluster, holder) && !managers.contains(&holder.name)),
-                ),
+                leaving: names(leavers().filter(|holder| answers(cluster, holder))),
                 away: names(holders.filter(|holder| !answers(cluster, holder))),
                 managers,
                 standbys,
