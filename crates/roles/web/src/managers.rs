@@ -75,6 +75,8 @@ struct Manager {
     channel: Channel,
     /// Whether it served at the last probe and no call has failed since.
     serving: AtomicBool,
+    /// A call has failed since the last probe.
+    has_failed: AtomicBool,
     /// Whether it last answered as a member of another cluster than ours. It then gets no calls.
     is_foreign: AtomicBool,
     /// Its cluster has groups that can fail one by one, so a refusal says nothing about other requests.
@@ -377,6 +379,7 @@ impl Failures {
         ::metrics::counter!(metrics::FAILOVERS).increment(1);
         if is_outage && (status.source().is_some() || !manager.is_placed.load(Ordering::Relaxed)) {
             manager.set_serving(false);
+            manager.has_failed.store(true, Ordering::Relaxed);
         }
         match status.source().is_none() && status.code() != Code::DeadlineExceeded {
             true => self.refusal = Some(status),
@@ -421,6 +424,7 @@ impl Manager {
             channel,
             serving: AtomicBool::new(false),
             is_foreign: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
             is_placed: AtomicBool::new(false),
             is_withdrawn: AtomicBool::new(false),
         })
@@ -438,9 +442,8 @@ impl Manager {
         self.serving.load(Ordering::Relaxed)
     }
 
-    /// Sets the state and returns the previous one.
-    fn set_serving(&self, serving: bool) -> bool {
-        self.serving.swap(serving, Ordering::Relaxed)
+    fn set_serving(&self, serving: bool) {
+        self.serving.store(serving, Ordering::Relaxed);
     }
 }
 

@@ -184,7 +184,8 @@ impl Manager {
         self.is_placed
             .store(status.as_ref().is_ok_and(|status| !status.holders.is_empty()), Ordering::Relaxed);
         self.is_withdrawn.store(status.as_ref().is_ok_and(|status| status.is_withdrawn), Ordering::Relaxed);
-        let failed = !self.set_serving(serves);
+        self.set_serving(serves);
+        let failed = self.has_failed.swap(false, Ordering::Relaxed);
         let problem = match &status {
             Err(status) => Some(proto::reason(status)),
             Ok(status) if status.is_standby => Some("it is a standby".to_owned()),

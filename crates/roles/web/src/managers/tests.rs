@@ -41,6 +41,20 @@ async fn a_leaving_manager_comes_after_those_that_stay_and_before_one_that_faile
 }
 
 #[tokio::test]
+async fn a_handover_and_a_failed_call_each_spoil_one_probe() {
+    let managers = managers(&["a:1"]).unwrap();
+    let manager = &managers.configured[0];
+    let is_good = |leader| {
+        let groups = vec![proto::v1::GroupStatus { leader, ..Default::default() }];
+        manager.record(Ok(NodeStatus { groups, ..Default::default() })).1.problem.is_none()
+    };
+
+    assert_eq!([0, 1].map(is_good), [false, true]);
+    Failures::default().record(manager, Status::unavailable("no leader"), true);
+    assert_eq!([1, 1].map(is_good), [false, true]);
+}
+
+#[tokio::test]
 async fn a_manager_with_leaders_does_not_serve_until_it_accepts_requests() {
     let managers = managers(&["a:1"]).unwrap();
     let serves = |refuses_requests| {
