@@ -48,7 +48,9 @@ impl Planner<'_> {
         if repair.is_some() || self.directory.splitting.is_some() {
             return repair;
         }
-        match self.directory.holders.get(&self.common_group()) {
+        // Groups are never merged, so a cluster that has shrunk to its copies again splits no further.
+        let exceeds_copies = self.directory.staying().len() > self.directory.copies;
+        match self.directory.holders.get(&self.common_group()).filter(|_| exceeds_copies) {
             Some(holders) => self.isolate_common().filter(|_| !holders.is_moving()),
             None => self.best_move().or_else(|| self.halve()).or_else(|| self.better_leader()),
         }

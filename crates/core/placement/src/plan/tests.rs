@@ -179,6 +179,22 @@ fn members_that_leave_give_their_groups_away() {
 }
 
 #[test]
+fn a_growth_that_is_taken_back_splits_nothing_until_the_next_one() {
+    let mut cluster = Cluster::found(3, 1, 0);
+    cluster.admit(4);
+    let (node, withdrawal) = (NodeId(4), Some(Withdrawal::Leaving));
+    cluster.apply(DirectoryChange::MemberWithdrawn { seen: cluster.seen(), node, withdrawal });
+    cluster.apply(DirectoryChange::MemberRemoved { seen: cluster.seen(), node });
+
+    assert_eq!(cluster.next_step(), None);
+
+    let member = cluster.member(5);
+    cluster.apply(DirectoryChange::MemberAdded { seen: cluster.seen(), node: NodeId(5), member });
+    cluster.run();
+    assert!(cluster.slots_at(5) > 500);
+}
+
+#[test]
 fn the_copies_of_a_silent_member_are_rebuilt_only_when_it_stays_away() {
     let mut cluster = Cluster::found(3, 1, 0);
     cluster.grow_to(6);
