@@ -22,6 +22,7 @@ pub fn status(cluster: &ClusterStatus) -> String {
     let summary = [summary(cluster)]
         .into_iter()
         .chain(leaderless(cluster))
+        .chain(withdrawn(cluster))
         .chain(crate::site::silent_site(cluster))
         .chain(crate::group::progress(cluster))
         .chain(failing)
@@ -268,6 +269,11 @@ pub fn leaderless(cluster: &ClusterStatus) -> Option<String> {
     let reason = "an election is in progress, or no majority answers";
     (!names.is_empty())
         .then(|| cut(&printable(&format!("no leader at {}: {reason}", names.join(", "))), WIDTH))
+}
+
+fn withdrawn(cluster: &ClusterStatus) -> Option<String> {
+    let names: Vec<_> = nodes(cluster).filter(|node| node.is_withdrawn).map(|node| &*node.name).collect();
+    (!names.is_empty()).then(|| printable(&format!("drained or leaving: {}", names.join(", "))))
 }
 
 fn members(cluster: &ClusterStatus) -> String {

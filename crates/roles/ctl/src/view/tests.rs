@@ -79,6 +79,16 @@ fn managers_without_a_leader_are_reported() {
 }
 
 #[test]
+fn a_drained_manager_is_named_above_the_tables() {
+    let mut drained = up(2, "follower");
+    drained.status.as_mut().unwrap().is_withdrawn = true;
+
+    let text = status(&ClusterStatus { managers: vec![up(1, "leader"), drained], work: vec![] });
+
+    assert_eq!(text.lines().nth(1), Some("drained or leaving: m2"));
+}
+
+#[test]
 fn a_site_that_does_not_answer_is_reported() {
     let second_line = |node| {
         let mut manager = up(node, "follower");
@@ -318,6 +328,7 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
         groups,
         splitting: None,
         is_standby: false,
+        is_withdrawn: false,
     };
     let address = format!("127.0.0.1:710{}", node % 10);
     ManagerStatus { address, reachable: true, error: None, status: Some(status) }

@@ -51,6 +51,9 @@ pub struct NodeStatus {
     /// It belongs to the second site, where it neither votes nor serves. So its groups name no leader.
     #[serde(default)]
     pub is_standby: bool,
+    /// It is drained, or leaves the cluster; `GET /v1/members` says which.
+    #[serde(default)]
+    pub is_withdrawn: bool,
     pub members: Vec<Member>,
     pub groups: Vec<GroupStatus>,
     /// Absent unless a group is being split.
@@ -292,11 +295,11 @@ impl From<v1::NodeStatus> for NodeStatus {
             copies,
             holders,
             steps_left,
+            is_withdrawn,
             work: _,
             backs_up_record: _,
             issuers: _,
             refuses_requests: _,
-            is_withdrawn: _,
         } = status;
         NodeStatus {
             node,
@@ -307,6 +310,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             diverged: diverged.into_iter().map(Into::into).collect(),
             uptime,
             is_standby,
+            is_withdrawn,
             members: members.into_iter().map(Into::into).collect(),
             groups: groups.into_iter().map(Into::into).collect(),
             splitting: splitting.map(Into::into),
