@@ -38,7 +38,8 @@ pub(super) struct Manager {
     address: String,
     /// `voter`, `learner`, `drained`, `leaving`, `standby` with its lag, or `no answer`.
     pub state: String,
-    pub answers: bool,
+    /// Why it does not answer.
+    pub error: Option<String>,
     pub uptime: String,
     presentities: u64,
     pub subscriptions: u64,
@@ -72,8 +73,8 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
     let nodes: Vec<_> = status.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
     let mut problems = Vec::new();
     let managers = managers(&status, &members);
-    for (manager, (_, answer)) in managers.iter().zip(&status) {
-        if let Err(reason) = answer {
+    for manager in &managers {
+        if let Some(reason) = &manager.error {
             problems.push(format!("{} does not answer: {reason}", manager.name));
         }
     }
@@ -135,6 +136,7 @@ pub(super) fn managers(
                 "no answer"
             }
             .to_owned(),
+            error: answer.as_ref().err().cloned(),
             ..Manager::default()
         };
         let Ok(node) = answer else { return silent };
@@ -145,7 +147,6 @@ pub(super) fn managers(
                 Some(lag) if node.is_standby => format!("standby, {:.1} s behind", lag as f64 / 1e3),
                 _ => known.unwrap_or_else(|| "member".to_owned()),
             },
-            answers: true,
             uptime: span(node.uptime),
             presentities: sum(node, |counts| counts.presentities),
             subscriptions: sum(node, |counts| counts.owned),

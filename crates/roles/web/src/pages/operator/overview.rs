@@ -148,8 +148,8 @@ fn refusals(nodes: &[&v1::NodeStatus], vitals: &[v1::NodeVitals], now: u64) -> V
 fn warnings(nodes: &[&v1::NodeStatus], managers: &[(Manager, Machine)], work: &[Work]) -> Vec<String> {
     let mut all = Vec::new();
     for (manager, machine) in managers.iter().filter(|_| !nodes.is_empty()) {
-        if !manager.answers {
-            all.push(format!("Manager {} does not answer.", manager.name));
+        if let Some(reason) = &manager.error {
+            all.push(format!("Manager {} does not answer. {}", manager.name, sentence(reason)));
         } else if machine.version.is_empty() {
             all.push(format!("Manager {} sends no figures: finish the upgrade.", manager.name));
         } else if machine.is_disk_low {
