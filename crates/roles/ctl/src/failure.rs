@@ -105,11 +105,12 @@ impl Failure {
 }
 
 fn remedy_for_silence(reason: &str) -> &'static str {
-    match reason.contains("the proxy ") {
-        true => "check --api-proxy",
-        false => {
-            "start one with `vedette up`, or set --api URL or VEDETTE_API to another; without both, --config FILE asks the managers"
-        }
+    if reason.contains("the proxy ") {
+        "check --api-proxy"
+    } else if reason.contains("connection closed before message completed") {
+        "the command may have taken effect, so look before you repeat it; --api URL or VEDETTE_API names another server"
+    } else {
+        "start one with `vedette up`, or set --api URL or VEDETTE_API to another; without both, --config FILE asks the managers"
     }
 }
 

@@ -68,8 +68,8 @@ impl Progress {
     /// Returns whether there was a new line.
     pub fn show(&mut self, cluster: &ClusterStatus) -> bool {
         let (lines, known) = (progress(cluster), self.shown.len());
-        // A group has no leader for a moment at each handover.
-        for line in lines.iter().filter(|line| self.before.contains(line)) {
+        // A group has no leader for a moment at each handover, and the remedy would seem to last through two of them.
+        for line in lines.iter().filter(|line| self.before.contains(line) && *line != REMEDY) {
             if self.shown.insert(line.clone()) {
                 eprintln!("vedette: {line}");
             }
@@ -84,6 +84,8 @@ const SPLIT: Duration = Duration::from_secs(120);
 /// A split that takes longer shows its progress.
 const USUAL_SPLIT: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// For groups without a leader.
+const REMEDY: &str = "an election takes a second. If this lasts, start these managers; if most have lost their disks, take a backup and restore it";
 
 pub async fn run(
     client: &Client,
@@ -141,7 +143,7 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
     if !newest.holders.is_empty() && !is_led(0) && present.len() <= absent.len() {
         lost.push("not served: every group, until more than half of all managers run".to_owned());
     } else if !lost.is_empty() {
-        lost.push("an election takes a second. If this lasts, start these managers; if most have lost their disks, take a backup and restore it".to_owned());
+        lost.push(REMEDY.to_owned());
     }
     let left = Some(steps_left(cluster)).filter(|count| *count > 0);
     let left = left.map(|count| format!("splits and moves still to come: {count}"));
@@ -149,10 +151,18 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
 }
 
 async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus, Failure> {
-    let (begun, mut progress) = (Instant::now(), Progress::default());
+    let (begun, mut progress, mut first_cluster) = (Instant::now(), Progress::default(), None);
     loop {
         let has_ended = |node: &NodeStatus| node.splitting != Some(split) && has(node, split.child);
-        match client.status().await {
+        let status = client.status().await;
+        if let Some(node) = status.as_ref().ok().and_then(newest)
+            && is_dropped(split, first_cluster.get_or_insert_with(|| node.cluster.clone()), node)
+        {
+            let reason =
+                "a promotion or a restore has replaced the cluster without the split: repeat the command";
+            return Err(Failure::NotDone(reason.to_owned()));
+        }
+        match status {
             Ok(cluster) if nodes(&cluster).next().is_some() && nodes(&cluster).all(has_ended) => {
                 return Ok(cluster);
             }
@@ -171,6 +181,12 @@ async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus
             }
         }
     }
+}
+
+/// Returns whether the manager belongs to a later cluster than the one that began the split, and knows nothing of it.
+fn is_dropped(split: GroupSplit, begun_in: &str, node: &NodeStatus) -> bool {
+    let serves = node.groups.iter().any(|group| group.group == split.group && group.leader != 0);
+    node.cluster != begun_in && serves && node.splitting != Some(split) && !has(node, split.child)
 }
 
 impl Groups {
@@ -322,6 +338,29 @@ splits and moves still to come: 4";
 
         assert_eq!(lines(vec![up(1, "leader"), up(2, "follower"), away(3)]), "");
         assert!(lines(vec![up(1, "leader"), away(2), away(3)]).contains("not served: every group"));
+    }
+
+    #[test]
+    fn a_waiting_command_is_silent_about_two_handovers_in_a_row() {
+        let without_leader = |group| {
+            let mut leader = up(1, "leader");
+            let holders = GroupHolders { group, voters: vec![1, 2, 3], former: vec![], is_moving: false };
+            leader.status.as_mut().unwrap().holders.push(holders);
+            ClusterStatus { managers: vec![leader], work: vec![] }
+        };
+        let mut progress = Progress::default();
+
+        assert_eq!([2, 3, 3].map(|group| progress.show(&without_leader(group))), [false, false, true]);
+    }
+
+    #[test]
+    fn a_split_is_dropped_only_if_a_later_cluster_lacks_it() {
+        let (split, mut node) = (GroupSplit { group: 1, child: 2 }, up(1, "leader").status.unwrap());
+
+        assert!(!is_dropped(split, &node.cluster, &node));
+        assert!(is_dropped(split, "earlier", &node));
+        node.groups.push(web::json::GroupStatus { group: 2, ..node.groups[1].clone() });
+        assert!(!is_dropped(split, "earlier", &node));
     }
 
     #[test]

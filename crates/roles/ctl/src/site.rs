@@ -119,7 +119,7 @@ fn sites(cluster: &ClusterStatus) -> String {
     match members.iter().any(|member| member.is_standby) {
         true => [table.render()].into_iter().chain(silent_site(cluster)).collect::<Vec<_>>().join("\n"),
         false => format!(
-            "{}\nthere are no standbys; a former site joins when it starts, and docs/sites.md shows how to add one",
+            "{}\nthere are no standbys; docs/sites.md shows how to add them. After a promotion the managers of both sites appear as they join",
             table.render()
         ),
     }
