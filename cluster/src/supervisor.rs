@@ -145,13 +145,20 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers) {
     loop {
         tokio::time::sleep(LOOK).await;
         groups.all().iter().for_each(RaftGroup::show);
-        let groups = groups.settled(&peers.local.directory());
+        let (directory, me) = (peers.local.directory(), peers.local.identity().id);
+        let has_handed_over = directory.is_leaving(me) && !directory.holds_placed(me);
+        let groups = groups.settled(&directory);
         let is_standby = groups.iter().any(RaftGroup::is_standby);
         let is_led = |group: &RaftGroup| match is_standby {
             true => group.leader_state().last_append().is_some_and(|at| at.elapsed() < FAR_WAIT),
             false => group.leader_state().lease_until(u64::MAX).is_some(),
         };
         match majority.update(groups.iter().all(is_led), Instant::now()) {
+            Some(MajorityChange::Lost) if has_handed_over => {
+                info!(
+                    "This manager is leaving and receives no more changes; it asks the others whether it is removed"
+                );
+            }
             Some(MajorityChange::Lost) if is_standby => {
                 warn!(
                     "This standby receives no changes from the serving site. If that site is lost, run `vedette ctl site promote`"

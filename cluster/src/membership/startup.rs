@@ -15,7 +15,7 @@ use placement::{ClusterId, Directory, GroupId, NodeId, SlotTable};
 use proto::v1::JoinRequest;
 use tokio::sync::watch;
 use tonic::service::Routes;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::atomic_file::FileError;
 use crate::config::{BadConfig, BadTimings, NodeConfig};
@@ -92,7 +92,7 @@ impl Startup {
             self.find_cluster().await?;
             match Node::start(&self).await {
                 Err(damage) if damage.is_damage() && !self.was_reset => {
-                    self.reset_data(&damage.to_string()).await?;
+                    self.reset_data(&reported(&damage)).await?;
                 }
                 started => return started,
             }
@@ -273,7 +273,7 @@ async fn open_folder(config: &NodeConfig) -> Result<OpenedFolder, StartError> {
         release_reserve(&config.data);
         match read_folder(&config) {
             Err(damage) if damage.is_damage() => {
-                set_aside(&config, &damage.to_string())?;
+                set_aside(&config, &reported(&damage))?;
                 Ok(OpenedFolder { was_reset: true, ..read_folder(&config)? })
             }
             read => read,
@@ -295,10 +295,16 @@ fn read_folder(config: &NodeConfig) -> Result<OpenedFolder, StartError> {
     Ok(OpenedFolder { identity, directory: Some(directory), was_reset: false })
 }
 
+/// Logs damage as an error, because a store is also set aside as planned: after a removal, a promotion or a restore.
+fn reported(damage: &StartError) -> String {
+    error!(%damage, "The store of this node is damaged");
+    damage.to_string()
+}
+
 fn set_aside(config: &NodeConfig, reason: &str) -> Result<PathBuf, StartError> {
     let failed = |error| StartError::Storage { path: config.data.clone(), error };
     let folder = data_folder::set_aside(&config.data).map_err(failed)?;
-    error!(
+    warn!(
         name = config.name,
         reason,
         folder = %folder.display(),
