@@ -96,9 +96,10 @@ pub async fn run(
     let cluster = match step.unwrap_or(Step::List) {
         Step::List => client.status().await?,
         Step::Split { group } => {
+            let begun_in = newest(&client.status().await?).map(|node| node.cluster.clone());
             let split = client.split_group(group).await?;
             eprintln!("vedette: half of group {} is moving to group {}", split.group, split.child);
-            until_ended(client, split).await?
+            until_ended(client, split, begun_in.as_deref()).await?
         }
     };
     if nodes(&cluster).next().is_none() {
@@ -150,13 +151,17 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
     split.into_iter().chain(moves).chain(left).chain(lost).map(|line| printable(&line)).collect()
 }
 
-async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus, Failure> {
-    let (begun, mut progress, mut first_cluster) = (Instant::now(), Progress::default(), None);
+async fn until_ended(
+    client: &Client,
+    split: GroupSplit,
+    begun_in: Option<&str>,
+) -> Result<ClusterStatus, Failure> {
+    let (begun, mut progress, mut is_cut_off) = (Instant::now(), Progress::default(), false);
     loop {
         let has_ended = |node: &NodeStatus| node.splitting != Some(split) && has(node, split.child);
         let status = client.status().await;
         if let Some(node) = status.as_ref().ok().and_then(newest)
-            && is_dropped(split, first_cluster.get_or_insert_with(|| node.cluster.clone()), node)
+            && begun_in.is_some_and(|cluster| is_dropped(split, cluster, node))
         {
             let reason =
                 "a promotion or a restore has replaced the cluster without the split: repeat the command";
@@ -168,6 +173,11 @@ async fn until_ended(client: &Client, split: GroupSplit) -> Result<ClusterStatus
             }
             Err(failure) if !failure.may_pass() => return Err(failure),
             status if begun.elapsed() < SPLIT => {
+                if !std::mem::replace(&mut is_cut_off, status.is_err()) && is_cut_off {
+                    eprintln!(
+                        "vedette: waiting for the API, which does not answer; the split does not need it"
+                    );
+                }
                 if let Some(cluster) = status.ok().filter(|_| begun.elapsed() > USUAL_SPLIT) {
                     progress.show(&cluster);
                 }
