@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use placement::ClusterId;
-use proto::v1::{NodeStatus, StatusRequest};
+use proto::v1::{Member, NodeStatus, StatusRequest};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tonic::{Response, Status};
 use tracing::{info, warn};
@@ -51,8 +51,23 @@ impl Managers {
                         || used.iter().any(|manager| manager.address == *address && manager.is_foreign())
                 }
             });
+            // Members that have become known since the last probe would be shown as away.
+            let was_asked = |member: &Member| {
+                answers.iter().any(|(address, answer)| {
+                    *address == member.grpc || answer.as_ref().is_ok_and(|status| status.node == member.node)
+                })
+            };
+            let others = members.into_iter().filter(|member| !was_asked(member));
+            let others = join_all(others.map(|member| self.ask_unprobed(member))).await;
+            answers.extend(others.into_iter().flatten().map(|(address, status)| (address, Ok(status))));
         }
         answers
+    }
+
+    async fn ask_unprobed(&self, member: Member) -> Option<(String, NodeStatus)> {
+        let manager = Manager::new(&member.grpc, &self.internal_tls).ok()?;
+        let status = manager.status(PROBE_TIMEOUT).await.ok().filter(|status| status.node == member.node)?;
+        Some((member.grpc, self.own(&manager, status).ok()?))
     }
 
     /// Probes all managers periodically. Never returns.

@@ -108,6 +108,15 @@ impl FakeManager {
         self.fake.state.send_replace(PresentityState { status, notes, ..alice(position, &[]) });
     }
 
+    pub fn set_members(&self, members: &[&FakeManager]) {
+        let member = |manager: &&FakeManager| Member {
+            node: manager.fake.node,
+            grpc: manager.address.clone(),
+            ..Member::default()
+        };
+        *self.fake.members.lock().unwrap() = members.iter().map(member).collect();
+    }
+
     pub fn people(&self) -> MutexGuard<'_, People> {
         self.fake.people.lock().unwrap()
     }
@@ -184,6 +193,7 @@ pub fn alice(position: &str, activities: &[&str]) -> PresentityState {
 
 #[derive(Clone, Default)]
 struct Fake {
+    members: Arc<Mutex<Vec<Member>>>,
     node: u64,
     state: watch::Sender<PresentityState>,
     writes: Arc<Mutex<Vec<String>>>,
@@ -582,7 +592,7 @@ impl Admin for Fake {
             name,
             uptime: 60,
             groups: system.into_iter().chain([group]).collect(),
-            members: vec![],
+            members: self.members.lock().unwrap().clone(),
             cluster: 0xabc,
             level: if self.node >= LEVEL_3 { 3 } else { 1 },
             ..NodeStatus::default()

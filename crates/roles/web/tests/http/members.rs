@@ -3,7 +3,7 @@
 use http_client::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::fake::{ALICE, Api, TOKEN};
+use crate::fake::{ALICE, Api, FakeManager, TOKEN};
 
 #[tokio::test]
 async fn a_member_is_drained_removed_and_resumed_by_its_name() {
@@ -50,4 +50,19 @@ async fn a_split_names_the_next_group_and_is_refused_for_a_group_without_slots()
     assert_eq!(split(json!({ "split_from": 0 })).await.0, StatusCode::BAD_REQUEST);
     assert_eq!(split(json!({ "split_from": 7 })).await.0, StatusCode::NOT_FOUND);
     assert_eq!(split(json!({ "group": 1 })).await.0, StatusCode::BAD_REQUEST);
+}
+
+#[tokio::test]
+async fn the_status_has_a_member_that_no_probe_has_reached_yet() {
+    let (first, second) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    let api = Api::start(&[&first.address]).await;
+    // The first requests probe by themselves.
+    for _ in 0..2 {
+        api.get("/v1/status").await;
+    }
+
+    first.set_members(&[&first, &second]);
+    let status: Value = api.get("/v1/status").await.json().await.unwrap();
+
+    assert_eq!(status["managers"][1]["status"]["name"], "m2", "{status}");
 }
