@@ -101,6 +101,11 @@ impl RequestId {
         }
     }
 
+    /// Returns this id with the key of `earlier`, if both have the same branch.
+    pub fn with_key_of(self, earlier: &RequestId) -> Option<RequestId> {
+        (self.has_branch() && self.branch == earlier.branch).then_some(RequestId { key: earlier.key, ..self })
+    }
+
     /// Marks the request as followed by a later one of its client.
     pub fn superseded(self) -> RequestId {
         RequestId { branch: if self.has_branch() { self.branch | SUPERSEDED } else { 0 }, ..self }

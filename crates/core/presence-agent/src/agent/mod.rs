@@ -102,7 +102,7 @@ struct Status {
     /// The index of the last log entry applied.
     applied: u64,
     /// When this agent saw the level of the group rise after managers had served at a lower one, or loaded a snapshot: the
-    /// level may have risen just before.
+    /// level may have risen just before, or a site may have been promoted.
     raised_at: Option<Instant>,
     /// When this agent last saw slots leave its group.
     split_at: Option<Instant>,

@@ -155,7 +155,30 @@ impl Agent {
         let is_known = subscription
             .is_some_and(|subscription| subscription.dialog.numbers.request.key == old.key)
             || presentity.is_some_and(|presentity| self.shard.has_applied(&presentity, old.key));
-        if is_known || self.outbox.pending.is_proposed(old.key) { old } else { id }
+        if is_known || self.outbox.pending.is_proposed(old.key) {
+            return old;
+        }
+        // Keys depend on the cluster, so the retransmission of a request that a lost site has stored has another one.
+        let stored = self.stored_with_cseq(request, checked, now);
+        stored.and_then(|stored| id.with_key_of(&stored)).unwrap_or(id)
+    }
+
+    /// Returns the id of the last request in the same dialog or registration, if it has the same CSeq.
+    fn stored_with_cseq(&self, request: &Message, checked: &Checked<'_>, now: Now) -> Option<RequestId> {
+        let asked = (request.call_id(), checked.cseq.number);
+        match request.method() {
+            Method::Subscribe => {
+                let dialog = &self.shard.subscription_of(checked.to.tag()?)?.dialog;
+                ((dialog.call_id(), dialog.numbers.cseq) == asked).then_some(dialog.numbers.request)
+            }
+            Method::Register => {
+                let bindings = &self.shard.presentity(&PresentityKey::of(checked.to.uri)?)?.bindings;
+                let mut live = bindings.iter().filter(|binding| now.log < binding.expires_at);
+                live.find(|binding| (&*binding.call_id, binding.cseq) == asked)
+                    .map(|binding| binding.changed_by)
+            }
+            _ => None,
+        }
     }
 
     /// Handles a request again that was identified before the level of the group rose.
@@ -549,6 +572,25 @@ mod tests {
 
     fn manager(secret: Secret, level: u32, incarnation: u64, state: Option<&Manager>) -> Manager {
         Manager::start(Config { secret, level, incarnation, ..config(true) }, state)
+    }
+
+    #[test]
+    fn a_promoted_site_accepts_the_retransmission_of_a_request_that_the_lost_one_has_stored() {
+        for line in ["SUBSCRIBE sip:bob@lab.test", "REGISTER sip:lab.test"] {
+            let mut lost = Manager::start(config(true), None);
+            assert_eq!(lost.request(line, "Call-ID: w\r\n", ""), 200);
+            let refresh = format!("Call-ID: w\r\nTo: {}\r\n", lost.header("To"));
+            assert_eq!(lost.request(line, &refresh, ""), 200);
+            let cluster = config(true).cluster.successor(7);
+
+            let mut promoted =
+                Manager::start(Config { cluster, incarnation: 2, ..config(true) }, Some(&lost));
+
+            promoted.requests = 1;
+            assert_eq!(promoted.request(line, &refresh, ""), 200, "{line}");
+            promoted.requests = 0;
+            assert_eq!(promoted.request(line, &refresh, ""), 500, "an older {line}");
+        }
     }
 
     #[test]

@@ -24,8 +24,9 @@ pub struct Manager {
     pub replied: Option<ApiReply>,
     /// The questions to billing, which allows everything.
     pub questions: Vec<AuthorisationRequest>,
+    /// The CSeq and the branch of the last request.
+    pub requests: u32,
     index: u64,
-    requests: u32,
 }
 
 impl Manager {
@@ -42,7 +43,6 @@ impl Manager {
             response,
             sent,
             replied: None,
-
             questions: Vec::new(),
             index,
             requests: state.map_or(0, |state| state.requests),
