@@ -96,10 +96,10 @@ pub async fn run(
     let cluster = match step.unwrap_or(Step::List) {
         Step::List => client.status().await?,
         Step::Split { group } => {
-            let begun_in = newest(&client.status().await?).map(|node| node.cluster.clone());
+            let before = client.status().await?;
             let split = client.split_group(group).await?;
             eprintln!("vedette: half of group {} is moving to group {}", split.group, split.child);
-            until_ended(client, split, begun_in.as_deref()).await?
+            until_ended(client, split, &before).await?
         }
     };
     if nodes(&cluster).next().is_none() {
@@ -154,15 +154,13 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
 async fn until_ended(
     client: &Client,
     split: GroupSplit,
-    begun_in: Option<&str>,
+    before: &ClusterStatus,
 ) -> Result<ClusterStatus, Failure> {
     let (begun, mut progress, mut is_cut_off) = (Instant::now(), Progress::default(), false);
     loop {
         let has_ended = |node: &NodeStatus| node.splitting != Some(split) && has(node, split.child);
         let status = client.status().await;
-        if let Some(node) = status.as_ref().ok().and_then(newest)
-            && begun_in.is_some_and(|cluster| is_dropped(split, cluster, node))
-        {
+        if status.as_ref().is_ok_and(|now| is_dropped(split, before, now)) {
             let reason =
                 "a promotion or a restore has replaced the cluster without the split: repeat the command";
             return Err(Failure::NotDone(reason.to_owned()));
@@ -193,10 +191,16 @@ async fn until_ended(
     }
 }
 
-/// Returns whether the manager belongs to a later cluster than the one that began the split, and knows nothing of it.
-fn is_dropped(split: GroupSplit, begun_in: &str, node: &NodeStatus) -> bool {
-    let serves = node.groups.iter().any(|group| group.group == split.group && group.leader != 0);
-    node.cluster != begun_in && serves && node.splitting != Some(split) && !has(node, split.child)
+/// Returns whether a later cluster has the group undivided. The number of the child says nothing, because another split may have taken it.
+fn is_dropped(split: GroupSplit, before: &ClusterStatus, now: &ClusterStatus) -> bool {
+    let slots = |node: &NodeStatus| {
+        let led = node.groups.iter().find(|group| group.group == split.group && group.leader == node.node);
+        led.map(|group| group.slots)
+    };
+    nodes(before).filter(|old| slots(old).is_some()).any(|old| {
+        nodes(now)
+            .any(|new| new.cluster != old.cluster && new.splitting != Some(split) && slots(new) == slots(old))
+    })
 }
 
 impl Groups {
@@ -365,12 +369,18 @@ splits and moves still to come: 4";
 
     #[test]
     fn a_split_is_dropped_only_if_a_later_cluster_lacks_it() {
-        let (split, mut node) = (GroupSplit { group: 1, child: 2 }, up(1, "leader").status.unwrap());
+        let status = |cluster: &str, slots| {
+            let mut leader = up(1, "leader");
+            let node = leader.status.as_mut().unwrap();
+            (node.cluster, node.groups[1].slots) = (cluster.to_owned(), slots);
+            node.groups.push(web::json::GroupStatus { group: 2, ..node.groups[1].clone() });
+            ClusterStatus { managers: vec![leader], work: vec![] }
+        };
+        let (split, before) = (GroupSplit { group: 1, child: 2 }, status("lost", 512));
 
-        assert!(!is_dropped(split, &node.cluster, &node));
-        assert!(is_dropped(split, "earlier", &node));
-        node.groups.push(web::json::GroupStatus { group: 2, ..node.groups[1].clone() });
-        assert!(!is_dropped(split, "earlier", &node));
+        assert!(!is_dropped(split, &before, &before));
+        assert!(is_dropped(split, &before, &status("promoted", 512)));
+        assert!(!is_dropped(split, &before, &status("promoted", 256)));
     }
 
     #[test]
