@@ -113,7 +113,9 @@ impl Browser {
         self.open_url(&format!("{}{path}", self.site));
     }
 
+    /// Leaves the page first: a request that the page has begun would be sent without the cookie, and refused.
     pub fn forget_cookies(&mut self) {
+        self.open_url("about:blank");
         self.call("Network.clearBrowserCookies", json!({}));
     }
 
