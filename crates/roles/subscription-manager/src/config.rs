@@ -79,6 +79,8 @@ pub struct LinkLimits {
     pub verdict_timeout: Duration,
     /// Programs that follow presentities of one group. Above: the API answers RESOURCE_EXHAUSTED.
     pub followers: usize,
+    /// Records of the SIP requests of the last 32 s that were passed on to the holders of one group. Above: the older half is dropped.
+    pub passed_requests: usize,
     /// Connectors that come through the API, for each domain and for all domains. Above: the API answers FAILED_PRECONDITION.
     pub connectors: usize,
     /// People and tenants in the directory, and the tokens of one tenant, with the same consequence.
@@ -113,6 +115,7 @@ impl Default for LinkLimits {
             // Less than the second after which a dispatcher tries the next manager, which would ask billing again.
             verdict_timeout: Duration::from_millis(800),
             followers: 1_024,
+            passed_requests: 65_536,
             connectors: 16,
             people: 1_000_000,
             tenants: 10_000,

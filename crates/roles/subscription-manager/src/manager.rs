@@ -300,12 +300,8 @@ impl ActiveManager {
             rosters,
             boards,
         };
-        let relays = Relays::start(
-            neighbours.clone(),
-            self.node.members(),
-            self.accounts.clone(),
-            self.config.limits.followers,
-        );
+        let relays =
+            Relays::start(neighbours.clone(), self.node.members(), self.accounts.clone(), self.config.limits);
         let relaying = tokio::spawn(relays.run());
         let limit = self.config.limits.group_subscriptions;
         let splitting =

@@ -21,6 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Status;
 
 use self::follower::Relay;
+use crate::config::LinkLimits;
 use crate::driver::Neighbours;
 
 /// One message has all lists of a group.
@@ -33,8 +34,7 @@ pub struct Relays {
     neighbours: Neighbours,
     members: Members,
     accounts: SharedAccounts,
-    /// See `LinkLimits::followers`.
-    followers: usize,
+    limits: LinkLimits,
     running: BTreeMap<GroupId, DropGuard>,
 }
 
@@ -44,9 +44,9 @@ impl Relays {
         neighbours: Neighbours,
         members: Members,
         accounts: SharedAccounts,
-        followers: usize,
+        limits: LinkLimits,
     ) -> Relays {
-        let mut relays = Relays { neighbours, members, accounts, followers, running: BTreeMap::new() };
+        let mut relays = Relays { neighbours, members, accounts, limits, running: BTreeMap::new() };
         relays.follow();
         relays
     }
@@ -99,7 +99,7 @@ impl Relays {
                 handle,
                 self.neighbours.clone(),
                 (self.members.clone(), self.accounts.clone()),
-                self.followers,
+                self.limits,
             );
             tokio::spawn(relay.run(stop.clone()));
             self.running.insert(group, stop.drop_guard());

@@ -26,6 +26,7 @@ use tracing::{debug, info, warn};
 use super::passed_requests::PassedRequests;
 use super::{MAX_MESSAGE, decode, encode, holders_in_order, successors};
 use crate::codec;
+use crate::config::LinkLimits;
 use crate::demux::{DriverHandle, Routes};
 use crate::driver::{Input, Neighbours};
 use crate::followers::{Followers, TooMany};
@@ -90,7 +91,7 @@ impl Relay {
         handle: Arc<DriverHandle>,
         neighbours: Neighbours,
         (members, accounts): (Members, SharedAccounts),
-        followers: usize,
+        limits: LinkLimits,
     ) -> Relay {
         Relay {
             group,
@@ -99,11 +100,11 @@ impl Relay {
             neighbours,
             members,
             accounts: RemoteAccounts::new(&accounts, group),
-            followers: Followers::new(followers),
+            followers: Followers::new(limits.followers),
             outdated: Vec::new(),
             deleted: Vec::new(),
             erased: 0,
-            passed: PassedRequests::new(),
+            passed: PassedRequests::new(limits.passed_requests, Instant::now()),
             successor: None,
         }
     }
@@ -207,7 +208,11 @@ impl Relay {
                         silence = SILENCE;
                     }
                     self.take(connection, kind).await?;
-                    next_by = Instant::now() + silence;
+                    let now = Instant::now();
+                    next_by = now + silence;
+                    if let evictions @ 1.. = self.passed.sweep(now) {
+                        counter!(FULL, "bound" => "passed_requests").increment(evictions);
+                    }
                 }
                 _ = outgoing.reserve(), if !has_room => {}
                 () = sleep_until(next_by) => return Err(Status::deadline_exceeded("the holder is silent")),

@@ -11,19 +11,19 @@ use tokio::time::Instant;
 
 /// For so long a request is retransmitted (RFC 3261 Timer F).
 const RETRANSMITTED: Duration = Duration::from_secs(32);
-/// Above: the oldest requests are forgotten. It is more than the queues of a stream take.
-const MAX_REQUESTS: usize = 65_536;
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 pub struct PassedRequests {
     /// The stream and the time of the first copy, by [`key`].
     first_copies: Cache<u64, (u64, Instant)>,
     /// The number of streams that have ended.
     stream: u64,
+    swept_at: Instant,
 }
 
 impl PassedRequests {
-    pub fn new() -> PassedRequests {
-        PassedRequests { first_copies: Cache::new(MAX_REQUESTS), stream: 0 }
+    pub fn new(limit: usize, now: Instant) -> PassedRequests {
+        PassedRequests { first_copies: Cache::new(limit), stream: 0, swept_at: now }
     }
 
     pub fn add(&mut self, request: &Message, now: Instant) {
@@ -31,6 +31,15 @@ impl PassedRequests {
         if self.stream_of(key, now).is_none() {
             self.first_copies.insert(key, (self.stream, now));
         }
+    }
+
+    /// Drops the requests whose retransmissions have ended. Returns how often the limit has dropped others since the last call.
+    pub fn sweep(&mut self, now: Instant) -> u64 {
+        if now >= self.swept_at + SWEEP_EVERY {
+            self.first_copies.retain(|(_, at)| now < *at + RETRANSMITTED);
+            self.swept_at = now;
+        }
+        self.first_copies.take_evictions()
     }
 
     pub fn end_stream(&mut self) {
@@ -66,7 +75,7 @@ mod tests {
     fn a_request_gets_no_503_while_the_holder_of_an_earlier_stream_may_have_processed_it() {
         let ([unanswered, refused, new], now) = ([1, 2, 3].map(request), Instant::now());
         let refusal = |request| Message::parse(presence_agent::unavailable(request), &LIMITS).unwrap();
-        let mut passed = PassedRequests::new();
+        let mut passed = PassedRequests::new(8, now);
         passed.add(&unanswered, now);
         passed.add(&refused, now);
         assert!(passed.may_refuse(&refusal(&refused), now));
@@ -77,6 +86,22 @@ mod tests {
         assert!(!passed.may_refuse(&unanswered, now) && !passed.may_refuse(&refusal(&unanswered), now));
         assert!(passed.may_refuse(&refused, now) && passed.may_refuse(&new, now));
         assert!(passed.may_refuse(&unanswered, now + RETRANSMITTED));
+    }
+
+    #[test]
+    fn only_requests_that_may_be_retransmitted_count_for_the_limit() {
+        let evictions_with = |pause: Duration| -> u64 {
+            let start = Instant::now();
+            let mut passed = PassedRequests::new(8, start);
+            let pass = |cseq| {
+                passed.add(&request(cseq), start + pause * cseq);
+                passed.sweep(start + pause * cseq)
+            };
+            (1..=9).map(pass).sum()
+        };
+
+        assert_eq!(evictions_with(RETRANSMITTED / 2), 0);
+        assert_eq!(evictions_with(SWEEP_EVERY), 1);
     }
 
     fn request(cseq: u32) -> Message {

@@ -95,6 +95,7 @@ keys! {
     links: usize => links.links, not_zero;
     questions: usize => links.questions, not_zero;
     followers: usize => links.followers;
+    passed_requests: usize => links.passed_requests, not_zero;
     connectors: usize => links.connectors;
     people: usize => links.people;
     tenants: usize => links.tenants;
