@@ -31,7 +31,7 @@ impl Outages {
     pub fn record(&mut self, results: &[ProbeResult]) -> Vec<HealthChange> {
         let differs =
             |result: &&ProbeResult| result.problem.is_none() != self.serving.contains(&result.manager);
-        let (lasting, new): (Vec<_>, Vec<_>) =
+        let (mut lasting, new): (Vec<_>, Vec<_>) =
             results.iter().filter(differs).partition(|result| self.differed.contains(&result.manager));
         self.differed = new.iter().map(|result| result.manager.clone()).collect();
         for result in &lasting {
@@ -39,6 +39,14 @@ impl Outages {
                 None => self.serving.insert(result.manager.clone()),
                 Some(_) => self.serving.remove(&result.manager),
             };
+        }
+        // A first good probe counts if it prevents an outage: after a promotion one site begins to serve as the other one stops.
+        if self.serving.is_empty() && !lasting.is_empty() {
+            for result in new {
+                self.differed.remove(&result.manager);
+                self.serving.insert(result.manager.clone());
+                lasting.push(result);
+            }
         }
         match (self.none_serves, self.serving.is_empty()) {
             (_, true) if lasting.is_empty() => Vec::new(),
@@ -104,6 +112,17 @@ mod tests {
         let flaps: Vec<_> = (0..20).map(|at| [true, at < 2 || at % 2 == 0]).collect();
 
         assert_eq!(logged(&flaps), begun());
+    }
+
+    #[test]
+    fn no_outage_is_logged_while_another_manager_begins_to_serve() {
+        let (first, second, down) = ([true, false], [false, true], [false; 2]);
+
+        let lines = logged(&[first, first, down, second, down, down]);
+
+        let fails = HealthChange::Fails { manager: "one".into(), problem: "no leader".into() };
+        let serves = HealthChange::Serves("other".into());
+        assert_eq!(lines[1..], [(3, fails), (3, serves), (5, HealthChange::NoneServes)]);
     }
 
     #[test]
