@@ -15,7 +15,7 @@ use proto::v1::raft_server::{Raft as RaftService, RaftServer};
 use proto::v1::{self, AppendOutcome, Envelope, ProposeOutcome, snapshot_piece};
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, Streaming};
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::early_appends::EarlyAppends;
 use super::group::{RaftGroup, Stopped};
@@ -113,7 +113,13 @@ impl Service {
         metrics::counter!(MESSAGES_REFUSED, "reason" => why.label()).increment(1);
         if rejected.is_first {
             let source = directory.name_of(NodeId(to.source));
-            warn!(source, target = to.target, incarnation = to.incarnation, %why, "Refused a message");
+            match why {
+                // Usual at a removal: the sender learns of it after the others.
+                Rejection::Gone => info!(source, %why, "Refused a message"),
+                _ => {
+                    warn!(source, target = to.target, incarnation = to.incarnation, %why, "Refused a message")
+                }
+            }
         }
         if why == Rejection::Unproven {
             return Err(network::unproven(why.to_string(), self.0.local.nonce()));
