@@ -228,6 +228,19 @@ fn a_watcher_that_has_seen_higher_cseqs_is_notified_after_few_attempts() {
 }
 
 #[test]
+fn a_subscription_that_expired_in_an_outage_can_be_refreshed() {
+    let mut server = Server::open();
+    let (answer, _) = server.subscribed(&subscribe(1, "", PRESENCE));
+    server.lose_majority(610_000);
+    assert!(server.advance(100).is_empty() && server.advance(30_000).is_empty());
+
+    let (_, notify) = server.subscribed(&subscribe(2, &to_tag(&answer), PRESENCE));
+
+    assert_eq!(header(&notify, Name::SubscriptionState), "active;expires=600");
+    assert!(server.advance(60_000).is_empty());
+}
+
+#[test]
 fn state_that_expired_in_an_outage_is_shown_until_phones_could_renew_it() {
     let mut server = Server::open();
     server.receive(&udp(PHONE), &publish(1, "Event: presence\nExpires: 60\n", OPEN));

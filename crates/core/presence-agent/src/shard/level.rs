@@ -66,6 +66,8 @@ pub enum Capability {
     People,
     /// The quota of an account includes its subscriptions in other groups.
     SharedQuotas,
+    /// A subscription can be refreshed until an `Expire` has ended it, which the leader delays after an outage.
+    LateRefreshes,
 }
 
 impl Level {
@@ -125,7 +127,8 @@ impl Capability {
             | CalendarHealth
             | AmendedSources
             | People
-            | SharedQuotas => Level::THIRD,
+            | SharedQuotas
+            | LateRefreshes => Level::THIRD,
         }
     }
 }

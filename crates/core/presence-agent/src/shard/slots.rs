@@ -11,7 +11,8 @@ use presence::time::Timestamp;
 use proto::v1;
 
 use super::{
-    Applied, CommandRefusal, Dialog, Effect, Moment, Outcome, Presentity, Subscription, SubscriptionId,
+    Applied, Capability, CommandRefusal, Dialog, Effect, Level, Moment, Outcome, Presentity, Subscription,
+    SubscriptionId,
 };
 use crate::bound::Bound;
 use crate::mutants::{Mutant, broken};
@@ -71,6 +72,7 @@ impl SlotState {
         request: &v1::Subscribe,
         dialog: Dialog,
         has_all: bool,
+        level: Level,
         moment: Moment,
     ) -> Applied {
         let subscribed = |lifetime| Outcome::Subscribed { id, lifetime };
@@ -91,6 +93,9 @@ impl SlotState {
                     return Applied::refused(CommandRefusal::QuotaUsedUp(request.max_subscriptions));
                 }
                 *known = Arc::new(known.restarted(dialog, owner, moment));
+            }
+            Some(known) if known.expires_at <= moment.now && !level.has(Capability::LateRefreshes) => {
+                return Applied::refused(CommandRefusal::UnknownSubscription);
             }
             Some(known) => match known.refreshed(dialog, owner, request.is_informed, moment) {
                 Ok(refreshed) => *known = Arc::new(refreshed),

@@ -154,7 +154,7 @@ impl Subscription {
         moment: Moment,
     ) -> Result<Subscription, CommandRefusal> {
         let old = &self.dialog;
-        if !old.is_same_usage(&requested) || self.ended.is_some() || self.expires_at <= moment.now {
+        if !old.is_same_usage(&requested) || self.ended.is_some() {
             return Err(CommandRefusal::UnknownSubscription);
         }
         // The last request may arrive again through another dispatcher.

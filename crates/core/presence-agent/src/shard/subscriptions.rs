@@ -60,7 +60,7 @@ impl Shard {
         if is_fetch && (before.is_some() || state.find_tombstone(&asked).is_some()) {
             return Applied::done();
         }
-        let applied = state.subscribe(id, &subscribe, dialog, has_all, moment);
+        let applied = state.subscribe(id, &subscribe, dialog, has_all, self.level, moment);
         let after = state.subscriptions.get(&id).cloned();
         self.indexes.subscription_changed(id, before.as_deref(), after.as_deref());
         if is_fetch {

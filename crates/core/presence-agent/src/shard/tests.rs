@@ -237,6 +237,25 @@ fn a_refresh_of_an_unknown_or_ended_subscription_is_refused() {
 }
 
 #[test]
+fn a_refresh_between_the_lifetime_and_its_expire_is_accepted_from_level_3_on() {
+    let with_branch = |cseq: u8| {
+        Kind::Subscribe(v1::Subscribe {
+            repeat_key: vec![cseq; 20].into(),
+            ..subscribe(cseq, cseq.into(), 60, 1)
+        })
+    };
+    let outcomes = [Level::SECOND, Level::THIRD].map(|level| {
+        let mut shard = Shard { level, ..Shard::default() };
+        shard.apply(with_branch(1), at(1), Timestamp(0));
+
+        shard.apply(with_branch(2), at(2), Timestamp(70_000)).outcome
+    });
+
+    assert_eq!(outcomes[0], Outcome::Refused(CommandRefusal::UnknownSubscription));
+    assert!(matches!(outcomes[1], Outcome::Subscribed { .. }), "{outcomes:?}");
+}
+
+#[test]
 fn an_expired_subscription_requires_a_final_notify_and_is_then_removed() {
     let mut shard = Shard::default();
     shard.apply(Kind::Subscribe(subscribe(1, 1, 60, 1)), at(1), Timestamp(0));
