@@ -8,6 +8,7 @@
 //!
 //! A field whose name, or the name of whose struct, has an ending in [`UNITS`] is a duration. It gets `"1h"` as a number in that unit.
 
+use std::num::IntErrorKind;
 use std::time::Duration;
 
 use notation::TimeUnit;
@@ -279,8 +280,12 @@ impl<'de> MapAccess<'de> for Entries {
 /// `3.600`, which may be 3600 or less than 4.
 fn whole_number(text: &str) -> Result<i64, Problem> {
     let number = text.strip_suffix(".0").unwrap_or(text);
-    if let Ok(number) = number.parse() {
-        return Ok(number);
+    match number.parse::<i64>() {
+        Ok(number) => return Ok(number),
+        Err(error) if *error.kind() == IntErrorKind::PosOverflow => {
+            return Err(invalid(text, "too large: write a smaller number"));
+        }
+        Err(_) => {}
     }
     let with_exponent = text.contains(['e', 'E']).then(|| text.parse().ok()).flatten();
     with_exponent.and_then(whole).ok_or_else(|| invalid(text, "not a whole number: write its digits alone"))

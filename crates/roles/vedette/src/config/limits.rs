@@ -95,7 +95,7 @@ keys! {
     links: usize => links.links, not_zero;
     questions: usize => links.questions, not_zero;
     followers: usize => links.followers;
-    passed_requests: usize => links.passed_requests, not_zero;
+    passed_requests: usize => links.passed_requests;
     connectors: usize => links.connectors;
     people: usize => links.people;
     tenants: usize => links.tenants;

@@ -88,6 +88,10 @@ fn a_duration_is_converted_to_the_unit_of_its_key() {
 fn a_refusal_names_the_place_the_reason_and_the_remedy() {
     for (read, expected) in [
         (typed("seconds", "1h"), "VARIABLE_seconds: \"1h\" is not a whole number: write its digits alone"),
+        (
+            typed("seconds", "99999999999999999999"),
+            "VARIABLE_seconds: the text here is too large: write a smaller number",
+        ),
         (typed("keep_days", "36h"), "VARIABLE_keep_days: \"36h\" is not a whole number of days: round it"),
         (
             file("\nwait_ms = '0123456789abcdef!'"),
