@@ -116,6 +116,8 @@ pub enum JobInput {
         package: &'static str,
         document: Bytes,
     },
+    /// All states of this domain are reported, so a name without a report has no state.
+    PbxReportedAll(String),
     /// The states that were reported for this domain are unknown.
     PbxUnreported(String),
 }
@@ -281,6 +283,7 @@ impl Jobs {
             JobInput::PbxReported { address, package, document } => {
                 self.pbx.set_reported(cx, address, package, document)
             }
+            JobInput::PbxReportedAll(domain) => self.pbx.note_reported_all(&domain),
             JobInput::PbxUnreported(domain) => self.pbx.forget_reported(&domain),
             JobInput::SetConnector { name, domains } => {
                 self.reports.set_connector(name, domains);

@@ -31,15 +31,9 @@ pub struct AmiLink {
 #[derive(Debug)]
 pub enum AmiEvent {
     /// An empty document is no state.
-    State {
-        address: PresentityKey,
-        package: &'static str,
-        document: Bytes,
-    },
-    Up {
-        extensions: usize,
-        warning: Option<String>,
-    },
+    State { address: PresentityKey, package: &'static str, document: Bytes },
+    /// All states have been reported.
+    Up { extensions: usize, warning: Option<String> },
     /// All states are unknown.
     Down(String),
     /// The limit with this name was reached.

@@ -123,7 +123,12 @@ impl PbxLink {
                 if let Some(used) = self.used.get_mut(domain) {
                     let before = used.sip_health();
                     used.sip = health.clone();
-                    log_change(&self.group, domain, "sip", &before, &used.sip_health());
+                    let mut after = used.sip_health();
+                    // One of several groups may well have only users without an extension.
+                    if self.groups > 1 && after.down == 0 && after.wanted == 0 && health.absent > 0 {
+                        after.error.clear();
+                    }
+                    log_change(&self.group, domain, "sip", &before, &after);
                 }
             }
             JobOutput::Report { connector, report } => {
@@ -192,7 +197,10 @@ impl PbxLink {
             }
             AmiEvent::Up { extensions, warning } => {
                 let error = warning.unwrap_or_default();
-                (v1::PbxLink { up: 1, extensions: extensions as u64, error, ..v1::PbxLink::default() }, None)
+                (
+                    v1::PbxLink { up: 1, extensions: extensions as u64, error, ..v1::PbxLink::default() },
+                    Some(JobInput::PbxReportedAll(domain.to_string())),
+                )
             }
             AmiEvent::Down(error) => {
                 let was_up = ami.health.up > 0;

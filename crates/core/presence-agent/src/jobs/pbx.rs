@@ -55,6 +55,8 @@ pub(crate) struct PbxSources {
     inherited: Option<(Instant, Position)>,
     /// The number of reported names of each domain.
     reported: BTreeMap<String, usize>,
+    /// The domains whose states were all reported in this term.
+    reported_all: BTreeSet<String>,
     /// What operators were last shown, and when that is compared next.
     shown: BTreeMap<String, RemoteHealth>,
     shows_at: Instant,
@@ -109,6 +111,7 @@ impl PbxSources {
             subscriber: Subscriber::new(config),
             inherited: None,
             reported: BTreeMap::new(),
+            reported_all: BTreeSet::new(),
             shown: BTreeMap::new(),
             shows_at: Instant(0),
             has_level: false,
@@ -133,7 +136,7 @@ impl PbxSources {
     pub fn follow(&mut self, cx: &Context<'_>, leads: bool) {
         let now = cx.now.monotonic;
         self.inherited = leads.then_some((now + INHERITED, cx.shard.position()));
-        (self.names, self.reported, self.shown) = Default::default();
+        (self.names, self.reported, self.reported_all, self.shown) = Default::default();
         for pbx in self.pbxs.values().cloned().collect::<Vec<_>>() {
             self.subscriber.remove_remote(&pbx.domain, now);
             self.begin(&pbx, now);
@@ -228,6 +231,13 @@ impl PbxSources {
         };
         *count = *count + usize::from(is_new) - usize::from(known.reported.is_empty());
         self.woken.extend(known.main.clone().into_iter().chain([address]));
+    }
+
+    /// Notes that the previous leader's sources from AMI need not wait for further reports.
+    pub fn note_reported_all(&mut self, domain: &str) {
+        if self.inherited.is_some() && self.reported_all.insert(domain.to_owned()) {
+            self.woken.extend(self.names.keys().filter(|key| key.domain() == domain).cloned());
+        }
     }
 
     /// Drops all reported states of a domain.

@@ -43,7 +43,7 @@ pub enum SessionOutput {
         package: &'static str,
         document: Bytes,
     },
-    /// All states are known. `warning` is an action that has failed since the previous list, or a setting that has no effect.
+    /// All states have been output. `warning` is an action that has failed since the previous list, or a setting that has no effect.
     Listed {
         extensions: usize,
         warning: Option<String>,
@@ -337,8 +337,9 @@ impl Session {
                     Some(now + if connection.complete_lists < EARLY_LISTS { LIST_SOON } else { LIST_EVERY });
                 let warning =
                     connection.warning.take().or(refusal).or_else(|| connection.diagnose(&self.settings));
-                self.outputs
-                    .push_back(SessionOutput::Listed { extensions: connection.extensions.count(), warning });
+                let extensions = connection.extensions.count();
+                self.show_changes();
+                self.outputs.push_back(SessionOutput::Listed { extensions, warning });
                 self.lamps.check_all();
             }
             (Purpose::Lamp, Some(reason)) => {

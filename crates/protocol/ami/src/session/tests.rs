@@ -40,6 +40,26 @@ fn a_refusal_names_its_remedy() {
 }
 
 #[test]
+fn the_end_of_a_list_follows_its_states() {
+    let mut pbx = Pbx::new(settings());
+    pbx.session.connect(Instant(0));
+    pbx.write("Asterisk Call Manager/9.0.0");
+    let mut outputs = Vec::new();
+
+    while let Some(output) = pbx.session.poll_output() {
+        match output {
+            SessionOutput::Send(text) => pbx.receive(&text),
+            other => outputs.push(other),
+        }
+    }
+
+    assert!(
+        matches!(outputs[..], [SessionOutput::State { .. }, .., SessionOutput::Listed { .. }]),
+        "{outputs:?}"
+    );
+}
+
+#[test]
 fn a_user_who_gets_no_events_is_reported() {
     let mut pbx = Pbx::connected(settings());
 
@@ -493,13 +513,7 @@ impl Pbx {
             self.session.write_lamps(self.now);
             match self.session.poll_output() {
                 None => return,
-                Some(SessionOutput::Send(text)) => {
-                    let mut framer = AmiFramer::new(1000);
-                    framer.push(text.as_bytes());
-                    while let Some(action) = framer.poll_message().filter(|_| !self.is_silent) {
-                        self.answer(action.unwrap());
-                    }
-                }
+                Some(SessionOutput::Send(text)) => self.receive(&text),
                 Some(SessionOutput::State { address, package, document }) => {
                     self.states.push((
                         address.user().into(),
@@ -509,6 +523,14 @@ impl Pbx {
                 }
                 Some(other) => self.others.push(other),
             }
+        }
+    }
+
+    fn receive(&mut self, text: &str) {
+        let mut framer = AmiFramer::new(1000);
+        framer.push(text.as_bytes());
+        while let Some(action) = framer.poll_message().filter(|_| !self.is_silent) {
+            self.answer(action.unwrap());
         }
     }
 

@@ -314,6 +314,32 @@ fn a_call_that_ended_during_a_takeover_is_dark_with_the_first_report_of_ami() {
 }
 
 #[test]
+fn a_phone_that_left_during_a_takeover_is_offline_with_the_first_list_of_ami() {
+    for (mut office, owner) in after_takeover_with_ami() {
+        assert_eq!(office.sources(owner), 1);
+
+        office.input(Input::Job(JobInput::PbxReportedAll("lab.test".into())));
+
+        assert_eq!(office.sources(owner), 0, "{owner}");
+    }
+}
+
+#[test]
+fn a_state_that_ami_confirms_after_a_takeover_stays_until_the_phone_leaves() {
+    for (mut office, owner) in after_takeover_with_ami() {
+        let before = office.commands;
+        report(&mut office, Status::Available);
+        office.input(Input::Job(JobInput::PbxReportedAll("lab.test".into())));
+        assert_eq!((office.sources(owner), office.commands), (1, before), "{owner}");
+
+        let (address, package, document) = (key(DESK), package::PRESENCE, Bytes::new());
+        office.input(Input::Job(JobInput::PbxReported { address, package, document }));
+
+        assert_eq!(office.sources(owner), 0, "{owner}");
+    }
+}
+
+#[test]
 fn a_phone_that_gets_voicemail_without_a_subscription_counts_as_a_watcher() {
     let mut config = config(false);
     config.settings.voicemail_without_subscribe = true;
@@ -555,6 +581,25 @@ fn report(office: &mut Office, status: Status) {
         package: package::PRESENCE,
         document,
     }));
+}
+
+/// Returns new leaders with the previous leader's source of a main address and of a further one, and its watched owner.
+fn after_takeover_with_ami() -> [(Office, &'static str); 2] {
+    const ALICE: &str = "alice@lab.test";
+    [DESK, ALICE].map(|owner| {
+        let mut office = beside(Pbx { remote: None, ..pbx() });
+        if owner == ALICE {
+            office.billing = |subject, answer| {
+                answer.presentity = (subject.presentity == DESK).then(|| key(ALICE));
+                answer.addresses = (subject.account == ALICE).then(|| key(DESK)).into_iter().collect();
+            };
+        }
+        office.watch(BOB, owner, "presence");
+        report(&mut office, Status::Available);
+        office.term = Some(2);
+        office.wait(2_000);
+        (office, owner)
+    })
 }
 
 fn with_lit_lamp() -> (Office, String) {

@@ -168,7 +168,7 @@ impl PbxSources {
                 superseded.push(name);
             }
             for (event, document) in &of_address.reported {
-                wanted.insert(format!("{BY_AMI}{}:{event}", user_of(address)), (*event, Some(document)));
+                wanted.insert(ami_source(address, event), (*event, Some(document)));
             }
         }
         let stored = cx.shard.presentity(key).map(|state| &state.sources);
@@ -198,7 +198,9 @@ impl PbxSources {
         let mut unwanted = stored.into_iter().flatten().filter(|(name, source)| {
             is_own(name)
                 && !wanted.contains_key(*name)
-                && (superseded.contains(*name) || !is_inherited(source.documented_at))
+                && (superseded.contains(*name)
+                    || !is_inherited(source.documented_at)
+                    || self.has_no_state_by_ami(key, known, name))
                 && !broken(Mutant::PbxSourceStays)
         });
         let (name, event, document) =
@@ -211,6 +213,19 @@ impl PbxSources {
             repeat_key: new_repeat_key(cx),
             ..v1::SetSource::default()
         })
+    }
+
+    /// Returns whether AMI has reported all states, and none for this source of the user. A reported state is not wanted either while
+    /// the owner of its address is unknown, but its source must stay.
+    fn has_no_state_by_ami(&self, key: &PresentityKey, known: &Known, source: &str) -> bool {
+        let is_unreported = |address: &PresentityKey| {
+            let of_address = if address == key { Some(known) } else { self.names.get(address) };
+            [package::PRESENCE, package::DIALOG, package::MAILBOX]
+                .into_iter()
+                .filter(|event| of_address.is_none_or(|known| !known.reported.contains_key(event)))
+                .any(|event| ami_source(address, event) == source)
+        };
+        self.reported_all.contains(key.domain()) && known.all_addresses(key).any(is_unreported)
     }
 }
 
@@ -257,6 +272,10 @@ fn gets_voicemail(user: &PresentityKey, cx: &Context<'_>) -> bool {
 
 fn has_own_sources(presentity: &Presentity) -> bool {
     presentity.sources.keys().any(|name| is_own(name))
+}
+
+fn ami_source(address: &PresentityKey, event: &str) -> String {
+    format!("{BY_AMI}{}:{event}", user_of(address))
 }
 
 /// Returns the name of a package as a source has it.
