@@ -73,12 +73,21 @@ impl Managers {
         }
         let first = match request.method() {
             Method::Publish | Method::Register => holders.first().copied().or(self.leader),
-            _ => SubscriberTag::of(request).and_then(|tag| self.ranking.manager(NodeId(tag.manager))),
+            _ => self.subscriber(request),
         };
         if let Some(first) = order.iter().position(|manager| Some(*manager) == first) {
             order[..=first].rotate_right(1);
         }
         order
+    }
+
+    /// Returns the manager that has subscribed for this NOTIFY, if it is connected.
+    pub fn subscriber(&self, request: &Message) -> Option<ManagerId> {
+        let manager = self.ranking.manager(NodeId(SubscriberTag::of(request)?.manager))?;
+        self.known
+            .iter()
+            .any(|known| known.manager == manager && known.liveness.is_connected)
+            .then_some(manager)
     }
 
     /// A manager whose last answer is older than `limit` is not live.

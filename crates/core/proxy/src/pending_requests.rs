@@ -61,6 +61,9 @@ pub enum Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
     InDialog,
+    /// Only the first manager of the order knows the dialog, and the 481 of another would end it. So the request stays with that manager,
+    /// whatever its health, until the manager refuses the request or its connection breaks.
+    InLocalDialog,
     New,
 }
 
@@ -111,7 +114,9 @@ impl PendingRequests {
                 self.bytes += request.len();
                 self.admitted += 1;
                 let answered = self.answered.holds(key, now);
-                vacant.insert(PendingRequest::new(key, request, self.admitted, order, answered, now));
+                let entry =
+                    vacant.insert(PendingRequest::new(key, request, self.admitted, order, answered, now));
+                entry.stays_with_first = priority == Priority::InLocalDialog;
                 self.advance(key, healths, now);
             }
         }
@@ -219,7 +224,7 @@ impl PendingRequests {
 
     fn is_full_for(&self, priority: Priority, length: usize) -> bool {
         let (requests, bytes) = match priority {
-            Priority::InDialog => (self.limits.window, self.limits.window_bytes),
+            Priority::InDialog | Priority::InLocalDialog => (self.limits.window, self.limits.window_bytes),
             Priority::New => (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9),
         };
         self.entries.len() >= requests || self.bytes + length > bytes

@@ -24,7 +24,7 @@ use crate::managers::Managers;
 use crate::network::{DropReason, Network, Note, Queue, Unsent};
 use crate::observer::Observer;
 use crate::oversize::{self, OversizePolicy, OversizeRequests};
-use crate::pending_requests::PendingRequests;
+use crate::pending_requests::{PendingRequests, Priority};
 use crate::refusal::{self, Refusal};
 use crate::registrations::Registrations;
 use crate::settings::Settings;
@@ -293,8 +293,10 @@ impl Proxy {
             }
             network.note(Note::Pending(from));
         }
+        let priority =
+            self.managers.subscriber(request).map_or(forwarded.priority, |_| Priority::InLocalDialog);
         let admitted = self.with_pending(now, network, |pending, managers, now| {
-            pending.admit(key, forwarded.bytes, order, forwarded.priority, managers, now)
+            pending.admit(key, forwarded.bytes, order, priority, managers, now)
         });
         if offer.is_some() {
             self.pending.keep_original(key, Relayed { request: request.clone(), from: *from });

@@ -18,6 +18,8 @@ pub(super) struct PendingRequest {
     /// Increases from request to request.
     pub number: u64,
     pub due: Instant,
+    /// See [`Priority::InLocalDialog`](super::Priority::InLocalDialog).
+    pub stays_with_first: bool,
     arrived_at: Instant,
     order: Order,
     /// Position in `order` of the manager that has the request; `None` while it waits.
@@ -56,6 +58,7 @@ impl PendingRequest {
             original: None,
             number,
             due: now,
+            stays_with_first: false,
             arrived_at: now,
             order,
             at: None,
@@ -72,6 +75,11 @@ impl PendingRequest {
     /// Returns a copy for the first untried manager that is live, or else for the first whose answer to a ping is overdue: this
     /// process may have been paused itself.
     pub fn next(&mut self, healths: &ManagerHealths) -> Option<Transmission> {
+        // The first manager has no copy after its refusal, a failed send or a lost connection.
+        self.stays_with_first &= !self.order.is_empty() && (self.is_new() || self.silent.holds(0));
+        if self.stays_with_first {
+            return (!self.tried.holds(0)).then(|| self.copy_for(0));
+        }
         if let Some(position) = self.untried(ManagerHealth::Live, healths) {
             return Some(self.copy_for(position));
         }

@@ -30,6 +30,37 @@ fn after_a_second_without_response_the_next_manager_gets_the_request() {
 }
 
 #[test]
+fn a_request_in_a_local_dialog_stays_with_a_slow_or_drained_manager() {
+    for health in [Live, Doubtful, Down] {
+        let (mut pending, healths) = (pending(), seen([Live, Live, health]));
+        pending.admit(KEY, request(), order(), Priority::InLocalDialog, &healths, START).unwrap();
+
+        pending.admit(KEY, request(), order(), Priority::InLocalDialog, &healths, START).unwrap();
+        pending.handle_timeout(&healths, START + SECOND);
+        pending.handle_timeout(&healths, START + 2 * SECOND);
+
+        assert_eq!(sent(&mut pending), [ManagerId(3); 3], "{health:?}");
+    }
+}
+
+#[test]
+fn a_request_in_a_local_dialog_leaves_a_manager_that_cannot_answer_it() {
+    let failures: [fn(&mut PendingRequests, &ManagerHealths); 3] = [
+        |pending, healths| pending.refused(KEY, ManagerId(3), healths, START),
+        |pending, healths| pending.unsent(KEY, ManagerId(3), healths, START),
+        |pending, healths| pending.lost(ManagerId(3), healths, START),
+    ];
+    for fail in failures {
+        let (mut pending, healths) = (pending(), seen([Live, Live, Down]));
+        pending.admit(KEY, request(), order(), Priority::InLocalDialog, &healths, START).unwrap();
+
+        fail(&mut pending, &healths);
+
+        assert_eq!(sent(&mut pending), [ManagerId(3), ManagerId(1)]);
+    }
+}
+
+#[test]
 fn after_a_503_the_next_manager_gets_the_request_at_once() {
     let mut pending = admitted(&all(Live));
     sent(&mut pending);
