@@ -301,6 +301,37 @@ fn beside_ami_only_the_dialog_of_a_real_call_counts_from_sip() {
 }
 
 #[test]
+fn a_user_does_not_appear_offline_while_ami_and_sip_replace_each_other() {
+    let mut office = beside(pbx());
+    let watch = office.watch(BOB, DESK, "presence");
+    let before = office.notified[&watch].len();
+
+    report(&mut office, Status::Away);
+    office.input(Input::Job(JobInput::PbxUnreported("lab.test".into())));
+
+    let shown: Vec<_> =
+        office.notified[&watch][before..].iter().map(|notify| summarize(&notify.body()).status).collect();
+    assert!(shown.contains(&Some(Status::Away)) && !shown.contains(&Some(Status::Unreachable)), "{shown:?}");
+}
+
+#[test]
+fn a_change_that_is_stored_after_a_restart_of_the_job_stays_until_the_pbx_answers() {
+    let mut office = beside(pbx());
+    let lamp = office.watch(BOB, DESK, "dialog");
+    office.is_stalled = true;
+    office.set_busy("101", true, 1);
+    (office.term, office.server.is_silent) = (None, true);
+    office.wait(200);
+    office.term = Some(1);
+    office.wait(200);
+
+    office.is_stalled = false;
+    office.wait(5_000);
+
+    assert!(office.is_lit(&lamp));
+}
+
+#[test]
 fn a_call_that_ended_during_a_takeover_is_dark_with_the_first_report_of_ami() {
     let (mut office, lamp) = with_lit_lamp();
     office.server.is_silent = true;

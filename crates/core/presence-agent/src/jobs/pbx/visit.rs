@@ -194,7 +194,9 @@ impl PbxSources {
             fits
         });
         let (until, upto) = self.inherited.unwrap_or_default();
-        let is_inherited = |at| cx.now.monotonic < until && at <= upto;
+        // A split restarts the job within its term, so commands from before may still be stored.
+        let has_proposed = known.proposed_until > Instant(0);
+        let is_inherited = |at| cx.now.monotonic < until && (at <= upto || !has_proposed);
         let mut unwanted = stored.into_iter().flatten().filter(|(name, source)| {
             is_own(name)
                 && !wanted.contains_key(*name)
@@ -203,8 +205,9 @@ impl PbxSources {
                     || self.has_no_state_by_ami(key, known, name))
                 && !broken(Mutant::PbxSourceStays)
         });
+        // A source is removed after its replacement is stored, or the user would appear offline in between.
         let (name, event, document) =
-            unwanted.next().map(|(name, _)| (name, "", Bytes::new())).or(differs)?;
+            differs.or_else(|| unwanted.next().map(|(name, _)| (name, "", Bytes::new())))?;
         Some(v1::SetSource {
             presentity: key.to_string(),
             source: name.clone(),
