@@ -165,7 +165,8 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers) {
                 );
             }
             Some(MajorityChange::Lost) => {
-                let silent = groups.iter().flat_map(RaftGroup::silent_voters);
+                // The followers of a group with a leader send each other nothing.
+                let silent = groups.iter().filter(|group| !is_led(group)).flat_map(RaftGroup::silent_voters);
                 let silent: BTreeSet<_> = silent.map(|node| peers.name_of(node)).collect();
                 let silent: Vec<_> = silent.into_iter().collect();
                 let sync = groups.iter().map(RaftGroup::sync_time).max().unwrap_or_default();
