@@ -91,7 +91,7 @@ impl PendingRequests {
     }
 
     /// Adds a request and sends it to the best manager. A retransmission goes to the manager that has the request, or to the next
-    /// if that one is down.
+    /// if that one is down; but see [`Priority::InLocalDialog`].
     pub fn admit(
         &mut self,
         key: Key,

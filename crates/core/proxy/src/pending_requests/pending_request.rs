@@ -73,7 +73,7 @@ impl PendingRequest {
     }
 
     /// Returns a copy for the first untried manager that is live, or else for the first whose answer to a ping is overdue: this
-    /// process may have been paused itself.
+    /// process may have been paused itself. A request that stays with the first manager gets one copy in each round.
     pub fn next(&mut self, healths: &ManagerHealths) -> Option<Transmission> {
         // The first manager has no copy after its refusal, a failed send or a lost connection.
         self.stays_with_first &= !self.order.is_empty() && (self.is_new() || self.silent.holds(0));
