@@ -125,8 +125,11 @@ impl PbxLink {
                     used.sip = health.clone();
                     let mut after = used.sip_health();
                     // One of several groups may well have only users without an extension.
-                    if self.groups > 1 && after.down == 0 && after.wanted == 0 && health.absent > 0 {
-                        after.error.clear();
+                    if self.groups > 1 && after.down == 0 && after.active == 0 && health.absent > 0 {
+                        let (group, reason) = (self.group.id(), std::mem::take(&mut after.error));
+                        if before.error.is_empty() && !reason.is_empty() {
+                            info!(%group, domain, reason, "A PBX has accepted no subscription of this group");
+                        }
                     }
                     log_change(&self.group, domain, "sip", &before, &after);
                 }

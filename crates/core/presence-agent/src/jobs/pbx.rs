@@ -16,7 +16,6 @@ use bytes::Bytes;
 use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::package::{self, Package};
-use presence::position::Position;
 use presence::status::Status;
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Transport};
@@ -51,8 +50,8 @@ pub(crate) struct PbxSources {
     pbxs: BTreeMap<String, Arc<Pbx>>,
     names: BTreeMap<PresentityKey, Known>,
     subscriber: Subscriber<Watch>,
-    /// While this node leads: until when the sources of the previous leader stay, and the position up to which they are its.
-    inherited: Option<(Instant, Position)>,
+    /// While this node leads: until when the sources of the previous leader stay.
+    inherited: Option<Instant>,
     /// The number of reported names of each domain.
     reported: BTreeMap<String, usize>,
     /// The domains whose states were all reported in this term.
@@ -82,6 +81,9 @@ struct Known {
     count_watchers_at: Instant,
     /// Until then a proposed command may still store a source, which a visit must find.
     proposed_until: Instant,
+    /// While sources are inherited: those that this job has changed. Their positions would not tell, because a split restarts the job
+    /// within its term, and earlier commands may be stored afterwards.
+    changed_sources: BTreeSet<String>,
     /// The document of each subscription: `None` while unknown, empty if the PBX has no state.
     subscribed: BTreeMap<(PresentityKey, &'static str), Option<Bytes>>,
 }
@@ -97,7 +99,7 @@ type Watch = (PresentityKey, PresentityKey, &'static str);
 
 const BY_SIP: &str = "vedette-pbx:";
 const BY_AMI: &str = "vedette-ami:";
-/// How long the sources of the previous leader stay without a report, or a subscription at a PBX that answers.
+/// How long the sources of the previous leader stay without a complete list from AMI, or a subscription at a PBX that answers.
 const INHERITED: Duration = Duration::from_secs(20);
 /// The interval at which billing is asked for the owner of an address.
 const ASK_EVERY: Duration = Duration::from_secs(600);
@@ -135,7 +137,7 @@ impl PbxSources {
     /// Begins or ends a term. The subscriptions of the previous term end.
     pub fn follow(&mut self, cx: &Context<'_>, leads: bool) {
         let now = cx.now.monotonic;
-        self.inherited = leads.then_some((now + INHERITED, cx.shard.position()));
+        self.inherited = leads.then_some(now + INHERITED);
         (self.names, self.reported, self.reported_all, self.shown) = Default::default();
         for pbx in self.pbxs.values().cloned().collect::<Vec<_>>() {
             self.subscriber.remove_remote(&pbx.domain, now);

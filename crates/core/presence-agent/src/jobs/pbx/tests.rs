@@ -1,5 +1,6 @@
 //! A leader beside a PBX.
 
+use presence::position::Position;
 use sip::{Method, Name};
 
 use super::*;

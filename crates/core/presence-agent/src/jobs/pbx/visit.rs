@@ -80,8 +80,12 @@ impl Job for PbxSources {
         if correction.is_some() {
             known.proposed_until = now + COMMAND_TIME;
         }
+        match self.inherits(now) {
+            true => known.changed_sources.extend(correction.iter().map(|command| command.source.clone())),
+            false => known.changed_sources.clear(),
+        }
         let has_sources = cx.shard.presentity(key).is_some_and(has_own_sources);
-        let may_be_inherited = has_sources && self.inherited.is_some_and(|(until, _)| now < until);
+        let may_be_inherited = has_sources && self.inherits(now);
         let is_kept = is_needed || has_sources || now < known.proposed_until;
         let next = match is_needed {
             true if !may_be_inherited => known.ask_at.min(known.count_watchers_at) - now,
@@ -193,15 +197,12 @@ impl PbxSources {
             }
             fits
         });
-        let (until, upto) = self.inherited.unwrap_or_default();
-        // A split restarts the job within its term, so commands from before may still be stored.
-        let has_proposed = known.proposed_until > Instant(0);
-        let is_inherited = |at| cx.now.monotonic < until && (at <= upto || !has_proposed);
-        let mut unwanted = stored.into_iter().flatten().filter(|(name, source)| {
+        let is_inherited = |name| self.inherits(cx.now.monotonic) && !known.changed_sources.contains(name);
+        let mut unwanted = stored.into_iter().flatten().filter(|(name, _)| {
             is_own(name)
                 && !wanted.contains_key(*name)
                 && (superseded.contains(*name)
-                    || !is_inherited(source.documented_at)
+                    || !is_inherited(*name)
                     || self.has_no_state_by_ami(key, known, name))
                 && !broken(Mutant::PbxSourceStays)
         });
@@ -216,6 +217,10 @@ impl PbxSources {
             repeat_key: new_repeat_key(cx),
             ..v1::SetSource::default()
         })
+    }
+
+    fn inherits(&self, now: Instant) -> bool {
+        self.inherited.is_some_and(|until| now < until)
     }
 
     /// Returns whether AMI has reported all states, and none for this source of the user. A reported state is not wanted either while
