@@ -43,8 +43,8 @@ pub(crate) struct Subscriber<K> {
     dispatchers: BTreeMap<SocketAddr, LinkId>,
     clients: ClientTransactions<u64>,
     events: VecDeque<(K, RemoteEvent)>,
-    /// The time of the first tick.
-    started_at: Option<Instant>,
+    /// The first of the present ticks without a dispatcher.
+    unconnected_since: Option<Instant>,
 }
 
 /// What became of a subscription.
@@ -114,7 +114,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             dispatchers: BTreeMap::new(),
             clients: ClientTransactions::new(config.limits.client_transactions),
             events: VecDeque::new(),
-            started_at: None,
+            unconnected_since: None,
         }
     }
 

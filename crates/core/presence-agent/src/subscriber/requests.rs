@@ -1,6 +1,7 @@
 //! Which requests a subscriber sends and when: subscriptions, their refreshes, and the tests of a server.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use presence::package;
 use sip::digest::Challenge;
@@ -14,11 +15,15 @@ use super::{AFTER_END, CHECK, Purpose, RemoteEvent, Step, Subscriber, Topic, Wan
 use crate::agent::Output;
 use crate::context::Context;
 
+/// How long requests wait for a dispatcher before their server counts as lost. The states outlast a restart, and a planned change of sites.
+const DISPATCHER_WAIT: Duration = Duration::from_secs(30);
+
 impl<K: Clone + Ord> Subscriber<K> {
     /// Sends the requests that are due. Without the lease another node may have the same subscriptions, so the requests wait.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         let now = cx.now.monotonic;
-        let started_at = *self.started_at.get_or_insert(now);
+        self.unconnected_since = self.dispatchers.is_empty().then(|| self.unconnected_since.unwrap_or(now));
+        let awaits_dispatcher = self.unconnected_since.is_some_and(|since| now - since < DISPATCHER_WAIT);
         self.clients.handle_timeout(now);
         while let Some(output) = self.clients.poll_output() {
             match output {
@@ -35,8 +40,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         for name in self.links.keys().cloned().collect::<Vec<_>>() {
             self.pass(&name, now);
             self.check(&name, now);
-            // After a start the dispatchers need a moment to connect.
-            while (!self.dispatchers.is_empty() || now - started_at >= CHECK)
+            while !awaits_dispatcher
                 && cx.now.has_lease()
                 && self.clients.has_room()
                 && let Some(number) = self.links.get_mut(&name).and_then(|link| link.take_due(now))

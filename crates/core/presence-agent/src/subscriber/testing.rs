@@ -55,6 +55,7 @@ pub struct FakeServer {
     /// The watchers, or watched users, that get this status.
     pub refusals: BTreeMap<&'static str, u16>,
     pub busy: BTreeSet<String>,
+    pub has_empty_mailboxes: bool,
     /// The initial SUBSCRIBE and the last CSeq of each dialog, by Call-ID.
     pub dialogs: BTreeMap<String, (Message, u32)>,
     /// All requests that arrived, with their times.
@@ -102,6 +103,10 @@ impl Office {
         self.agent
             .handle_dispatchers([(dispatcher.parse().unwrap(), LinkId(link))].into(), clocks(self.time));
         self.wait(200);
+    }
+
+    pub fn disconnect(&mut self) {
+        self.agent.handle_dispatchers(BTreeMap::new(), clocks(self.time));
     }
 
     pub fn input(&mut self, input: Input) {
@@ -187,6 +192,7 @@ impl Office {
                 if is_busy { "confirmed" } else { "terminated" }
             ),
             "presence" => "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:x@pbx.test'><note>Ready</note><tuple id='x'><status><basic>open</basic></status></tuple></presence>".into(),
+            _ if self.server.has_empty_mailboxes => "Messages-Waiting: no\r\n".into(),
             _ => "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n".into(),
         };
         let (cseq, tag) = (*cseq, if self.server.retagged.contains(call) { "new" } else { "pbx" });

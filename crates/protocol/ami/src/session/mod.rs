@@ -125,6 +125,8 @@ const BOOT_LISTS: u32 = 40;
 const LIST_SOON: Duration = Duration::from_secs(3);
 const LIST_AT_BOOT: Duration = Duration::from_millis(100);
 const LIST_EVERY: Duration = Duration::from_secs(60);
+/// One of so many later lists has the mailboxes, for which the PBX counts all their files. A message that another program deletes may cause no event.
+const MAILBOXES_EVERY: u32 = 5;
 /// Open actions. Their bytes fit into the buffers of a socket, so the two sides never both wait for room.
 const MAX_OPEN: usize = 32;
 /// Further open actions that only calls may use.
@@ -469,8 +471,7 @@ impl Connection {
             self.waiting.extend(contexts.iter().map(ask));
         }
         self.waiting.push_back((Purpose::Hints, Action::new("ExtensionStateList")));
-        // It makes the PBX count the files of every mailbox.
-        if self.mailbox_lists < EARLY_LISTS {
+        if self.mailbox_lists < EARLY_LISTS || self.complete_lists % MAILBOXES_EVERY == EARLY_LISTS {
             self.waiting.push_back((Purpose::Mailboxes, Action::new("VoicemailUsersList")));
         }
         self.waiting.push_back((Purpose::Providers, Action::new("PresenceStateList")));

@@ -205,6 +205,46 @@ fn a_dialog_is_refreshed_when_its_dispatcher_is_replaced() {
 }
 
 #[test]
+fn the_states_outlast_a_restart_of_the_only_dispatcher() {
+    let (mut office, _) = with_lit_lamp();
+    office.wait(60_000);
+    let dialogs: Vec<_> = office.server.dialogs.keys().cloned().collect();
+
+    office.disconnect();
+    office.wait(25_000);
+    assert_eq!(office.sources(DESK), 2);
+    office.connect("10.0.0.2:7000", 2);
+    office.wait(60_000);
+
+    assert!(office.server.dialogs.keys().eq(&dialogs));
+}
+
+#[test]
+fn a_pbx_is_lost_if_no_dispatcher_returns() {
+    let (mut office, _) = with_lit_lamp();
+
+    office.disconnect();
+    office.wait(35_000);
+
+    assert_eq!(office.sources(DESK), 0);
+    assert_eq!(office.health.failure.as_deref(), Some("no dispatcher is connected"));
+}
+
+#[test]
+fn a_mailbox_that_is_emptied_without_a_notify_while_its_dialog_begins_is_read_again() {
+    let mut office =
+        beside(Pbx { listed: (200..210).map(|n| key(&format!("{n}@lab.test"))).collect(), ..pbx() });
+    let mailbox = office.watch(DESK, DESK, "message-summary");
+    office.wait(30_000);
+    assert!(office.shown(&mailbox).contains("Waiting: yes"));
+
+    office.server.has_empty_mailboxes = true;
+    office.wait(15_000);
+
+    assert!(office.shown(&mailbox).contains("Waiting: no"));
+}
+
+#[test]
 fn every_request_goes_to_the_configured_server_whatever_contact_or_redirect_says() {
     let mut office = beside(pbx());
     office.server.refusals.insert("102", 302);
