@@ -26,7 +26,7 @@ impl Agent {
             return;
         }
         if !self.status.booted {
-            self.maintenance.note_gap(self.shard.stamp(), entry.stamp, now.monotonic);
+            self.maintenance.note_gap(&self.shard, entry.stamp, now.monotonic);
         }
         self.shard.begin_entry(entry.term);
         let (level, is_new) = (self.shard.level(), self.shard.is_new());

@@ -15,7 +15,7 @@ use crate::agent::recent_changes::RecentChanges;
 use crate::bound::Bound;
 use crate::config::Config;
 use crate::features::ownership::rank_of;
-use crate::shard::{Capability, Level, Outcome};
+use crate::shard::{Capability, Level, Outcome, Shard};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
 #[derive(Debug)]
@@ -94,10 +94,11 @@ impl Maintenance {
     }
 
     /// Handles the time between two log entries during the start: all managers may have been down. If they only had nothing to do,
-    /// records expire a little later.
-    pub fn note_gap(&mut self, last: Timestamp, stamp: Timestamp, now: Instant) {
-        let lasted = Duration::from_millis(stamp.0.saturating_sub(last.0));
-        if last != Timestamp::default() && lasted >= OUTAGE {
+    /// records expire a little later. After a promotion even a short gap counts, because the phones have yet to reach this site.
+    pub fn note_gap(&mut self, shard: &Shard, stamp: Timestamp, now: Instant) {
+        let lasted = Duration::from_millis(stamp.0.saturating_sub(shard.stamp().0));
+        let has_records_of_lost_cluster = shard.is_new() && shard.next_deadline().is_some();
+        if has_records_of_lost_cluster || shard.stamp() != Timestamp::default() && lasted >= OUTAGE {
             self.expire_from = now + AFTER_OUTAGE;
         }
     }
@@ -319,8 +320,9 @@ mod tests {
     use sip::{Limits, Message};
 
     use super::*;
-    use crate::agent::testing::{agent, config, now};
+    use crate::agent::testing::{Manager, agent, config, now};
     use crate::agent::{LinkId, LogEntry, Output};
+    use crate::shard::Founding;
 
     /// Returns the status line.
     fn ping(agent: &mut Agent) -> String {
@@ -370,6 +372,23 @@ mod tests {
 
         let boot = LogEntry { commands: vec![(Some(ticket), command)], ..LogEntry::new(3, 90_000) };
         agent.handle_entry(boot, now());
+
+        assert_eq!(agent.maintenance.expire_from, Instant(0) + AFTER_OUTAGE);
+    }
+
+    #[test]
+    fn records_expire_later_after_a_promotion_however_quick() {
+        let mut lost = Manager::start(config(true), None);
+        assert_eq!(lost.request("SUBSCRIBE sip:bob@lab.test", "Expires: 60\r\n", ""), 200);
+        assert_eq!(Manager::start(config(true), Some(&lost)).agent.maintenance.expire_from, Instant(0));
+        let (at, since_backup) = Default::default();
+        let founding = Founding { founder: config(true).node, index: 100, at, since_backup, restores: 0 };
+        let chunks =
+            lost.agent.snapshot().chunks().map(|chunk| founding.carry_over(chunk).unwrap()).collect();
+        let mut agent = Agent::new(config(true), now());
+
+        agent.restore(chunks, founding.index, now());
+        agent.handle_entry(LogEntry::new(founding.index + 1, lost.agent.shard.stamp().0), now());
 
         assert_eq!(agent.maintenance.expire_from, Instant(0) + AFTER_OUTAGE);
     }

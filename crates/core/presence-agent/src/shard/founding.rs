@@ -16,8 +16,8 @@
 //!
 //! The calls that dispatchers observed are dropped: their ends were reported to the lost cluster.
 //!
-//! Lifetimes are kept: records that have expired by the log time of the new cluster are removed once it has a
-//! leader.
+//! Lifetimes are kept: records that have expired by the log time of the new cluster are removed when the phones
+//! have had time to refresh them.
 
 use std::time::Duration;
 
