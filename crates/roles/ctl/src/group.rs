@@ -111,14 +111,16 @@ pub async fn run(
 /// Returns a line for each split or move in progress, and for each group without a leader.
 pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
     let Some(newest) = newest(cluster) else { return Vec::new() };
-    let count =
-        |group| nodes(cluster).filter(|node| node.groups.iter().any(|own| own.group == group)).count();
     let placed = |group| newest.holders.iter().find(|holders| holders.group == group);
     let split = newest.splitting.map(|GroupSplit { group, child }| {
-        let all = placed(group).map_or(cluster.managers.len(), |holders| holders.voters.len());
+        let voters = placed(group).map(|holders| &holders.voters);
+        let all = voters.map_or(cluster.managers.len(), Vec::len);
+        let count = nodes(cluster)
+            .filter(|node| voters.is_none_or(|voters| voters.contains(&node.node)))
+            .filter(|node| node.groups.iter().any(|own| own.group == child))
+            .count();
         format!(
-            "splitting: a part of group {group} is moving to group {child}, which {} of {all} managers have",
-            count(child)
+            "splitting: a part of group {group} is moving to group {child}, which {count} of {all} managers have"
         )
     });
     let moves = newest.moves().map(|(group, text)| {
@@ -381,6 +383,21 @@ splits and moves still to come: 4";
         assert!(!is_dropped(split, &before, &before));
         assert!(is_dropped(split, &before, &status("promoted", 512)));
         assert!(!is_dropped(split, &before, &status("promoted", 256)));
+    }
+
+    #[test]
+    fn the_progress_of_a_split_counts_only_the_voters() {
+        let line = |voters| {
+            let mut manager = up(1, "leader");
+            let node = manager.status.as_mut().unwrap();
+            node.splitting = Some(GroupSplit { group: 1, child: 2 });
+            node.groups.push(web::json::GroupStatus { group: 2, ..node.groups[1].clone() });
+            node.holders.push(GroupHolders { group: 1, voters, former: vec![], is_moving: false });
+            progress(&ClusterStatus { managers: vec![manager], work: vec![] }).join("\n")
+        };
+
+        assert!(line(vec![1, 2]).contains("1 of 2 managers"));
+        assert!(line(vec![2, 3]).contains("0 of 2 managers"));
     }
 
     #[test]
