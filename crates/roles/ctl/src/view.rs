@@ -70,7 +70,7 @@ pub fn sources(found: &Sources) -> String {
         return format!("{} has no live source", printable(&found.presentity));
     }
     let head = [
-        ("SOURCE", Left),
+        ("SOURCE", Whole),
         ("EVENT", Left),
         ("STATUS", Left),
         ("NOTE", Left),
