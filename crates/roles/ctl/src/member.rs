@@ -26,8 +26,8 @@ pub enum Step {
         /// Such as manager-2
         name: String,
     },
-    /// Move leadership and subscriptions away from a manager, for maintenance; returns when it has none. It still votes; its next start
-    /// ends the drain
+    /// Move leadership and subscriptions away from a manager, for maintenance; returns when it has none, or fails if none has moved
+    /// for a minute. It still votes; its next start ends the drain
     Drain {
         /// Such as manager-2
         name: String,
@@ -39,7 +39,7 @@ pub enum Step {
 
 /// A reachable member leaves within some seconds.
 const REMOVAL: Duration = Duration::from_secs(60);
-/// Subscriptions that wait for the response to a NOTIFY move last.
+/// The longest time without progress. Subscriptions that wait for the response to a NOTIFY move last.
 const DRAIN: Duration = Duration::from_secs(60);
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -98,13 +98,18 @@ async fn until_removed(client: &Client, name: &str, mut members: Members) -> Res
 
 /// Waits until the others own all subscriptions of a manager.
 async fn until_idle(client: &Client, name: &str) -> Result<(), Failure> {
-    let (deadline, mut report_at) = (Instant::now() + DRAIN, Instant::now() + REPORT_EVERY);
+    let (mut deadline, mut report_at) = (Instant::now() + DRAIN, Instant::now() + REPORT_EVERY);
+    let mut fewest = u64::MAX;
     loop {
         let owned: u64 = match client.status().await {
             Ok(status) => {
                 let nodes = status.managers.into_iter().filter_map(|manager| manager.status);
                 let groups = nodes.filter(|node| node.name == name).flat_map(|node| node.groups);
-                groups.map(|group| group.counts.owned).sum()
+                let owned = groups.map(|group| group.counts.owned).sum();
+                if owned < fewest {
+                    (fewest, deadline) = (owned, Instant::now() + DRAIN);
+                }
+                owned
             }
             Err(failure) if failure.may_pass() => 1,
             Err(failure) => return Err(failure),
@@ -118,7 +123,8 @@ async fn until_idle(client: &Client, name: &str) -> Result<(), Failure> {
             _ if Instant::now() < deadline => tokio::time::sleep(LOOK_EVERY).await,
             _ => {
                 return Err(Failure::NotDone(format!(
-                    "{name} still has {owned} subscriptions, whose phones do not answer; they move when it stops"
+                    "{name} still has {owned} subscriptions, which move when it stops; first check the other managers with \
+                     `vedette ctl status`"
                 )));
             }
         }

@@ -166,9 +166,11 @@ impl Ownership {
                 return moves;
             }
             after = Some(id);
-            let home = self
-                .assigned_manager(subscription)
-                .filter(|home| *home != subscription.owner && subscription.is_live());
+            // A drain must not wait for the last NOTIFY to a phone that is gone.
+            let may_move = subscription.is_live()
+                || self.present.values().all(|manager| manager.node != subscription.owner);
+            let home =
+                self.assigned_manager(subscription).filter(|home| *home != subscription.owner && may_move);
             let Some(home) = home else { continue };
             // The new owner would not know whether the watcher has the newest state, and would notify it again.
             let due = cx.shard.due_position_with(subscription, presentity);
@@ -193,5 +195,36 @@ pub(crate) fn rank_of(config: &Config, node: NodeId, silences: &[Silence]) -> Op
     match silences.iter().find(|of| of.node == node) {
         Some(of) => Some(of.rank),
         None => (node == config.node).then_some(config.rank),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use presence::time::Timestamp;
+
+    use super::*;
+    use crate::agent::Now;
+    use crate::agent::testing::{self, config, now};
+
+    #[test]
+    fn a_drained_manager_hands_over_a_subscription_whose_last_notify_is_unanswered() {
+        let (mut manager, drained, other) =
+            (testing::Manager::start(config(true), None), config(true).node, NodeId(77));
+        manager.apply(Kind::Boot(v1::Boot { node: other.0, incarnation: 1, ..v1::Boot::default() }));
+        assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "Call-ID: c\r\nExpires: 60\r\n", ""), 200);
+        let end = format!("Call-ID: c\r\nTo: {}\r\nExpires: 0\r\n", manager.header("To"));
+        assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", &end, ""), 200);
+        let silences = [Silence { node: other, lasted: Duration::ZERO, incarnation: 1, rank: other }];
+
+        for millis in (0..20_000).step_by(100) {
+            let now =
+                Now { monotonic: Instant(millis), log: Timestamp(millis), lease: Instant(u64::MAX), ..now() };
+            manager
+                .agent
+                .handle_timeout(now, Some(Leading { term: 1, silences: &silences, withdrawn: &[drained] }));
+            manager.perform();
+        }
+
+        assert_eq!(manager.with_context(|cx| cx.shard.owners().collect::<Vec<_>>()), [other]);
     }
 }
