@@ -98,7 +98,6 @@ impl Node {
             groups.clone(),
             config.timings.settle,
         ));
-        tasks.spawn(supervisor::report_majority(groups.clone(), peers));
         let upgrade = Upgrade::new(local.clone(), requests.clone());
         tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()));
         let splits = Splits { local: local.clone(), requests: requests.clone(), groups: groups.clone() };
@@ -113,6 +112,7 @@ impl Node {
         let steps_left = moves.steps_left.subscribe();
         tasks.spawn(moves.run(config.timings.settle));
         let members = Members::new(local.clone(), requests, groups.clone());
+        tasks.spawn(supervisor::report_majority(groups.clone(), peers, members.clone()));
         tasks.spawn(members.clone().remove_departed(directory_group, read));
         for raft in groups.all() {
             starter.tasks_of(raft.id()).spawn(member_sync::sync_members(raft, guide.clone()));

@@ -19,6 +19,7 @@ use crate::directory::DirectoryKeeper;
 use crate::membership::bootstrap::StartRefusal;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
+use crate::membership::members::Members;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
 use crate::open_groups::{GroupStarter, OpenGroups};
 use crate::opener::Opener;
@@ -140,7 +141,7 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
 
 /// Logs once that the majority is lost and once that it is reached again, and updates the leadership metrics. While
 /// it is lost, the other members are asked whether this node was removed: a removed member receives no more messages.
-pub async fn report_majority(groups: OpenGroups, peers: Peers) {
+pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members) {
     let mut majority = Majority::new(Instant::now());
     loop {
         tokio::time::sleep(LOOK).await;
@@ -158,6 +159,9 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers) {
                 info!(
                     "This manager is leaving and receives no more changes; it asks the others whether it is removed"
                 );
+            }
+            Some(MajorityChange::Lost) if members.agreed_founder().is_some() => {
+                info!("This standby receives no more changes; it has agreed to a promotion");
             }
             Some(MajorityChange::Lost) if is_standby => {
                 warn!(

@@ -65,8 +65,10 @@ impl Members {
 
     /// Returns whether this node has agreed to found the next cluster itself.
     pub fn is_agreed_founder(&self) -> bool {
-        self.agreed
-            .lock()
-            .is_some_and(|(founder, until)| founder == self.local.identity().id && Instant::now() < until)
+        self.agreed_founder() == Some(self.local.identity().id)
+    }
+
+    pub(crate) fn agreed_founder(&self) -> Option<NodeId> {
+        self.agreed.lock().filter(|(_, until)| Instant::now() < *until).map(|(founder, _)| founder)
     }
 }
