@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use presence::package;
 use sip::digest::Challenge;
 use sip::header::subscription_state::State;
 use sip::remote::{CONNECTION, SubscriberTag};
@@ -21,9 +20,6 @@ const AFTER_ERROR: Duration = Duration::from_secs(2);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// A refresh precedes the end by more than a transaction lasts.
 const MARGIN: Duration = Duration::from_secs(40);
-/// The age at which the dialog of a mailbox is refreshed early. Asterisk forgets the counts when any subscription to the mailbox ends, such
-/// as that of the previous leader. If its next poll, by default within 30 s, finds the mailbox empty, it sends no NOTIFY.
-const MAILBOX_AGAIN: Duration = Duration::from_secs(40);
 /// How long a NOTIFY may follow the 2xx.
 const NOTIFY_WAIT: Duration = Duration::from_secs(16);
 /// The characters of a server's reason phrase that operators see.
@@ -189,10 +185,6 @@ impl<K: Clone + Ord> Subscriber<K> {
                 link.needs_pass |= wanted.sent_at < link.doubted_at;
                 let granted = response.expires().ok().flatten().unwrap_or(wanted.expires).min(wanted.expires);
                 (wanted.confirmed_at, wanted.refresh_at) = (wanted.sent_at, refresh_time(granted, now));
-                let again = wanted.active_since.unwrap_or(now) + MAILBOX_AGAIN;
-                if wanted.topic.package.name == package::MAILBOX && now < again {
-                    wanted.refresh_at = wanted.refresh_at.min(again);
-                }
                 let due = if wanted.awaits_notify { now + NOTIFY_WAIT } else { wanted.refresh_at };
                 self.set_step(number, Step::Due(due));
             }

@@ -55,7 +55,6 @@ pub struct FakeServer {
     /// The watchers, or watched users, that get this status.
     pub refusals: BTreeMap<&'static str, u16>,
     pub busy: BTreeSet<String>,
-    pub has_empty_mailboxes: bool,
     /// The initial SUBSCRIBE and the last CSeq of each dialog, by Call-ID.
     pub dialogs: BTreeMap<String, (Message, u32)>,
     /// All requests that arrived, with their times.
@@ -192,7 +191,6 @@ impl Office {
                 if is_busy { "confirmed" } else { "terminated" }
             ),
             "presence" => "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:x@pbx.test'><note>Ready</note><tuple id='x'><status><basic>open</basic></status></tuple></presence>".into(),
-            _ if self.server.has_empty_mailboxes => "Messages-Waiting: no\r\n".into(),
             _ => "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n".into(),
         };
         let (cseq, tag) = (*cseq, if self.server.retagged.contains(call) { "new" } else { "pbx" });

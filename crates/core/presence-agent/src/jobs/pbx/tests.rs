@@ -231,20 +231,6 @@ fn a_pbx_is_lost_if_no_dispatcher_returns() {
 }
 
 #[test]
-fn a_mailbox_that_is_emptied_without_a_notify_while_its_dialog_begins_is_read_again() {
-    let mut office =
-        beside(Pbx { listed: (200..210).map(|n| key(&format!("{n}@lab.test"))).collect(), ..pbx() });
-    let mailbox = office.watch(DESK, DESK, "message-summary");
-    office.wait(30_000);
-    assert!(office.shown(&mailbox).contains("Waiting: yes"));
-
-    office.server.has_empty_mailboxes = true;
-    office.wait(15_000);
-
-    assert!(office.shown(&mailbox).contains("Waiting: no"));
-}
-
-#[test]
 fn every_request_goes_to_the_configured_server_whatever_contact_or_redirect_says() {
     let mut office = beside(pbx());
     office.server.refusals.insert("102", 302);
