@@ -94,11 +94,10 @@ impl Maintenance {
     }
 
     /// Handles the time between two log entries during the start: all managers may have been down. If they only had nothing to do,
-    /// records expire a little later. After a promotion even a short gap counts, because the phones have yet to reach this site.
+    /// records expire a little later.
     pub fn note_gap(&mut self, shard: &Shard, stamp: Timestamp, now: Instant) {
         let lasted = Duration::from_millis(stamp.0.saturating_sub(shard.stamp().0));
-        let has_records_of_lost_cluster = shard.is_new() && shard.next_deadline().is_some();
-        if has_records_of_lost_cluster || shard.stamp() != Timestamp::default() && lasted >= OUTAGE {
+        if shard.stamp() != Timestamp::default() && lasted >= OUTAGE {
             self.expire_from = now + AFTER_OUTAGE;
         }
     }
@@ -181,7 +180,7 @@ impl Agent {
     }
 
     fn propose_expiry(&mut self, now: Now, term: u64) {
-        let due = self.shard.next_deadline().is_some_and(|at| at <= now.log);
+        let due = self.shard.next_deadline().is_some_and(|at| at.max(self.shard.expires_from()) <= now.log);
         // Without a majority the command would be committed later, when phones can refresh their state again.
         let may_expire =
             self.status.booted && now.has_lease() && now.monotonic >= self.maintenance.expire_from;
@@ -377,20 +376,31 @@ mod tests {
     }
 
     #[test]
-    fn records_expire_later_after_a_promotion_however_quick() {
+    fn no_leader_lets_a_record_expire_for_two_minutes_after_a_promotion() {
         let mut lost = Manager::start(config(true), None);
         assert_eq!(lost.request("SUBSCRIBE sip:bob@lab.test", "Expires: 60\r\n", ""), 200);
-        assert_eq!(Manager::start(config(true), Some(&lost)).agent.maintenance.expire_from, Instant(0));
+        let expires_at = |state: &Manager, seconds: u64| {
+            let mut agent = Manager::start(Config { incarnation: 9, ..config(true) }, Some(state)).agent;
+            let later = Now { monotonic: Instant(seconds * 1_000), log: Timestamp(seconds * 1_000), ..now() };
+            agent.propose_expiry(later, 1);
+            agent.maintenance.expiring
+        };
+        assert!(expires_at(&lost, 119));
         let (at, since_backup) = Default::default();
-        let founding = Founding { founder: config(true).node, index: 100, at, since_backup, restores: 0 };
+        let founding = Founding {
+            founder: config(true).node,
+            index: lost.agent.applied(),
+            at,
+            since_backup,
+            restores: 0,
+        };
         let chunks =
             lost.agent.snapshot().chunks().map(|chunk| founding.carry_over(chunk).unwrap()).collect();
-        let mut agent = Agent::new(config(true), now());
 
-        agent.restore(chunks, founding.index, now());
-        agent.handle_entry(LogEntry::new(founding.index + 1, lost.agent.shard.stamp().0), now());
+        lost.agent.restore(chunks, founding.index, now());
+        let promoted = Manager::start(config(true), Some(&lost));
 
-        assert_eq!(agent.maintenance.expire_from, Instant(0) + AFTER_OUTAGE);
+        assert_eq!([119, 121].map(|seconds| expires_at(&promoted, seconds)), [false, true]);
     }
 
     #[test]

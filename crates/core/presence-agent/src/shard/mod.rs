@@ -91,6 +91,8 @@ pub struct Shard {
     uploads: Uploads,
     roster: Roster,
     erased: u64,
+    /// See [`Shard::expires_from`].
+    expires_from: Timestamp,
     /// The slots that splits have moved, each with the group that got it from this one.
     moved: BTreeMap<Slot, GroupId>,
     /// The splits that have led to this group, oldest first.
@@ -291,6 +293,11 @@ impl Shard {
     /// Returns whether no manager has begun to serve yet.
     pub fn is_new(&self) -> bool {
         self.nodes.is_empty()
+    }
+
+    /// Returns until when phones may refresh the records of a lost cluster, although they have run out.
+    pub fn expires_from(&self) -> Timestamp {
+        self.expires_from
     }
 
     /// Returns the level of the rules that this group follows.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use placement::{NodeId, Slot, rendezvous};
 use presence::position::Position;
+use presence::time::Lifetime;
 use proto::v1;
 
 use super::indexes::Domains;
@@ -16,6 +17,8 @@ use super::{Applied, Capability, CommandRefusal, Effect, Presentity, Shard, Subs
 /// Subscriptions that get a new epoch with one Boot, so that it takes some milliseconds. All replicas must use the same number. Few
 /// in tests, so that they have several commands.
 const RAISED: usize = if cfg!(any(test, feature = "mutants")) { 2 } else { 20_000 };
+/// How long nothing expires in a new cluster. The operator has yet to lead the phones to it, and those on TCP connect only once a minute.
+const AFTER_PROMOTION: Lifetime = Lifetime(120);
 /// Subscriptions of other nodes that are checked for each one that is looked for.
 const CHECKED: usize = 10;
 
@@ -59,6 +62,10 @@ impl Shard {
     /// Records the start of a manager. Its previous incarnation may have sent NOTIFYs that are not recorded, so first the epochs of
     /// its subscriptions rise, a limited number with each command.
     pub(super) fn boot(&mut self, boot: &v1::Boot) -> Applied {
+        let has_records_of_lost_cluster = self.is_new() && self.next_deadline().is_some();
+        if has_records_of_lost_cluster && self.level.has(Capability::LateRefreshes) {
+            self.expires_from = self.stamp + AFTER_PROMOTION;
+        }
         let node = NodeId(boot.node);
         let known = self.nodes.entry(node).or_default();
         if boot.incarnation <= known.incarnation {

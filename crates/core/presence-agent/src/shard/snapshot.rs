@@ -82,6 +82,7 @@ impl Shard {
             is_strict: self.is_strict,
             uploads: self.uploads.records(),
             erased: self.erased,
+            expires_from: self.expires_from.0,
             moved: self.moved_records(),
             births: self.births.clone(),
         }
@@ -115,6 +116,7 @@ impl Shard {
         self.level = Level::new(header.level);
         self.is_strict = header.is_strict;
         self.erased = header.erased;
+        self.expires_from = Timestamp(header.expires_from);
         self.restore_moved(header.moved);
         self.births = header.births;
         self.uploads = Uploads::restored(header.uploads);
