@@ -175,7 +175,7 @@ async fn until_ended(
             status if begun.elapsed() < SPLIT => {
                 if !std::mem::replace(&mut is_cut_off, status.is_err()) && is_cut_off {
                     eprintln!(
-                        "vedette: waiting for the API, which does not answer; the split does not need it"
+                        "vedette: waiting for the API, which does not answer; the split goes on if the managers run"
                     );
                 }
                 if let Some(cluster) = status.ok().filter(|_| begun.elapsed() > USUAL_SPLIT) {
