@@ -57,9 +57,9 @@ direct_media = no
 
 
 class Asterisk:
-    """`is_freepbx`: the extensions have what FreePBX writes for them, and no Path."""
+    """`is_freepbx`: the extensions have what FreePBX writes for them, and no Path. `voicemail`: further general settings."""
 
-    def __init__(self, way: str, is_freepbx: bool, manager_conf: str = "[general]\n") -> None:
+    def __init__(self, way: str, is_freepbx: bool, manager_conf: str = "[general]\n", voicemail: str = "") -> None:
         root, folder = Path(os.environ.get("ASTERISK_ROOT", "/")), Path("asterisk").resolve()
         folder.mkdir()
         modules = next(path for pattern in ("usr/lib*/asterisk/modules", "usr/lib/*/asterisk/modules") for path in root.glob(pattern))
@@ -72,7 +72,7 @@ class Asterisk:
             "logger": "[logfiles]\nconsole = notice,warning,error,verbose\n",
             "features": "[general]\n",
             "res_parking": "[default]\nparkext = 700\nparkpos = 701-703\ncontext = parkedcalls\nparkinghints = yes\n",
-            "voicemail": "[general]\nformat = gsm\n[default]\n" + "".join(f"{user} = 0000,Phone {user}\n" for user in EXTENSIONS),
+            "voicemail": f"[general]\nformat = gsm\n{voicemail}\n[default]\n",
             "manager": manager_conf,
             "pjsip": "".join(f"[{name}]\ntype = transport\nprotocol = {name}\nbind = {PBX}:5060\n" for name in ("udp", "tcp")),
             "extensions": DIALPLAN % (snippet("asterisk-gosub") if asks else ""),
@@ -81,6 +81,7 @@ class Asterisk:
         endpoint = "rewrite_contact = yes\nrtp_symmetric = yes\nforce_rport = yes\ntrust_id_inbound = yes" if is_freepbx else ""
         for user in EXTENSIONS:
             files["pjsip"] += EXTENSION.format(user=user, password=password(user), aor=aor, endpoint=endpoint)
+            files["voicemail"] += f"{user} = 0000,Phone {user}\n"
             files["extensions"] += f"exten => {user},hint,PJSIP/{user}&Custom:DND{user},CustomPresence:{user}\n"
         if way == "front" and not is_freepbx:
             files["pjsip"] += snippet("asterisk-realm")
@@ -126,6 +127,10 @@ class Asterisk:
         recordings = Path(f"asterisk/voicemail/default/{user}/tmp")
         require(f"{user}@{DOMAIN} has a recording", lambda: any(file.stat().st_size for file in recordings.glob("*.gsm")), phone, 30)
         phone.hang_up()
+
+    def delete_message_files(self, user: str) -> None:
+        for file in Path(f"asterisk/voicemail/default/{user}/INBOX").glob("msg*"):
+            file.unlink()
 
 
 def asterisk_command() -> list[str]:

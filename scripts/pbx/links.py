@@ -1,4 +1,4 @@
-"""The scenarios for AMI, for the speed and cost of subscriptions at a PBX, and for HEP."""
+"""The scenarios for AMI, for polled mailboxes, for the speed and cost of subscriptions at a PBX, and for HEP."""
 
 import math
 import re
@@ -88,6 +88,28 @@ def start_phones(cluster: Cluster, *users: str) -> list[Baresip]:
 
 def expect_status(cluster: Cluster, claim: str, user: str, status: str) -> None:
     check(claim, lambda: cluster.status_of(user) == status, lambda: cluster.ctl("sources", f"{user}@{DOMAIN}"))
+
+
+def polled_mailbox() -> None:
+    """Deletes the messages between the subscription of a new leader and the next poll."""
+    pbx, cluster = Asterisk("beside", is_freepbx=True, voicemail="pollmailboxes = yes"), Cluster(snippet("beside"))
+    phone, lamp = Baresip("101", PBX, "udp"), DeskPhone("102", VEDETTE).watch("102", "message-summary")
+    require("the phone registers", phone.is_registered)
+
+    def dialogs() -> set[str]:
+        return set(re.findall(r"Resource: 102/message-summary\s+Expiry:\s+\d+\s+(\S+)", pbx.cli("pjsip show subscriptions inbound")))
+
+    def empty_after(event: str, change_leader: Callable[[str], object]) -> None:
+        pbx.leave_message(phone, "102")
+        require("a message lights the lamp", lambda: lamp.has("Waiting: yes"), lamp)
+        before = dialogs()
+        change_leader(str(cluster.leader()))
+        require("the next leader is subscribed", lambda: dialogs() - before, dialogs, 60)
+        pbx.delete_message_files("102")
+        check(f"after {event}, the lamp of a mailbox that another program empties goes dark", lambda: lamp.has("Waiting: no"), lamp, 80)
+
+    empty_after("a drain of the leader", partial(cluster.ctl, "member", "drain"))
+    empty_after("kill -9 of the leader", lambda name: cluster.processes[name].kill())
 
 
 def speed() -> None:

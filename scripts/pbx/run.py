@@ -96,6 +96,7 @@ SCENARIOS = {
     ),
     "ami-reads": single("AMI alone: extensions, do not disturb, mailboxes, parking", links.ami_reads, "asterisk", "baresip"),
     "ami-writes": single("AMI's way back: the PBX's own lamps, call and pick up", links.ami_writes, "asterisk", "baresip"),
+    "polled-mailbox": single("another program empties a mailbox while the leader changes", links.polled_mailbox, "asterisk", "baresip"),
     "speed": single("the time from the PBX to 100 lamps; what 1,000 watchers cost the PBX", links.speed, "asterisk"),
     "hep": single("Kamailio's sipcapture reads the copies of a dispatcher", links.hep, "kamailio"),
     "federation": single("two clusters watch each other over mutual TLS", federation.two_clusters, "openssl"),

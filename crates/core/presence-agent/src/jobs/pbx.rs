@@ -5,6 +5,7 @@
 //! the job removes when the PBX is lost or the state is no longer wanted. A name that is no account, such as a parking slot, is a
 //! user with one address.
 
+mod recount;
 mod visit;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,7 @@ use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::package::{self, Package};
 use presence::status::Status;
+use recount::Recount;
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Transport};
 
@@ -28,7 +30,7 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::features::addresses;
 use crate::shard::{Capability, SubscriptionId};
-use crate::subscriber::{self, Remote, RemoteEvent, RemoteHealth, Subscriber};
+use crate::subscriber::{self, Occasion, Remote, RemoteEvent, RemoteHealth, Subscriber};
 
 /// The PBX of a domain.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -84,8 +86,14 @@ struct Known {
     /// While sources are inherited: those that this job has changed. Their positions would not tell, because a split restarts the job
     /// within its term, and earlier commands may be stored afterwards.
     changed_sources: BTreeSet<String>,
-    /// The document of each subscription: `None` while unknown, empty if the PBX has no state.
-    subscribed: BTreeMap<(PresentityKey, &'static str), Option<Bytes>>,
+    subscribed: BTreeMap<(PresentityKey, &'static str), Subscribed>,
+}
+
+#[derive(Debug, Default)]
+struct Subscribed {
+    /// `None` while unknown, empty if the PBX has no state.
+    document: Option<Bytes>,
+    recount: Recount,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -173,7 +181,7 @@ impl PbxSources {
         };
         self.begin(&pbx, now);
         self.pbxs.insert(domain, pbx);
-        self.take_events(cx.config.limits.document);
+        self.take_events(cx);
         before.is_none()
     }
 
@@ -255,11 +263,11 @@ impl PbxSources {
         }
         // A call that AMI has denied must not appear because AMI is gone.
         let subscribed = self.names.values_mut().flat_map(|known| &mut known.subscribed);
-        for ((_, event), document) in subscribed.filter(|((address, _), _)| without_call.contains(address)) {
+        for ((_, event), state) in subscribed.filter(|((address, _), _)| without_call.contains(address)) {
             let is_call = |document: &&mut Bytes| {
                 *event == package::DIALOG || *event == package::PRESENCE && shows_call(document)
             };
-            document.iter_mut().filter(is_call).for_each(Bytes::clear);
+            state.document.iter_mut().filter(is_call).for_each(Bytes::clear);
         }
     }
 
@@ -311,7 +319,7 @@ impl PbxSources {
             self.woken.extend(self.names.keys().cloned());
         }
         self.subscriber.tick(cx);
-        self.take_events(cx.config.limits.document);
+        self.take_events(cx);
         if cx.now.monotonic < self.shows_at || self.inherited.is_none() {
             return;
         }
@@ -331,14 +339,14 @@ impl PbxSources {
 
     pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
         let is_own = self.subscriber.handle_response(cx, response);
-        self.take_events(cx.config.limits.document);
+        self.take_events(cx);
         is_own
     }
 
     /// Returns whether the NOTIFY belongs to a subscription at a PBX.
     pub fn handle_notify(&mut self, cx: &Context<'_>, notify: &Message, tag: SubscriberTag) -> bool {
         let is_own = self.subscriber.handle_notify(notify, tag, cx.now.monotonic);
-        self.take_events(cx.config.limits.document);
+        self.take_events(cx);
         is_own
     }
 
@@ -349,19 +357,27 @@ impl PbxSources {
         }
     }
 
-    fn take_events(&mut self, max_bytes: usize) {
+    fn take_events(&mut self, cx: &Context<'_>) {
+        let max_bytes = cx.config.limits.document;
         while let Some(((main, address, event), news)) = self.subscriber.poll_event() {
             let state =
                 self.names.get_mut(&main).and_then(|known| known.subscribed.get_mut(&(address, event)));
             let Some((state, package)) = state.zip(package::find(event)) else { continue };
             let document = match news {
-                RemoteEvent::Active { notify, is_first } => {
-                    let previous = state.as_deref().filter(|_| !is_first);
-                    without_idle_notes(subscriber::document(&notify, package, previous, max_bytes))
+                RemoteEvent::Active { notify, occasion } => {
+                    let previous = state.document.as_deref().filter(|_| occasion != Occasion::Begin);
+                    let document = subscriber::document(&notify, package, previous, max_bytes);
+                    if event == package::MAILBOX {
+                        state.recount.note(occasion, &document, cx.now.monotonic);
+                    }
+                    without_idle_notes(document)
                 }
-                RemoteEvent::Pending | RemoteEvent::Refused(_) | RemoteEvent::Lost => Bytes::new(),
+                RemoteEvent::Pending | RemoteEvent::Refused(_) | RemoteEvent::Lost => {
+                    state.recount = Recount::default();
+                    Bytes::new()
+                }
             };
-            if state.replace(document.clone()) != Some(document) {
+            if state.document.replace(document.clone()) != Some(document) {
                 self.woken.push(main);
             }
         }

@@ -17,7 +17,7 @@ use crate::bound::Bound;
 use crate::config::Config;
 use crate::context::Context;
 use crate::shard::{Dialog, SubscriptionId};
-use crate::subscriber::{self, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
+use crate::subscriber::{self, Occasion, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
 
 pub(crate) struct PeerWatches {
     subscriber: Subscriber<WatchId>,
@@ -159,8 +159,10 @@ impl PeerWatches {
         while let Some((watch, event)) = self.subscriber.poll_event() {
             let Some((package, answer)) = self.watches.get_mut(&watch) else { continue };
             let new = match event {
-                RemoteEvent::Active { notify, is_first } => {
-                    let previous = if let (Answer::Document(previous), false) = (&*answer, is_first) {
+                RemoteEvent::Active { notify, occasion } => {
+                    let previous = if let Answer::Document(previous) = &*answer
+                        && occasion != Occasion::Begin
+                    {
                         Some(&**previous)
                     } else {
                         None

@@ -8,7 +8,7 @@ use sip::remote::{CONNECTION, SubscriberTag};
 use sip::{Instant, Message, Name};
 
 use super::remote::{Link, Loss};
-use super::{AFTER_END, CHECK, EXPIRES, Purpose, RemoteEvent, Step, Subscriber};
+use super::{AFTER_END, CHECK, EXPIRES, Occasion, Purpose, RemoteEvent, Step, Subscriber};
 use crate::context::Context;
 use crate::mutants::{Mutant, broken};
 
@@ -80,6 +80,11 @@ impl<K: Clone + Ord> Subscriber<K> {
         if broken(Mutant::RepeatedCSeqIgnored) && dialog.is_repeated_by(notify) {
             return true;
         }
+        let occasion = match wanted.active_since {
+            None => Occasion::Begin,
+            Some(_) if wanted.awaits_notify || dialog.is_repeated_by(notify) => Occasion::Repeat,
+            Some(_) => Occasion::Report,
+        };
         if !dialog.handle_notify(notify) {
             // Which state is newer is unknown. A new dialog begins with the present one.
             self.restart(tag.number, AFTER_END, None, now);
@@ -103,7 +108,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 return true;
             }
             Some(State::Pending) => RemoteEvent::Pending,
-            _ => RemoteEvent::Active { notify: notify.clone(), is_first: wanted.active_since.is_none() },
+            _ => RemoteEvent::Active { notify: notify.clone(), occasion },
         };
         let key = key.clone();
         link.health.failure.take_if(|failure| {

@@ -50,16 +50,26 @@ pub(crate) struct Subscriber<K> {
 /// What became of a subscription.
 #[derive(Debug)]
 pub(crate) enum RemoteEvent {
-    /// A NOTIFY of an active subscription. `is_first`: it is the first of its dialog.
+    /// A NOTIFY of an active subscription.
     Active {
         notify: Message,
-        is_first: bool,
+        occasion: Occasion,
     },
     Pending,
     /// The server has refused or ended the subscription, with a reason of RFC 6665 section 4.1.3.
     Refused(&'static str),
     /// The state is unknown until the next attempt succeeds.
     Lost,
+}
+
+/// Why a server has sent a NOTIFY.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Occasion {
+    /// It is the first of its dialog.
+    Begin,
+    /// It follows a refresh, or has the CSeq of the previous one.
+    Repeat,
+    Report,
 }
 
 struct Wanted<K> {

@@ -55,6 +55,8 @@ pub struct FakeServer {
     /// The watchers, or watched users, that get this status.
     pub refusals: BTreeMap<&'static str, u16>,
     pub busy: BTreeSet<String>,
+    /// The mailboxes are empty, but these dialogs repeat their last report.
+    pub emptied_unseen_by: Option<BTreeSet<String>>,
     /// The initial SUBSCRIBE and the last CSeq of each dialog, by Call-ID.
     pub dialogs: BTreeMap<String, (Message, u32)>,
     /// All requests that arrived, with their times.
@@ -191,6 +193,7 @@ impl Office {
                 if is_busy { "confirmed" } else { "terminated" }
             ),
             "presence" => "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:x@pbx.test'><note>Ready</note><tuple id='x'><status><basic>open</basic></status></tuple></presence>".into(),
+            _ if self.server.emptied_unseen_by.as_ref().is_some_and(|calls| !calls.contains(call)) => "Messages-Waiting: no\r\n".into(),
             _ => "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n".into(),
         };
         let (cseq, tag) = (*cseq, if self.server.retagged.contains(call) { "new" } else { "pbx" });

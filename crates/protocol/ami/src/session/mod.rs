@@ -125,6 +125,8 @@ const BOOT_LISTS: u32 = 40;
 const LIST_SOON: Duration = Duration::from_secs(3);
 const LIST_AT_BOOT: Duration = Duration::from_millis(100);
 const LIST_EVERY: Duration = Duration::from_secs(60);
+/// So many first lists have the mailboxes. Asterisk may miss a deletion while a new leader begins and replaces its subscriptions.
+const EARLY_MAILBOX_LISTS: u32 = EARLY_LISTS + 4;
 /// One of so many later lists has the mailboxes, for which the PBX counts all their files. A message that another program deletes may cause no event.
 const MAILBOXES_EVERY: u32 = 5;
 /// Open actions. Their bytes fit into the buffers of a socket, so the two sides never both wait for room.
@@ -471,7 +473,7 @@ impl Connection {
             self.waiting.extend(contexts.iter().map(ask));
         }
         self.waiting.push_back((Purpose::Hints, Action::new("ExtensionStateList")));
-        if self.mailbox_lists < EARLY_LISTS || self.complete_lists % MAILBOXES_EVERY == EARLY_LISTS {
+        if self.mailbox_lists < EARLY_MAILBOX_LISTS || self.complete_lists.is_multiple_of(MAILBOXES_EVERY) {
             self.waiting.push_back((Purpose::Mailboxes, Action::new("VoicemailUsersList")));
         }
         self.waiting.push_back((Purpose::Providers, Action::new("PresenceStateList")));

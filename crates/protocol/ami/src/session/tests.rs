@@ -247,17 +247,19 @@ fn only_the_configured_contexts_count() {
 }
 
 #[test]
-fn a_change_of_a_mailbox_without_an_event_is_found_within_five_minutes() {
-    let mut pbx = Pbx::connected(settings());
-    pbx.pass(600);
-    pbx.event("Event: MessageWaiting\nMailbox: 101@default\nNew: 9\nOld: 0");
-    assert!(pbx.last("101", package::MAILBOX).contains("9/0"));
-    pbx.received.clear();
+fn a_change_of_a_mailbox_without_an_event_is_found_within_one_minute_at_first_and_later_within_five() {
+    for (connected, within) in [(150, 60), (210, 60), (600, 300)] {
+        let mut pbx = Pbx::connected(settings());
+        pbx.pass(connected);
+        pbx.event("Event: MessageWaiting\nMailbox: 101@default\nNew: 9\nOld: 0");
+        assert!(pbx.last("101", package::MAILBOX).contains("9/0"));
+        pbx.received.clear();
 
-    pbx.pass(300);
+        pbx.pass(within);
 
-    assert!(pbx.last("101", package::MAILBOX).contains("2/1"));
-    assert_eq!(pbx.actions("VoicemailUsersList", "Action").len(), 1);
+        assert!(pbx.last("101", package::MAILBOX).contains("2/1"));
+        assert_eq!(pbx.actions("VoicemailUsersList", "Action").len(), 1);
+    }
 }
 
 #[test]

@@ -231,6 +231,40 @@ fn a_pbx_is_lost_if_no_dispatcher_returns() {
 }
 
 #[test]
+fn a_mailbox_that_is_emptied_unreported_after_a_dialog_has_begun_goes_dark() {
+    for seconds in [0, 25, 80] {
+        let mut office = beside(pbx());
+        let mailbox = office.watch(DESK, DESK, "message-summary");
+        office.wait(seconds * 1_000);
+        assert!(office.shown(&mailbox).contains("Waiting: yes"));
+
+        office.server.emptied_unseen_by = Some(office.server.dialogs.keys().cloned().collect());
+        office.wait(71_000);
+
+        assert!(office.shown(&mailbox).contains("Waiting: no"), "after {seconds} s");
+        assert_eq!(office.subscribed(), ["101 message-summary"]);
+    }
+}
+
+#[test]
+fn the_replacements_of_a_mailbox_dialog_end_and_no_phone_sees_them() {
+    for (is_empty, reports, dialogs) in [(true, 0, 1), (false, 1, 1), (false, 0, 4)] {
+        let mut office = beside(pbx());
+        office.server.emptied_unseen_by = is_empty.then(BTreeSet::new);
+        let mailbox = office.watch(DESK, DESK, "message-summary");
+        (0..reports).for_each(|_| office.set_busy("101", false, 1));
+        let notified = office.notified[&mailbox].len();
+
+        office.wait(1_000_000);
+
+        let subscribes = office.server.received.iter().filter(|(_, sent)| sent.method() == Method::Subscribe);
+        let calls: BTreeSet<_> = subscribes.map(|(_, sent)| sent.call_id()).collect();
+        assert_eq!(calls.len(), dialogs);
+        assert_eq!(office.notified[&mailbox].len(), notified);
+    }
+}
+
+#[test]
 fn every_request_goes_to_the_configured_server_whatever_contact_or_redirect_says() {
     let mut office = beside(pbx());
     office.server.refusals.insert("102", 302);

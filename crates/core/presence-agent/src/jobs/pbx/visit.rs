@@ -103,7 +103,7 @@ impl Job for PbxSources {
 }
 
 impl PbxSources {
-    /// Begins and ends the subscriptions of a user.
+    /// Begins, replaces and ends the subscriptions of a user.
     fn subscribe(
         &mut self,
         key: &PresentityKey,
@@ -129,11 +129,16 @@ impl PbxSources {
         }
         let Some((pbx, remote)) = remote else { return };
         for watch in wanted {
-            let Some(package) = package::find(watch.1).filter(|_| !known.subscribed.contains_key(&watch))
-            else {
-                continue;
-            };
-            if self.subscriber.health(&pbx.domain).is_none_or(|health| health.wanted >= pbx.max_subscriptions)
+            let Some(package) = package::find(watch.1) else { continue };
+            if let Some(state) = known.subscribed.get_mut(&watch) {
+                if !state.recount.take_due(now) {
+                    continue;
+                }
+                self.subscriber.unsubscribe(&(key.clone(), watch.0.clone(), watch.1), now);
+            } else if self
+                .subscriber
+                .health(&pbx.domain)
+                .is_none_or(|health| health.wanted >= pbx.max_subscriptions)
             {
                 return cx.outbox.note_full(Bound::PbxSubscriptions);
             }
@@ -143,7 +148,7 @@ impl PbxSources {
                 package,
             };
             self.subscriber.subscribe((key.clone(), watch.0.clone(), watch.1), &pbx.domain, topic, now);
-            known.subscribed.insert(watch, None);
+            known.subscribed.entry(watch).or_default();
         }
     }
 
@@ -158,10 +163,10 @@ impl PbxSources {
         let (mut wanted, mut superseded) = (BTreeMap::new(), Vec::new());
         // A source waits for the first NOTIFY of its subscription only while the PBX answers.
         let is_up = self.subscriber.health(key.domain()).is_some_and(|health| health.is_up == Some(true));
-        for ((address, event), document) in
-            known.subscribed.iter().filter(|(_, document)| is_up || document.is_some())
+        for ((address, event), state) in
+            known.subscribed.iter().filter(|(_, state)| is_up || state.document.is_some())
         {
-            wanted.insert(format!("{BY_SIP}{}:{event}", user_of(address)), (*event, document.as_ref()));
+            wanted.insert(format!("{BY_SIP}{}:{event}", user_of(address)), (*event, state.document.as_ref()));
         }
         let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
         for (address, of_address) in aliases.chain([(key, known)]).filter(|_| has_pbx && known.main.is_some())
