@@ -68,7 +68,7 @@ impl Members {
         self.agreed_founder() == Some(self.local.identity().id)
     }
 
-    pub(crate) fn agreed_founder(&self) -> Option<NodeId> {
+    pub fn agreed_founder(&self) -> Option<NodeId> {
         self.agreed.lock().filter(|(_, until)| Instant::now() < *until).map(|(founder, _)| founder)
     }
 }

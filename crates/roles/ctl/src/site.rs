@@ -25,6 +25,7 @@ pub enum Step {
 
 /// The founder needs some seconds for each million subscriptions.
 const PROMOTION: Duration = Duration::from_secs(300);
+const USUAL_PROMOTION: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 pub async fn run(
@@ -41,7 +42,12 @@ pub async fn run(
             "A site that still runs loses its later changes when it meets the new cluster. Is the serving site stopped?",
         )?;
     }
-    let promotion = client.promote().await?;
+    let promotion = client.promote().await.map_err(|mut failure| {
+        if let Failure::Refused { status: 503, hint, .. } = &mut failure {
+            *hint = "a stored token needs a site that serves: use that of `http.token`, or --config; otherwise repeat the command".to_owned();
+        }
+        failure
+    })?;
     if !as_json {
         eprintln!("vedette: {} founds the new cluster", printable(&promotion.founder));
     }
@@ -54,12 +60,19 @@ async fn until_served(
     Promotion { founder, replaces, .. }: &Promotion,
 ) -> Result<(), Failure> {
     let deadline = Instant::now() + PROMOTION;
+    let mut hint_at = Some(Instant::now() + USUAL_PROMOTION);
     let serves =
         |node: &NodeStatus| node.cluster != *replaces && node.groups.iter().all(|group| group.leader != 0);
     while Instant::now() < deadline {
         // The API may be part of the founder's process, which starts again.
         if client.status().await.is_ok_and(|status| nodes(&status).any(serves)) {
             return Ok(());
+        }
+        if hint_at.take_if(|at| *at <= Instant::now()).is_some() {
+            eprintln!(
+                "vedette: waiting for {}; if it has failed, start it and repeat this command",
+                printable(founder)
+            );
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

@@ -139,6 +139,7 @@ impl Admin for ApiLink {
             issuers: self.api()?.roster().map_or(0, |state| {
                 state.served.roster.tenants().values().filter(|tenant| tenant.issuer.is_some()).count() as u32
             }),
+            agreed_founder: api.members.agreed_founder().map_or(0, |founder| founder.0),
             backs_up_record: api.record.as_ref().is_some_and(|record| !record.has_gaps()),
             diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
         }))

@@ -159,7 +159,11 @@ impl Service {
                 _ => status.into(),
             })
         };
-        try_join_all(standbys.iter().map(|(address, _)| ask(address, false))).await?;
+        // Those that have agreed before are asked first, so that a refused attempt binds no further standby.
+        for has_agreed in [true, false] {
+            let asked = standbys.iter().filter(|(_, status)| (status.agreed_founder != 0) == has_agreed);
+            try_join_all(asked.map(|(address, _)| ask(address, false))).await?;
+        }
         ask(chosen, true).await?;
         Ok(founder.clone())
     }
@@ -194,7 +198,12 @@ fn backup_rank(status: &v1::NodeStatus) -> (bool, bool, u64, bool) {
 }
 
 /// Of the standbys that are at most a second behind the best one, returns one with the whole record, and of those the one with the most entries.
+/// The founder of an unfinished promotion comes first, because the standbys refuse any other.
 fn best_founder(standbys: &[(String, v1::NodeStatus)]) -> Option<&(String, v1::NodeStatus)> {
+    let is_agreed = |node| standbys.iter().any(|(_, status)| status.agreed_founder == node);
+    if let Some(agreed) = standbys.iter().find(|(_, status)| is_agreed(status.node)) {
+        return Some(agreed);
+    }
     let complete_until = |status: &v1::NodeStatus| {
         status
             .groups
@@ -216,6 +225,18 @@ fn entries(status: &v1::NodeStatus) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_repeated_promotion_keeps_a_founder_that_has_restarted() {
+        let standby = |node, complete_until, agreed_founder| {
+            let groups = vec![v1::GroupStatus { group: 1, complete_until, ..Default::default() }];
+            (String::new(), v1::NodeStatus { node, groups, agreed_founder, ..Default::default() })
+        };
+        let founder =
+            |agreed| best_founder(&[standby(1, 9_000, agreed), standby(2, 1_000, 0)]).unwrap().1.node;
+
+        assert_eq!([founder(0), founder(2)], [1, 2]);
+    }
 
     #[test]
     fn a_standby_takes_the_backup_only_while_the_first_site_has_no_majority() {

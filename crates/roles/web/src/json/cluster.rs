@@ -298,6 +298,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             is_withdrawn,
             work: _,
             backs_up_record: _,
+            agreed_founder: _,
             issuers: _,
             refuses_requests: _,
         } = status;
