@@ -231,6 +231,7 @@ impl Agent {
                 self.outbox.push(Output::HistoryDeleted(key, self.shard.position()))
             }
             _ if !self.status.booted => {}
+            Effect::PhoneMoved(phone) => self.notifier.lists_mut().report_moved(&phone),
             Effect::RosterChanged(news) => self.share_roster(Some(news), now),
             effect => {
                 let cx = &mut context!(self, now);

@@ -14,6 +14,7 @@ use crate::agent::pending::Waiting;
 use crate::agent::recent_changes::RecentChanges;
 use crate::bound::Bound;
 use crate::config::Config;
+use crate::features::moved_phones::MovedPhones;
 use crate::features::ownership::rank_of;
 use crate::shard::{Capability, Level, Outcome, Shard};
 
@@ -30,6 +31,7 @@ pub(crate) struct Maintenance {
     /// Silent nodes, each with the slot where its takeover continues.
     taking_over: BTreeMap<NodeId, Takeover>,
     pub recent: RecentChanges,
+    pub moved_phones: MovedPhones,
     /// Since when this node has had no lease, and whether that exceeds [`CUT_OFF`].
     leaseless: Option<Instant>,
     cut_off: bool,
@@ -77,6 +79,7 @@ impl Maintenance {
             delivering: false,
             taking_over: BTreeMap::new(),
             recent: RecentChanges::default(),
+            moved_phones: MovedPhones::default(),
             leaseless: None,
             cut_off: false,
         }
@@ -136,6 +139,7 @@ impl Agent {
         }
         self.maintenance.note_lease(now);
         self.report_caches(now);
+        self.maintenance.moved_phones.tick(&mut context!(self, now), leading.is_some());
         let present = leading.map(|leading| {
             self.propose_expiry(now, leading.term);
             self.take_over_silent(leading)

@@ -64,7 +64,9 @@ impl Agent {
         if message.has_addresses {
             self.config.accounts.note_address();
         }
-        self.notifier.lists_mut().handle_group_message(&mut context!(self, now), message);
+        let cx = &mut context!(self, now);
+        self.maintenance.moved_phones.handle_report(cx, &message.moved_phones);
+        self.notifier.lists_mut().handle_group_message(cx, message);
         self.finish_input(now);
     }
 

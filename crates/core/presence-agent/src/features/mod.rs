@@ -7,6 +7,7 @@ pub(crate) mod audit;
 pub(crate) mod calls;
 pub(crate) mod erasure;
 pub(crate) mod messages;
+pub(crate) mod moved_phones;
 pub(crate) mod name_migration;
 pub(crate) mod ownership;
 pub(crate) mod roster_copies;

@@ -68,6 +68,8 @@ pub enum Capability {
     SharedQuotas,
     /// A subscription can be refreshed until an `Expire` has ended it, which the leader delays after an outage.
     LateRefreshes,
+    /// The subscriptions of a phone in other groups follow its REGISTER to a new flow.
+    MovedPhones,
 }
 
 impl Level {
@@ -128,7 +130,8 @@ impl Capability {
             | AmendedSources
             | People
             | SharedQuotas
-            | LateRefreshes => Level::THIRD,
+            | LateRefreshes
+            | MovedPhones => Level::THIRD,
         }
     }
 }

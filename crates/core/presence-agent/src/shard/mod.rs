@@ -175,6 +175,8 @@ pub enum Effect {
     AddressesChanged(PresentityKey),
     /// A phone of a user with messages or a mailbox has registered.
     Registered(PresentityKey),
+    /// A phone has registered over a new flow.
+    PhoneMoved(Box<v1::MovePhone>),
     /// The history of a presentity has a new entry.
     Recorded(PresentityKey, HistoryEntry),
     RosterChanged(RosterNews),
@@ -281,6 +283,7 @@ impl Shard {
             Kind::Checksum(checksum) => self.compare(&checksum),
             Kind::ChangeRoster(change) => self.change_roster(change, moment),
             Kind::Erase(erase) => self.erase(&erase, moment),
+            Kind::MovePhone(phone) => Applied { effects: self.follow_phone(&phone), ..Applied::done() },
             Kind::Read(_) => Applied::done(),
         }
     }
@@ -485,8 +488,9 @@ impl Shard {
         if has_other_contacts {
             applied.effects.extend(self.report_contacts(&key, moment));
         }
-        if let (Outcome::Registered, Some((old, route))) = (&applied.outcome, changed_flow) {
-            applied.effects.extend(self.follow_phone(&key, &old, &route));
+        if let (Outcome::Registered, Some(phone)) = (&applied.outcome, changed_flow) {
+            applied.effects.extend(self.follow_phone(&phone));
+            applied.effects.push(Effect::PhoneMoved(Box::new(phone)));
         }
         applied
     }

@@ -9,7 +9,6 @@ use presence::registration::Binding;
 use presence::repeat::RequestId;
 use presence::time::Lifetime;
 use proto::v1;
-use sip::FlowToken;
 
 use super::{
     Applied, Capability, CommandRefusal, Dialog, Effect, Ended, Moment, Outcome, Presentity, Shard,
@@ -195,7 +194,7 @@ impl Shard {
         user: &PresentityKey,
         register: &v1::Register,
         request: &RequestId,
-    ) -> Option<(Vec<FlowToken>, String)> {
+    ) -> Option<v1::MovePhone> {
         let bindings = &self.presentity(user)?.bindings;
         let new =
             register.bindings.iter().find(|new| new.expires > 0).filter(|_| !bindings.knows(request))?;
@@ -203,31 +202,36 @@ impl Shard {
         let present = route_flow(&new.route).filter(|_| !new.route.contains(','))?;
         let is_of_phone =
             |binding: &&Binding| binding.call_id == register.call_id && binding.reg_id == new.reg_id;
-        let flows = |of_phone| {
-            let bindings = bindings.iter().filter(move |binding| is_of_phone(binding) == of_phone);
-            bindings.filter_map(|binding| route_flow(&binding.route))
-        };
-        let used: Vec<_> = flows(false).chain([present]).collect();
-        let old: Vec<_> = flows(true).filter(|flow| !used.contains(flow)).collect();
-        (!old.is_empty()).then(|| (old, new.route.clone()))
+        let others = bindings.iter().filter(|binding| !is_of_phone(binding));
+        let used: Vec<_> = others.filter_map(|binding| route_flow(&binding.route)).chain([present]).collect();
+        let is_left =
+            |binding: &&Binding| route_flow(&binding.route).is_some_and(|flow| !used.contains(&flow));
+        let left = bindings.iter().filter(is_of_phone).filter(is_left);
+        let old_routes: Vec<_> = left.map(|binding| binding.route.to_string()).collect();
+        (!old_routes.is_empty()).then(|| v1::MovePhone {
+            user: user.to_string(),
+            old_routes,
+            route: new.route.clone(),
+        })
     }
 
-    /// Moves the subscriptions of a phone to its new flow, so that NOTIFYs do not wait for its refreshes. Only those in the group of
-    /// the user.
-    pub(super) fn follow_phone(
-        &mut self,
-        user: &PresentityKey,
-        old: &[FlowToken],
-        route: &str,
-    ) -> Vec<Effect> {
-        let Some(present) = route_flow(route) else { return Vec::new() };
+    /// Returns the subscriptions of a phone that are still on an old flow, each with its dialog over the new one.
+    pub(crate) fn moved_dialogs(&self, phone: &v1::MovePhone) -> Vec<(SubscriptionId, Dialog)> {
+        let Some(present) = route_flow(&phone.route) else { return Vec::new() };
         let listener = format!("<sip:{};lr>", present.listener);
+        let old: Vec<_> = phone.old_routes.iter().filter_map(|route| route_flow(route)).collect();
+        let moved = |id| {
+            let dialog = &self.subscription(id)?.dialog;
+            dialog.route_set().next().and_then(route_flow).filter(|flow| old.contains(flow))?;
+            Some((id, dialog.through([phone.route.as_str(), &listener])?))
+        };
+        self.subscriptions_of(&phone.user).filter_map(moved).collect()
+    }
+
+    /// Moves the subscriptions of a phone to its new flow, so that NOTIFYs do not wait for its refreshes.
+    pub(super) fn follow_phone(&mut self, phone: &v1::MovePhone) -> Vec<Effect> {
         let mut moved = Vec::new();
-        for id in self.subscriptions_of(user.as_str()).collect::<Vec<_>>() {
-            let dialog = self.subscription(id).map(|subscription| &subscription.dialog);
-            let flow = |dialog: &Dialog| dialog.route_set().next().and_then(route_flow);
-            let dialog = dialog.filter(|dialog| flow(dialog).is_some_and(|flow| old.contains(&flow)));
-            let Some(dialog) = dialog.and_then(|dialog| dialog.through([route, &listener])) else { continue };
+        for (id, dialog) in self.moved_dialogs(phone) {
             let dialog = dialog.sharing(&mut self.shared_text);
             self.change_subscription(id, |subscription| subscription.move_to(dialog));
             moved.push(Effect::NotifyDue(id));

@@ -23,6 +23,7 @@ use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
 use crate::features::accounts::AccountNews;
+use crate::features::moved_phones::MovedPhones;
 use crate::notifier::watch::{self, WatchState};
 use crate::shard::{Capability, Subscription, SubscriptionId};
 
@@ -35,6 +36,7 @@ pub struct GroupMessage {
     pub(crate) accounts: Option<AccountNews>,
     /// The sender knows of a user with a further address.
     pub(crate) has_addresses: bool,
+    pub(crate) moved_phones: MovedPhones,
     /// The sender has started or loaded a snapshot, or rules of a domain have changed: all its presentities may differ.
     all_changed: Option<GroupId>,
     changed: BTreeSet<PresentityKey>,
@@ -81,6 +83,8 @@ pub(super) struct Groups {
     /// The number of `Read` commands that were applied, and whether another one is proposed.
     reads: u64,
     is_reading: bool,
+    /// The read that all questions wait for. A new listener may have states from a holder that was ahead.
+    read_after_introduction: u64,
 }
 
 impl GroupMessage {
@@ -120,6 +124,7 @@ impl GroupMessage {
         GroupMessage {
             complete: self.complete.clone(),
             has_addresses: self.has_addresses,
+            moved_phones: self.moved_phones.clone(),
             all_changed: self.all_changed,
             changed: self.changed.clone(),
             watchers: self.watchers.clone(),
@@ -143,6 +148,7 @@ impl Groups {
             unanswered: Vec::new(),
             reads: 0,
             is_reading: false,
+            read_after_introduction: 0,
         }
     }
 
@@ -169,6 +175,11 @@ impl Groups {
         for (group, question) in questions {
             self.unsent.entry(group).or_default().questions.push((config.group, question));
         }
+    }
+
+    /// A read that is already proposed may come before the change that a watcher has.
+    fn next_read(&self) -> u64 {
+        self.reads + 1 + u64::from(self.is_reading)
     }
 
     fn report(&mut self, mut add: impl FnMut(&mut GroupMessage)) {
@@ -233,6 +244,7 @@ impl Lists {
 
     /// Reports all lists of this group to a listener. Call it after the scan.
     pub fn introduce(&mut self, config: &Config, listener: GroupId) {
+        self.groups.read_after_introduction = self.groups.next_read();
         let is_own = |slot| config.slots.group_of(slot) == config.group;
         let stored = self.stored.iter().filter(|(key, _)| is_own(Slot::of(key)));
         let subscriptions = self.watchers.subscriptions().filter(|(id, _)| is_own(id.slot()));
@@ -286,11 +298,10 @@ impl Lists {
             self.mark_groups(cx.config, &[group]);
         }
         for (group, question) in message.questions {
-            // A read that is already proposed may come before the change that the watcher has.
             let read = if question.needs_read {
-                self.groups.reads + 1 + u64::from(self.groups.is_reading)
+                self.groups.next_read()
             } else {
-                0
+                self.groups.read_after_introduction
             };
             self.groups.unanswered.push((group, question, read));
         }
@@ -361,6 +372,10 @@ impl Lists {
         self.groups.report(|message| _ = message.watchers.insert(watcher.clone()));
     }
 
+    pub fn report_moved(&mut self, phone: &v1::MovePhone) {
+        self.groups.report(|message| message.moved_phones.add(phone.clone()));
+    }
+
     /// Reports that all presentities of this group may have changed.
     pub fn handle_all_changed(&mut self, config: &Config) {
         self.groups.report(|message| message.all_changed = Some(config.group));
@@ -425,5 +440,36 @@ impl Lists {
             }
         }
         self.woken.insert(id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::testing::{Manager, config, now};
+
+    #[test]
+    fn a_holder_reads_the_log_once_before_it_answers_a_new_follower() {
+        let (mut holder, follower) = (Manager::start(config(false), None), GroupId(9));
+        assert_eq!(
+            holder.request("SUBSCRIBE sip:bob@lab.test", "P-Asserted-Identity: <sip:bob@lab.test>\r\n", ""),
+            200
+        );
+        let question = holder.with_context(|cx| {
+            let id = cx.shard.subscriptions_of("bob@lab.test").next().unwrap();
+            let (subscription, (addresses, watches)) =
+                (cx.shard.subscription(id).unwrap().clone(), Default::default());
+            Question { id, generation: 1, subscription, addresses, needs_read: false, watches }
+        });
+        let message = GroupMessage { questions: vec![(follower, question)], ..GroupMessage::default() };
+        holder.agent.add_follower(follower);
+
+        for expected in [[0, 1], [1, 0]] {
+            holder.agent.handle_group_message(message.clone(), now());
+            let at_once = holder.agent.take_message_for(follower).answers.len();
+            holder.perform();
+
+            assert_eq!([at_once, holder.agent.take_message_for(follower).answers.len()], expected);
+        }
     }
 }

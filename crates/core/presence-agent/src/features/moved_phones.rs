@@ -1,0 +1,143 @@
+//! Lets the subscriptions of a phone in all groups follow it to a new flow.
+//!
+//! Only the group of the user sees the REGISTER, and reports the move. Each replica of another group keeps the report until no
+//! subscription is left on an old flow, and whichever leads proposes it. If a report is lost, the phone's refreshes do the same.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use placement::PresentityKey;
+use proto::v1;
+use proto::v1::command::Kind;
+use serde::{Deserialize, Serialize};
+use sip::Instant;
+
+use crate::agent::pending::Waiting;
+use crate::context::Context;
+use crate::requests::common::route_flow;
+use crate::shard::Capability;
+
+/// The latest move of each phone, by user.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct MovedPhones(BTreeMap<PresentityKey, Vec<Move>>);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Move {
+    old_routes: Vec<String>,
+    route: String,
+    #[serde(skip)]
+    propose_at: Instant,
+}
+
+/// The most phones of a user, and the most old routes of a phone.
+const KEPT: usize = 32;
+const USERS_PER_TICK: usize = 256;
+const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
+
+impl MovedPhones {
+    /// A move that continues an earlier one replaces it.
+    pub fn add(&mut self, v1::MovePhone { user, old_routes, route }: v1::MovePhone) {
+        let moves = self.0.entry(PresentityKey::restored(&user)).or_default();
+        let earlier = moves.extract_if(.., |earlier| old_routes.contains(&earlier.route));
+        let mut all: Vec<_> = earlier.flat_map(|earlier| earlier.old_routes).collect();
+        all.extend(old_routes);
+        all.retain(|old| route_flow(old) != route_flow(&route));
+        all.truncate(KEPT);
+        moves.insert(0, Move { old_routes: all, route, propose_at: Instant(0) });
+        moves.truncate(KEPT);
+    }
+
+    /// Adds the moves of the users who have subscriptions in this group.
+    pub fn handle_report(&mut self, cx: &Context<'_>, report: &MovedPhones) {
+        for (user, moves) in &report.0 {
+            if cx.shard.level().has(Capability::MovedPhones)
+                && cx.shard.subscriptions_of(user.as_str()).next().is_some()
+            {
+                moves.iter().rev().for_each(|moved| self.add(moved.command(user)));
+            }
+        }
+    }
+
+    pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool) {
+        let now = cx.now.monotonic;
+        let first: Vec<_> = std::iter::from_fn(|| self.0.pop_first()).take(USERS_PER_TICK).collect();
+        for (user, mut moves) in first {
+            moves.retain(|moved| !cx.shard.moved_dialogs(&moved.command(&user)).is_empty());
+            for moved in &mut moves {
+                if leads && cx.now.has_lease() && moved.propose_at <= now {
+                    moved.propose_at = now + PROPOSE_AGAIN;
+                    cx.outbox.propose(Waiting::Nothing, Kind::MovePhone(moved.command(&user)));
+                }
+            }
+            if !moves.is_empty() {
+                self.0.insert(user, moves);
+            }
+        }
+    }
+}
+
+impl Move {
+    fn command(&self, user: &PresentityKey) -> v1::MovePhone {
+        v1::MovePhone {
+            user: user.to_string(),
+            old_routes: self.old_routes.clone(),
+            route: self.route.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use placement::GroupId;
+    use sip::{FlowToken, Transport};
+
+    use super::*;
+    use crate::agent::testing::{Manager, config, now};
+    use crate::agent::{Leading, Now};
+
+    #[test]
+    fn a_subscription_in_another_group_follows_its_phone_once_that_group_has_a_leader() {
+        for (connections, expected) in [(&[2][..], 2), (&[2, 3], 3), (&[2, 1], 1)] {
+            let [mut of_user, mut other] = [(); 2].map(|()| Manager::start(config(false), None));
+            of_user.agent.set_listeners(vec![GroupId(2)]);
+            // The second subscription is that of another phone.
+            for connection in [1, 9] {
+                assert_eq!(other.request("SUBSCRIBE sip:bob@lab.test", &over(connection), ""), 200);
+            }
+
+            for connection in [1].iter().chain(connections) {
+                let headers =
+                    format!("Call-ID: phone\r\n{}", over(*connection).replacen("Record-Route", "Path", 1));
+                assert_eq!(of_user.request("REGISTER sip:lab.test", &headers, ""), 200);
+                let report = of_user.agent.take_message_for(GroupId(2)).part_for(|_| true);
+                other.agent.handle_group_message(report, now());
+            }
+
+            assert_eq!(connections_at(&mut other, 100, None), [1, 9]);
+            let leading = Leading { term: 1, silences: &[], withdrawn: &[] };
+            assert_eq!(connections_at(&mut other, 200, Some(leading)), [expected, 9]);
+        }
+    }
+
+    fn over(connection: u64) -> String {
+        let address: SocketAddr = "192.0.2.7:5060".parse().unwrap();
+        let flow = FlowToken { transport: Transport::Tcp, listener: address, remote: address, connection };
+        let token = flow.seal(&config(false).secret.derive("flow"));
+        format!(
+            "P-Asserted-Identity: <sip:bob@lab.test>\r\nRecord-Route: <sip:{token}@10.0.0.1:7000;transport=tcp;lr>\r\nRecord-Route: <sip:{address};lr>\r\n"
+        )
+    }
+
+    fn connections_at(manager: &mut Manager, time: u64, leading: Option<Leading<'_>>) -> Vec<u64> {
+        manager.agent.handle_timeout(Now { monotonic: Instant(time), ..now() }, leading);
+        manager.perform();
+        let mut connections: Vec<_> = manager.with_context(|cx| {
+            let flow = |id| route_flow(cx.shard.subscription(id)?.dialog.route_set().next()?);
+            cx.shard.subscriptions_of("bob@lab.test").filter_map(flow).map(|flow| flow.connection).collect()
+        });
+        connections.sort_unstable();
+        connections
+    }
+}
