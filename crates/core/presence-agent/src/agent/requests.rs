@@ -392,6 +392,9 @@ impl Agent {
                 if !command.in_dialog && command.max_subscriptions > 0 {
                     command.counted_elsewhere =
                         self.account_counts.elsewhere(&self.config, &self.shard, &subscribe.watcher);
+                    if level.has(Capability::SharedQuotas) {
+                        command.moved_slots = Some(self.shard.moved_count());
+                    }
                 }
                 Kind::Subscribe(command)
             }

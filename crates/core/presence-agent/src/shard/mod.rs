@@ -151,7 +151,7 @@ pub enum CommandRefusal {
     #[error("the call has ended; another dispatcher has reported that")]
     CallEnded,
     /// Never a response: the request is identified again and proposed once more.
-    #[error("the request was identified before the level of the group rose")]
+    #[error("the request was identified before the level of the group rose, or counted before a split")]
     OutdatedId,
     /// Never a response: the request is passed to that group.
     #[error("a split has moved the presentity to another group")]

@@ -33,6 +33,11 @@ impl Shard {
         self.move_out(moves);
     }
 
+    /// Returns how many slots splits have moved from this group.
+    pub fn moved_count(&self) -> u32 {
+        self.moved.len() as u32
+    }
+
     /// Returns whether a split has moved this slot from this group.
     pub fn has_moved(&self, slot: Slot) -> bool {
         self.moved.contains_key(&slot)

@@ -40,12 +40,11 @@ impl Shard {
         let has_all =
             !subscribe.in_dialog && max > 0 && self.indexes.has_subscriptions(dialog.watcher(), room);
         let asked = dialog.numbers.request;
-        let has_outdated_id = self.has_outdated_id(&asked);
+        let is_outdated = self.has_outdated_id(&asked)
+            || subscribe.moved_slots.is_some_and(|then| then < self.moved_count());
         let state = self.slots.get_mut(id.slot());
         let before = state.subscriptions.get(&id).cloned();
-        if has_outdated_id
-            && before.as_ref().is_none_or(|known| known.dialog.numbers.request.key != asked.key)
-        {
+        if is_outdated && before.as_ref().is_none_or(|known| known.dialog.numbers.request.key != asked.key) {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
         if let Some(known) = &before

@@ -130,3 +130,16 @@ fn a_restored_shard_has_the_subscriptions_of_each_watcher() {
     assert_eq!((&restored.indexes, &restored.slots), (&shard.indexes, &shard.slots));
     assert_eq!(restored.subscriptions_of("bob@lab.test").count(), 2);
 }
+
+#[test]
+fn a_subscription_whose_quota_was_counted_before_a_split_is_proposed_again() {
+    let mut shard = Shard::default();
+    let counted = |moved| Kind::Subscribe(v1::Subscribe { moved_slots: Some(moved), ..pending() });
+    shard.forget_slots([(Slot::of_text("somebody@else.test"), GroupId(2))]);
+
+    let before = shard.apply(counted(0), at(1), Timestamp(0)).outcome;
+    let after = shard.apply(counted(1), at(2), Timestamp(0)).outcome;
+
+    assert_eq!(before, Outcome::Refused(CommandRefusal::OutdatedId));
+    assert!(matches!(after, Outcome::Subscribed { .. }), "{after:?}");
+}
