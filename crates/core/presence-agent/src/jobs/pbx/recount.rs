@@ -1,4 +1,4 @@
-//! When the dialog of a mailbox is replaced, so that the PBX counts the messages anew.
+//! Decides when to replace the dialog of a mailbox. Only a new dialog gets the current message counts.
 //!
 //! Asterisk with `pollmailboxes` forgets the counts when the last subscription to a mailbox ends, as between two leaders. Its next poll
 //! compares the mailbox with an empty one: it sends a report, unless another program has emptied the mailbox meanwhile. A refresh only
