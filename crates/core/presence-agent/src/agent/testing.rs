@@ -117,9 +117,13 @@ impl Manager {
     }
 
     pub fn perform(&mut self) {
+        self.perform_at(now());
+    }
+
+    pub fn perform_at(&mut self, now: Now) {
         loop {
             let Manager { response, sent, replied, questions, .. } = self;
-            let mut lab = Lab { proposed: Vec::new(), response, sent, replied, questions };
+            let mut lab = Lab { now, proposed: Vec::new(), response, sent, replied, questions };
             self.agent.drive(&mut lab);
             if lab.proposed.is_empty() {
                 return;
@@ -127,14 +131,14 @@ impl Manager {
             for (ticket, command) in lab.proposed {
                 self.index += 1;
                 let commands = vec![(Some(ticket), command)];
-                self.agent
-                    .handle_entry(LogEntry { commands, ..LogEntry::new(self.index, self.index) }, now());
+                self.agent.handle_entry(LogEntry { commands, ..LogEntry::new(self.index, self.index) }, now);
             }
         }
     }
 }
 
 struct Lab<'a> {
+    now: Now,
     proposed: Vec<(Ticket, Bytes)>,
     response: &'a mut String,
     sent: &'a mut String,
@@ -144,7 +148,7 @@ struct Lab<'a> {
 
 impl Shell for Lab<'_> {
     fn now(&self, _: u64) -> Now {
-        now()
+        self.now
     }
 
     fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {

@@ -135,7 +135,7 @@ impl Lists {
         list.in_flight =
             Some(InFlight { is_large: !is_reliable && bytes.len() > DATAGRAM.usual, was_needed });
         list.next_version += 1;
-        list.full_by = None;
+        (list.full_by, list.takeover_by) = (None, None);
         let document = Composed {
             content_type: Some(content_type.into()),
             hash: list.tag,

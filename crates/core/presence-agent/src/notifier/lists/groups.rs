@@ -445,8 +445,34 @@ impl Lists {
 
 #[cfg(test)]
 mod tests {
+    use sip::Instant;
+
     use super::*;
+    use crate::agent::Now;
     use crate::agent::testing::{Manager, config, now};
+
+    #[test]
+    fn a_list_waits_longer_for_a_silent_group_after_a_takeover_than_when_it_is_new() {
+        let slots = config(false).slots.with_moved([(Slot::of_text("alice@lab.test"), GroupId(2))]);
+        let config = |incarnation| Config { slots: slots.clone(), incarnation, ..config(false) };
+        let has_notified = |manager: &mut Manager, time| {
+            let later = Now { monotonic: Instant(time), ..now() };
+            manager.agent.handle_timeout(later, None);
+            manager.perform_at(later);
+            manager.sent.contains("fullState=\"true\"")
+        };
+        let headers = "P-Asserted-Identity: <sip:bob@lab.test>\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
+                       Content-Type: application/resource-lists+xml\r\nContent-Disposition: recipient-list\r\n";
+        let list = "<resource-lists xmlns=\"urn:ietf:params:xml:ns:resource-lists\">\
+                    <list><entry uri=\"sip:alice@lab.test\"/></list></resource-lists>";
+        let mut first = Manager::start(config(8), None);
+        assert_eq!(first.request("SUBSCRIBE sip:rls@lab.test", headers, list), 200);
+
+        let mut next = Manager::start(config(9), Some(&first));
+
+        assert_eq!([0, 1_500, 2_500].map(|time| has_notified(&mut first, time)), [false, false, true]);
+        assert_eq!([0, 7_500, 8_500].map(|time| has_notified(&mut next, time)), [false, false, true]);
+    }
 
     #[test]
     fn a_holder_reads_the_log_once_before_it_answers_a_new_follower() {

@@ -63,6 +63,8 @@ const SOURCE: Place = Place::MAX;
 const EXPANDED_PER_TICK: usize = 4_000;
 /// How long a full state waits for billing and the other groups. Watches that are still unknown follow later.
 const MAX_WAIT: Duration = Duration::from_secs(2);
+/// How long the first full state after a takeover waits for the other groups. It would clear the lamps of the unknown watches.
+const MAX_TAKEOVER_WAIT: Duration = Duration::from_secs(8);
 
 #[derive(Debug)]
 struct List {
@@ -80,6 +82,8 @@ struct List {
     fresh: BTreeMap<Place, Fresh>,
     /// While the next NOTIFY is to have the full state: until when it waits for unknown watches.
     full_by: Option<Instant>,
+    /// The end of [`MAX_TAKEOVER_WAIT`], until this owner's first NOTIFY.
+    takeover_by: Option<Instant>,
     /// Only a full state corrects what the watcher has: it has accepted none from this owner, or entries were removed.
     needs_full: bool,
     /// Entries were removed since the last [`Lists::prepare`], and may have subscriptions at peers.
@@ -109,7 +113,7 @@ struct Watch {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Readiness {
     Unchanged,
-    /// The list is woken when the answers have arrived, or [`MAX_WAIT`] has passed.
+    /// The list is woken when the answers have arrived, or the wait has ended.
     Waiting,
     Ready,
 }
@@ -196,7 +200,9 @@ impl Lists {
         first_version: u32,
     ) {
         let Some(list) = self.lists.get_mut(&id) else {
-            self.lists.insert(id, List::new(subscription.clone(), first_version));
+            let takeover_by = (subscription.epoch > 1).then(|| cx.now.monotonic + MAX_TAKEOVER_WAIT);
+            self.timers.extend(takeover_by.map(|by| (by, id)));
+            self.lists.insert(id, List { takeover_by, ..List::new(subscription.clone(), first_version) });
             return self.expand(cx, id);
         };
         let before = std::mem::replace(&mut list.subscription, subscription.clone());
@@ -346,7 +352,8 @@ impl Lists {
             };
             self.groups.ask(cx.config, &question, elsewhere);
         }
-        match list.full_by {
+        let for_groups = list.takeover_by.filter(|_| !list.awaited.is_empty() || !self.groups.have_started());
+        match list.full_by.map(|by| for_groups.map_or(by, |later| later.max(by))) {
             Some(by) if cx.now.monotonic < by && !(list.is_known() && self.groups.have_started()) => {
                 Readiness::Waiting
             }
@@ -421,6 +428,7 @@ impl List {
             awaited: BTreeMap::new(),
             fresh: BTreeMap::new(),
             full_by: None,
+            takeover_by: None,
             needs_full: true,
             has_lost_entries: false,
             in_flight: None,
