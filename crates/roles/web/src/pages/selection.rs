@@ -47,10 +47,15 @@ pub struct Group {
     pub places: Vec<usize>,
 }
 
-type Entries = Option<Arc<[PresentityKey]>>;
+#[derive(Clone)]
+pub struct Entries {
+    addresses: Arc<[PresentityKey]>,
+    /// The list is that of a department or a tenant, so every entry is a person.
+    is_of_directory: bool,
+}
 
 /// The entries of addresses that are lists, and `None` for those that are not.
-pub type Lists = Recent<PresentityKey, Entries>;
+pub type Lists = Recent<PresentityKey, Option<Entries>>;
 
 impl Selection {
     /// Finds the people behind addresses, of whom each may be a list. Without addresses a user gets its own lists.
@@ -105,7 +110,7 @@ impl Selection {
         }
         for address in others {
             match pages.entries(caller, &address).await? {
-                Some(entries) if entries.len() > MAX_PEOPLE => return Err(too_many()),
+                Some(entries) if entries.addresses.len() > MAX_PEOPLE => return Err(too_many()),
                 None => named.add("", address),
                 Some(entries) => {
                     pages.add_list(caller, &mut named, &address, &entries).await?;
@@ -180,14 +185,20 @@ impl Pages {
         caller: &Caller,
         named: &mut Groups,
         list: &PresentityKey,
-        entries: &[PresentityKey],
+        entries: &Entries,
     ) -> Result<(), ApiError> {
-        let entries = entries.iter().take(MAX_PEOPLE + 1).cloned();
+        if entries.is_of_directory {
+            entries.addresses.iter().for_each(|person| named.add(&list.user(), person.clone()));
+            return Ok(());
+        }
+        let entries = entries.addresses.iter().take(MAX_PEOPLE + 1).cloned();
         let looked_up = entries.map(async |entry: PresentityKey| (self.entries(caller, &entry).await, entry));
         let looked_up: Vec<_> = stream::iter(looked_up).buffered(CONCURRENT).collect().await;
         for (inner, entry) in looked_up {
             match inner {
-                Ok(Some(people)) => people.iter().for_each(|person| named.add(&entry.user(), person.clone())),
+                Ok(Some(inner)) => {
+                    inner.addresses.iter().for_each(|person| named.add(&entry.user(), person.clone()))
+                }
                 Ok(None) => named.add(&list.user(), entry),
                 // The managers serve other domains.
                 Err(refused) if refused.status() == StatusCode::BAD_REQUEST => named.add(&list.user(), entry),
@@ -199,7 +210,7 @@ impl Pages {
 
     /// Returns the entries of a list; `None` if the address is no list, or one that the caller may not read. Users, reception and
     /// screens may read the lists of their domain, as phones do.
-    async fn entries(&self, caller: &Caller, address: &PresentityKey) -> Result<Entries, ApiError> {
+    async fn entries(&self, caller: &Caller, address: &PresentityKey) -> Result<Option<Entries>, ApiError> {
         let may_read = match &caller.rights {
             Some(Rights::User(user)) => user.domain() == address.domain(),
             Some(rights @ (Rights::Reception(_) | Rights::Screen(_))) => rights.has_domain(address.domain()),
@@ -211,18 +222,20 @@ impl Pages {
         }
         let read = async {
             self.service.count(RequestKind::Read, caller)?;
-            let document = match self.service.stored_document(address, Fact::List).await {
+            let list = match self.service.stored_document(address, Fact::List).await {
                 // The manager names the limit of lists, which is higher than that of pages.
                 Err(error)
                     if error.status() == StatusCode::CONFLICT && people::is_list_name(&address.user()) =>
                 {
                     return Err(too_many());
                 }
-                stored => stored?.document,
+                stored => stored?,
             };
-            let entries = parse_stored(&document).map_err(unreadable)?;
-            let entries: Arc<[_]> = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
-            Ok(Some(entries).filter(|entries| !entries.is_empty()))
+            let entries = parse_stored(&list.document).map_err(unreadable)?;
+            let addresses: Arc<[_]> = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
+            // Only a stored list has a position.
+            let is_of_directory = list.position == "0.0";
+            Ok((!addresses.is_empty()).then_some(Entries { addresses, is_of_directory }))
         };
         self.lists.get(RequestKind::Read, address, read).await
     }
