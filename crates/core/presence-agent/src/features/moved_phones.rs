@@ -29,8 +29,8 @@ struct Move {
     propose_at: Instant,
 }
 
-/// The most phones of a user, and the most old routes of a phone.
-const KEPT: usize = 32;
+/// The most phones of a user, and the most old routes of a phone. A user has at most half as many bindings.
+const MAX_MOVES: usize = 32;
 const USERS_PER_TICK: usize = 256;
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
 
@@ -42,9 +42,9 @@ impl MovedPhones {
         let mut all: Vec<_> = earlier.flat_map(|earlier| earlier.old_routes).collect();
         all.extend(old_routes);
         all.retain(|old| route_flow(old) != route_flow(&route));
-        all.truncate(KEPT);
+        all.truncate(MAX_MOVES);
         moves.insert(0, Move { old_routes: all, route, propose_at: Instant(0) });
-        moves.truncate(KEPT);
+        moves.truncate(MAX_MOVES);
     }
 
     /// Adds the moves of the users who have subscriptions in this group.

@@ -96,6 +96,28 @@ fn phones_and_lists_continue_while_a_manager_takes_its_part_and_gives_it_back() 
 }
 
 #[test]
+fn the_subscriptions_in_all_groups_follow_a_phone_that_registers_from_a_new_address() {
+    let mut cluster = Cluster::start_with_copies();
+    cluster.add_manager();
+    until_spread(&cluster, 4);
+    let mut before = Phone::new("bob", cluster.sip()).keeping_requests();
+    until_granted(|| before.register(600));
+    for name in USERS {
+        assert_eq!(before.subscribe(name).0.status(), Some(200), "{name}");
+        before.notified_of(name);
+    }
+
+    let mut moved = Phone::new("bob", cluster.sip()).with_cseq(before.cseq()).keeping_requests();
+    assert_eq!(moved.register(600).status(), Some(200));
+
+    for name in USERS {
+        let note = format!("{name} is back");
+        tag(&Phone::new(name, cluster.sip()).publish("", 600, &pidf(name, "open", &note)));
+        moved.notified_of(&note);
+    }
+}
+
+#[test]
 fn a_manager_without_all_groups_takes_a_whole_backup_and_its_folder_is_refused() {
     let mut cluster = Cluster::start_with_copies();
     let mut office = Office::fill(&mut cluster);
