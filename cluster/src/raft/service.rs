@@ -116,6 +116,10 @@ impl Service {
             match why {
                 // Usual at a removal: the sender learns of it after the others.
                 Rejection::Gone => info!(source, %why, "Refused a message"),
+                // Usual after a start: the sender learns the nonce for its proof from this refusal.
+                Rejection::Unproven if directory.members.contains_key(&NodeId(to.source)) => {
+                    info!(source, "Asked a member to prove that it knows the secret")
+                }
                 _ => {
                     warn!(source, target = to.target, incarnation = to.incarnation, %why, "Refused a message")
                 }

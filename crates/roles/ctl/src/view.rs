@@ -286,7 +286,7 @@ fn members(cluster: &ClusterStatus) -> String {
         ("LEADS", Left),
         ("ID", Right),
     ];
-    let mut table = Table::new(head);
+    let mut rows = Vec::new();
     let mut known: BTreeMap<_, _> =
         nodes(cluster).flat_map(|node| &node.members).map(|m| (m.grpc.as_str(), m)).collect();
     for ManagerStatus { address, status, .. } in &cluster.managers {
@@ -295,7 +295,7 @@ fn members(cluster: &ClusterStatus) -> String {
             // The address that the manager advertises may differ from the one that the API uses.
             let sip = node.members.iter().find(|member| member.node == node.node).map(|m| m.sip.clone());
             known.retain(|_, member| member.node != node.node);
-            table.row([
+            rows.push([
                 node.name.clone(),
                 address.clone(),
                 or_dash(sip.unwrap_or_default()),
@@ -305,12 +305,13 @@ fn members(cluster: &ClusterStatus) -> String {
                 node.node.to_string(),
             ]);
         } else {
-            table.row(absent(member, address, "away"));
+            rows.push(absent(member, address, "away"));
         }
     }
-    for member in known.values() {
-        table.row(absent(Some(member), &member.grpc, "not asked"));
-    }
+    rows.extend(known.values().map(|member| absent(Some(member), &member.grpc, "not asked")));
+    rows.sort();
+    let mut table = Table::new(head);
+    rows.into_iter().for_each(|row| table.row(row));
     table.render() + &zones(cluster)
 }
 
@@ -382,7 +383,9 @@ fn counts(cluster: &ClusterStatus, names: &Names) -> String {
         ("DIRTY", Right),
     ];
     let mut table = Table::new(head);
-    for node in nodes(cluster) {
+    let mut by_name = Vec::from_iter(nodes(cluster));
+    by_name.sort_by_key(|node| &node.name);
+    for node in by_name {
         let sum = |count: fn(&GroupCounts) -> u64| {
             node.groups.iter().map(|group| count(&group.counts)).sum::<u64>()
         };

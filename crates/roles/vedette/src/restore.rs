@@ -83,7 +83,9 @@ fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
         backup.directory.members.values().map(|member| member.name.as_str()).filter(|other| other != name);
     let mut others: Vec<_> = others.collect();
     others.sort_unstable();
-    let others = if others.is_empty() { "other managers".to_owned() } else { others.join(", ") };
+    // A founder with a new name may have other neighbours than the lost cluster had.
+    let are_known = !others.is_empty() && backup.directory.id_of(name).is_some();
+    let others = if are_known { others.join(", ") } else { "other managers".to_owned() };
     let mut notes: String = backup.lacks.iter().map(|lack| format!("Warning: {lack}.\n")).collect();
     if !has_record {
         notes += "It has no record of changes. The new record begins with the latest changes of each user.\n";

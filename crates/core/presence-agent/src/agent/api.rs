@@ -250,9 +250,10 @@ impl Agent {
     }
 
     /// Returns the live sources of a presentity: API sources by name, then publications of phones.
-    fn sources(&self, key: &PresentityKey, now: Now) -> Vec<LiveSource> {
+    pub(super) fn sources(&self, key: &PresentityKey, now: Now) -> Vec<LiveSource> {
         let Some(presentity) = self.shard.presentity(key) else { return Vec::new() };
         let left = |expires_at: Timestamp| {
+            let expires_at = expires_at.max(self.shard.expires_from());
             (expires_at < Timestamp::NEVER).then(|| expires_at.seconds_after(now.log).max(1))
         };
         let programs = presentity.sources.iter().map(|(name, source)| LiveSource {

@@ -383,6 +383,15 @@ mod tests {
     fn no_leader_lets_a_record_expire_for_two_minutes_after_a_promotion() {
         let mut lost = Manager::start(config(true), None);
         assert_eq!(lost.request("SUBSCRIBE sip:bob@lab.test", "Expires: 60\r\n", ""), 200);
+        let bob = placement::PresentityKey::restored("bob@lab.test");
+        lost.apply(Kind::SetSource(v1::SetSource {
+            presentity: bob.to_string(),
+            source: "portal".into(),
+            document: "away".into(),
+            expires: 60,
+            repeat_key: vec![1; 16].into(),
+            ..Default::default()
+        }));
         let expires_at = |state: &Manager, seconds: u64| {
             let mut agent = Manager::start(Config { incarnation: 9, ..config(true) }, Some(state)).agent;
             let later = Now { monotonic: Instant(seconds * 1_000), log: Timestamp(seconds * 1_000), ..now() };
@@ -405,6 +414,8 @@ mod tests {
         let promoted = Manager::start(config(true), Some(&lost));
 
         assert_eq!([119, 121].map(|seconds| expires_at(&promoted, seconds)), [false, true]);
+        let shown = promoted.agent.sources(&bob, Now { log: promoted.agent.shard.stamp(), ..now() });
+        assert_eq!(shown[0].seconds_left, Some(120));
     }
 
     #[test]

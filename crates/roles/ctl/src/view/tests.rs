@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn status_shows_members_leaders_positions_and_counts() {
-    let cluster = ClusterStatus { managers: vec![up(1, "leader"), up(2, "follower"), away(3)], work: vec![] };
+    let cluster = ClusterStatus { managers: vec![away(3), up(2, "follower"), up(1, "leader")], work: vec![] };
 
     let expected = "\
 3 managers, 1 not answering; cluster 0000000000000abc, level 1

@@ -205,7 +205,7 @@ impl Manager {
             Err(status) => Some(proto::reason(status)),
             Ok(status) if status.is_standby => Some("it is a standby".to_owned()),
             Ok(status) if !has_leaders(status) => {
-                Some("a group has no leader: is a majority of the managers there?".to_owned())
+                Some("a group has no leader: an election is in progress, or no majority answers".to_owned())
             }
             Ok(_) if !serves => Some("it is starting or stopping".to_owned()),
             Ok(_) if failed => Some("it answers no calls".to_owned()),

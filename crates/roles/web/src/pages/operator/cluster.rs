@@ -153,7 +153,9 @@ pub(super) fn managers(
             ..silent
         }
     };
-    status.iter().map(row).collect()
+    let mut rows: Vec<_> = status.iter().map(row).collect();
+    rows.sort_by(|one, other| one.name.cmp(&other.name));
+    rows
 }
 
 /// Returns each Raft group with its replicas.

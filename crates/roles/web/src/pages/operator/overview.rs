@@ -118,14 +118,18 @@ fn refusals(nodes: &[&v1::NodeStatus], vitals: &[v1::NodeVitals], now: u64) -> V
         nodes.iter().map(|node| node.members.iter().filter(|member| !member.is_standby).count()).max();
     let answering = nodes.iter().filter(|node| !node.is_standby).count();
     let can_promote = answering < nodes.len() && Some(2 * answering) <= voters;
-    let or_promote =
-        if can_promote { ", or promote the second site with `vedette ctl site promote`" } else { "" };
+    let remedy = match can_promote {
+        true => {
+            "Look at the network to the serving site. Only if that site is lost, run `vedette ctl site promote`."
+        }
+        false => "Bring back a majority of the managers with their disks, or restore a backup.",
+    };
     let leaderless = replicas(nodes).into_iter().filter(|group| group.leader.is_empty());
-    let mut all: Vec<_> = leaderless
-        .map(|group| {
-            format!("{} has no leader. Bring back a majority of its managers with their disks, or restore a backup{or_promote}.", group.name)
-        })
-        .collect();
+    let mut all = match &*leaderless.map(|group| group.name).collect::<Vec<_>>() {
+        [] => Vec::new(),
+        [name] => vec![format!("{name} has no leader. {remedy}")],
+        names => vec![format!("{} have no leader. {remedy}", names.join(", "))],
+    };
     // A manager lists its dispatchers from its first sample on.
     let is_known = vitals.len() == nodes.len() && vitals.iter().all(|node| !node.samples.is_empty());
     if is_known && vitals.iter().all(|node| node.dispatchers.is_empty()) {
