@@ -2,7 +2,7 @@
 //!
 //! The board decides whom the visitor sees.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use futures_util::{StreamExt, stream};
 use notation::{BadInput, Doubt, ListedParty, Party};
 use placement::PresentityKey;
 use presence::format::resource_lists::{Entry, parse_own, parse_stored};
+use proto::v1;
 
 use super::Pages;
 use super::board::Board;
@@ -47,15 +48,10 @@ pub struct Group {
     pub places: Vec<usize>,
 }
 
-#[derive(Clone)]
-pub struct Entries {
-    addresses: Arc<[PresentityKey]>,
-    /// The list is that of a department or a tenant, so every entry is a person.
-    is_of_directory: bool,
-}
+type Entries = Option<Arc<[PresentityKey]>>;
 
 /// The entries of addresses that are lists, and `None` for those that are not.
-pub type Lists = Recent<PresentityKey, Option<Entries>>;
+pub type Lists = Recent<PresentityKey, Entries>;
 
 impl Selection {
     /// Finds the people behind addresses, of whom each may be a list. Without addresses a user gets its own lists.
@@ -108,9 +104,9 @@ impl Selection {
                 }
             }
         }
-        for address in others {
-            match pages.entries(caller, &address).await? {
-                Some(entries) if entries.addresses.len() > MAX_PEOPLE => return Err(too_many()),
+        for (entries, address) in pages.entries_of_each(caller, others).await {
+            match entries? {
+                Some(entries) if entries.len() > MAX_PEOPLE => return Err(too_many()),
                 None => named.add("", address),
                 Some(entries) => {
                     pages.add_list(caller, &mut named, &address, &entries).await?;
@@ -185,20 +181,11 @@ impl Pages {
         caller: &Caller,
         named: &mut Groups,
         list: &PresentityKey,
-        entries: &Entries,
+        entries: &[PresentityKey],
     ) -> Result<(), ApiError> {
-        if entries.is_of_directory {
-            entries.addresses.iter().for_each(|person| named.add(&list.user(), person.clone()));
-            return Ok(());
-        }
-        let entries = entries.addresses.iter().take(MAX_PEOPLE + 1).cloned();
-        let looked_up = entries.map(async |entry: PresentityKey| (self.entries(caller, &entry).await, entry));
-        let looked_up: Vec<_> = stream::iter(looked_up).buffered(CONCURRENT).collect().await;
-        for (inner, entry) in looked_up {
+        for (inner, entry) in self.entries_of_each(caller, entries.to_vec()).await {
             match inner {
-                Ok(Some(inner)) => {
-                    inner.addresses.iter().for_each(|person| named.add(&entry.user(), person.clone()))
-                }
+                Ok(Some(people)) => people.iter().for_each(|person| named.add(&entry.user(), person.clone())),
                 Ok(None) => named.add(&list.user(), entry),
                 // The managers serve other domains.
                 Err(refused) if refused.status() == StatusCode::BAD_REQUEST => named.add(&list.user(), entry),
@@ -208,9 +195,39 @@ impl Pages {
         Ok(())
     }
 
+    /// Returns [`Self::entries`] for each address. Of many addresses only the lists are read: the managers may be at another site.
+    async fn entries_of_each(
+        &self,
+        caller: &Caller,
+        addresses: Vec<PresentityKey>,
+    ) -> Vec<(Result<Entries, ApiError>, PresentityKey)> {
+        let stored = if addresses.len() > CONCURRENT { self.stored_lists(&addresses).await } else { None };
+        let may_be_list = |address: &PresentityKey| {
+            people::is_list_name(&address.user())
+                || stored.as_ref().is_none_or(|lists| lists.contains(address.as_str()))
+        };
+        let read = async |address: PresentityKey| match may_be_list(&address) {
+            true => (self.entries(caller, &address).await, address),
+            false => (Ok(None), address),
+        };
+        stream::iter(addresses.into_iter().map(read)).buffered(CONCURRENT).collect().await
+    }
+
+    /// Returns the stored lists in the domains of these addresses; `None` if the call fails, as it does at managers of level 2.
+    async fn stored_lists(&self, addresses: &[PresentityKey]) -> Option<HashSet<String>> {
+        let domains: BTreeSet<_> = addresses.iter().map(PresentityKey::domain).collect();
+        let rights = v1::ConnectorRights {
+            is_operator: false,
+            domains: domains.into_iter().map(str::to_owned).collect(),
+        };
+        let found =
+            self.service.managers.read(async |manager| manager.people().find_lists(rights.clone()).await);
+        Some(found.await.ok()?.addresses.into_iter().collect())
+    }
+
     /// Returns the entries of a list; `None` if the address is no list, or one that the caller may not read. Users, reception and
     /// screens may read the lists of their domain, as phones do.
-    async fn entries(&self, caller: &Caller, address: &PresentityKey) -> Result<Option<Entries>, ApiError> {
+    async fn entries(&self, caller: &Caller, address: &PresentityKey) -> Result<Entries, ApiError> {
         let may_read = match &caller.rights {
             Some(Rights::User(user)) => user.domain() == address.domain(),
             Some(rights @ (Rights::Reception(_) | Rights::Screen(_))) => rights.has_domain(address.domain()),
@@ -222,20 +239,18 @@ impl Pages {
         }
         let read = async {
             self.service.count(RequestKind::Read, caller)?;
-            let list = match self.service.stored_document(address, Fact::List).await {
+            let document = match self.service.stored_document(address, Fact::List).await {
                 // The manager names the limit of lists, which is higher than that of pages.
                 Err(error)
                     if error.status() == StatusCode::CONFLICT && people::is_list_name(&address.user()) =>
                 {
                     return Err(too_many());
                 }
-                stored => stored?,
+                stored => stored?.document,
             };
-            let entries = parse_stored(&list.document).map_err(unreadable)?;
-            let addresses: Arc<[_]> = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
-            // Only a stored list has a position.
-            let is_of_directory = list.position == "0.0";
-            Ok((!addresses.is_empty()).then_some(Entries { addresses, is_of_directory }))
+            let entries = parse_stored(&document).map_err(unreadable)?;
+            let entries: Arc<[_]> = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
+            Ok(Some(entries).filter(|entries| !entries.is_empty()))
         };
         self.lists.get(RequestKind::Read, address, read).await
     }

@@ -158,11 +158,6 @@ impl FakeManager {
         self.fake.documents.lock().unwrap().insert((presentity.into(), name.into()), (document.into(), 1));
     }
 
-    /// Sets the people of a department or a tenant: a list without a position.
-    pub fn set_people(&self, list: &str, people: &'static str) {
-        self.fake.documents.lock().unwrap().insert((list.into(), "list".into()), (people.into(), 0));
-    }
-
     pub fn document(&self, presentity: &str, name: &str) -> String {
         let documents = self.fake.documents.lock().unwrap();
         let stored = documents.get(&(presentity.to_owned(), name.to_owned()));

@@ -30,6 +30,7 @@ pub struct FakeRoster {
 #[derive(Default)]
 pub struct Records {
     pub people: Vec<Person>,
+    pub lists: Vec<String>,
     pub passes: Vec<Pass>,
     pub messages: Vec<KeptMessage>,
     /// The notes, and the actor of each other write with its method as `what`.
@@ -241,7 +242,7 @@ impl People for FakeRoster {
     }
 
     async fn find_lists(&self, _: Request<ConnectorRights>) -> Answer<FoundLists> {
-        Ok(Response::new(FoundLists::default()))
+        Ok(Response::new(FoundLists { addresses: self.records().lists.clone() }))
     }
 
     async fn reach(&self, request: Request<RosterChanged>) -> Answer<RosterChanged> {

@@ -249,18 +249,19 @@ async fn short_names_and_examples_are_in_the_domain_of_the_reader() {
 }
 
 #[tokio::test]
-async fn a_page_looks_for_inner_lists_in_a_stored_list_and_not_among_the_people_of_the_directory() {
-    let (manager, api) = Api::with_manager().await;
-    manager.set_people("sip:everybody@vedette.test", "bob@vedette.test");
-    manager.store("sip:team@vedette.test", "list", "bob@vedette.test".into());
-    manager.store("sip:bob@vedette.test", "list", "alice@vedette.test".into());
-    let mut browser = Browser::new(&api);
-    browser.log_in_with(TOKEN).await;
+async fn a_page_of_many_people_reads_only_the_lists_in_the_index_if_the_managers_have_one() {
+    for ((manager, api), first) in [(Api::with_roster().await, "101"), (Api::with_manager().await, "alice")] {
+        manager.roster.records().lists.push("team@vedette.test".into());
+        manager.store("sip:team@vedette.test", "list", "bob@vedette.test".into());
+        manager.store("sip:101@vedette.test", "list", "alice@vedette.test".into());
+        let mut browser = Browser::new(&api);
+        browser.log_in_with(TOKEN).await;
 
-    for (list, shown) in [("everybody", "bob"), ("team", "alice")] {
-        let page = browser.text(&format!("/wall?of={list}")).await;
+        let page = browser.text("/wall?of=101..140+team").await;
 
-        assert!(page.contains(&format!("data-who=\"{shown}@vedette.test\"")), "{page}");
+        for shown in [first, "140", "bob"] {
+            assert!(page.contains(&format!("data-who=\"{shown}@vedette.test\"")), "{shown}: {page}");
+        }
     }
 }
 
