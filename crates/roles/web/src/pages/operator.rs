@@ -149,9 +149,11 @@ pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> 
         "remove" => {
             // The table shows the owner of an entry.
             let mut entries = Vec::new();
-            for person in &chosen {
-                let owner = pages.service.readers.resolve(RequestKind::Read, person).await?;
-                entries.extend(owner.all_addresses().cloned());
+            for people in chosen.chunks(MAX_CHANGES) {
+                let owners = people.iter().map(|who| pages.service.readers.resolve(RequestKind::Read, who));
+                for owner in join_all(owners).await {
+                    entries.extend(owner?.all_addresses().cloned());
+                }
             }
             change_list(&pages, caller, &fields, &[], &[entries, chosen].concat()).await?;
             "list"

@@ -379,7 +379,7 @@ pub fn explained(error: &ApiError) -> (&'static str, String) {
             ("The service is not available", text.to_owned())
         }
         StatusCode::GATEWAY_TIMEOUT => {
-            let text = "The presence servers did not answer in time. A change may have been made: look before you repeat it.";
+            let text = "The presence servers did not answer in time. If you sent a change, it may have been made: look before you repeat it.";
             ("No answer in time", text.to_owned())
         }
         StatusCode::UNAUTHORIZED => ("Log in first", "This needs a log-in with more rights.".to_owned()),
