@@ -12,12 +12,17 @@
 //!
 //! A value: the answers of the other nodes are an argument.
 
+use std::time::Duration;
+
 use placement::{ClusterId, Directory};
 
 use crate::config::Declared;
 use crate::membership::bootstrap::{StartRefusal, WaitReason, conflict, missing, removal};
 use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_directory};
 use crate::membership::succession::{has_majority, successor, without_lost};
+
+/// Four attempts to reach another site. A promoted site is busy, and its managers restart.
+const STANDBY_WAIT: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RejoinAction {
@@ -70,6 +75,20 @@ pub fn decide(
             .map_or(RejoinAction::Continue, RejoinAction::Refuse),
         false => founder_action(me, newest, answers, phase),
     }
+}
+
+/// Returns why a member of the serving site delays its start: a standby that does not answer may have been promoted.
+pub fn wait_for_standbys(
+    me: &NodeInfo,
+    own: &Directory,
+    answers: &[Answer],
+    waited: Duration,
+) -> Option<WaitReason> {
+    let standbys = own.standby.iter().map(|node| own.name_of(*node));
+    let silent = standbys.filter(|name| info_of(answers, name).is_none());
+    let silent: Vec<_> = silent.filter_map(|name| missing(answers, &name)).collect();
+    (waited < STANDBY_WAIT && !own.standby.contains(&me.id) && !silent.is_empty())
+        .then_some(WaitReason::NoAnswer(silent))
 }
 
 /// Decides between a restored cluster and the one that it came from, if this node and an answer belong to such a pair.
@@ -166,6 +185,20 @@ mod tests {
         let directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
 
         assert_eq!(at_start("a", 7, &directory, &[no_answer("b"), no_answer("c")]), RejoinAction::Continue);
+    }
+
+    #[test]
+    fn a_voter_waits_some_seconds_for_a_silent_standby_and_not_for_another_voter() {
+        let mut directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        directory.standby.insert(NodeId(9));
+        let waits = |of_standby, seconds| {
+            let answers = [no_answer("b"), of_standby];
+            wait_for_standbys(&node("a", 7), &directory, &answers, Duration::from_secs(seconds)).is_some()
+        };
+
+        assert!(waits(no_answer("c"), 5));
+        assert!(!waits(no_answer("c"), 6));
+        assert!(!waits(answer_of(&with(&node("c", 9), &directory)), 0));
     }
 
     #[test]

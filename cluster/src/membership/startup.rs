@@ -100,6 +100,7 @@ impl Startup {
     }
 
     async fn find_cluster(&mut self) -> Result<(), StartError> {
+        let begun = tokio::time::Instant::now();
         loop {
             let mut answers = self.discovery.ask_known_nodes(&self.local, &self.config.declared).await;
             let me = self.local.info();
@@ -111,7 +112,7 @@ impl Startup {
             }
             let next = match (secrets::check(&me, &without_lost(&answers, me.cluster()))?, &me.directory) {
                 (Some(waiting), _) => Some(waiting),
-                (None, Some(own)) => self.rejoin(&me, own, &answers).await?,
+                (None, Some(own)) => self.rejoin(&me, own, &answers, begun.elapsed()).await?,
                 (None, None) => self.join_or_found(&me, &answers).await?,
             };
             match next {
@@ -128,9 +129,13 @@ impl Startup {
         me: &NodeInfo,
         own: &Directory,
         answers: &[Answer],
+        waited: Duration,
     ) -> Result<Option<WaitReason>, StartError> {
         match rejoin_check::decide(me, own, &self.config.declared, answers, Phase::Start) {
             RejoinAction::Continue => {
+                if let Some(waiting) = rejoin_check::wait_for_standbys(me, own, answers, waited) {
+                    return Ok(Some(waiting));
+                }
                 if let Some(newer) = newest_directory(answers, own.cluster) {
                     self.local.set_directory(newer.clone());
                 }
