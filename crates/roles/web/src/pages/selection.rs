@@ -59,9 +59,7 @@ impl Selection {
     pub async fn of(pages: &Pages, caller: &Caller, addresses: &[&str]) -> Result<Selection, ApiError> {
         // A page that is loaded shows the newest entries.
         let named = addresses.iter().filter_map(|text| pages.service.user_for(caller, text).ok());
-        named
-            .filter(|address| people::is_list_name(&address.user()))
-            .for_each(|list| pages.lists.forget(&list));
+        named.for_each(|list| pages.lists.forget(&list));
         let selection = Selection::of_stream(pages, caller, addresses).await?;
         let (mut doubts, own) = (Vec::new(), pages.service.user_for(caller, "anybody")?);
         for text in addresses.iter().filter(|text| !text.contains('@') || text.starts_with("*@")) {
@@ -183,16 +181,48 @@ impl Pages {
         list: &PresentityKey,
         entries: &[PresentityKey],
     ) -> Result<(), ApiError> {
-        for (inner, entry) in self.entries_of_each(caller, entries.to_vec()).await {
-            match inner {
-                Ok(Some(people)) => people.iter().for_each(|person| named.add(&entry.user(), person.clone())),
-                Ok(None) => named.add(&list.user(), entry),
-                // The managers serve other domains.
-                Err(refused) if refused.status() == StatusCode::BAD_REQUEST => named.add(&list.user(), entry),
-                Err(failed) => return Err(failed),
+        let lists = self.inner_lists(caller, list, entries).await?;
+        let (mut open, mut met) = (vec![(list, entries.iter())], HashSet::from([list]));
+        while let Some((outer, rest)) = open.last_mut() {
+            match rest.next().map(|entry| (entry, lists.get(entry))) {
+                None => _ = open.pop(),
+                Some((inner, Some(entries))) => {
+                    open.extend(met.insert(inner).then(|| (inner, entries.iter())))
+                }
+                Some((person, None)) => named.add(&outer.user(), person.clone()),
             }
         }
         Ok(())
+    }
+
+    /// Returns the entries of a list and of all lists within it, which are read level by level.
+    async fn inner_lists(
+        &self,
+        caller: &Caller,
+        list: &PresentityKey,
+        entries: &[PresentityKey],
+    ) -> Result<HashMap<PresentityKey, Arc<[PresentityKey]>>, ApiError> {
+        let mut lists = HashMap::from([(list.clone(), Arc::from(entries))]);
+        let (mut level, mut met) = (entries.to_vec(), HashSet::from([list.clone()]));
+        while !level.is_empty() {
+            level.retain(|entry| met.insert(entry.clone()));
+            if met.len() - lists.len() > MAX_PEOPLE {
+                return Err(too_many());
+            }
+            for (inner, entry) in self.entries_of_each(caller, std::mem::take(&mut level)).await {
+                match inner {
+                    Ok(Some(entries)) => {
+                        level.extend_from_slice(&entries);
+                        lists.insert(entry, entries);
+                    }
+                    Ok(None) => {}
+                    // The managers serve other domains.
+                    Err(refused) if refused.status() == StatusCode::BAD_REQUEST => {}
+                    Err(failed) => return Err(failed),
+                }
+            }
+        }
+        Ok(lists)
     }
 
     /// Returns [`Self::entries`] for each address. Of many addresses only the lists are read: the managers may be at another site.

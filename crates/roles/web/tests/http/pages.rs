@@ -266,6 +266,22 @@ async fn a_page_of_many_people_reads_only_the_lists_in_the_index_if_the_managers
 }
 
 #[tokio::test]
+async fn a_reloaded_page_has_the_people_of_a_new_list_at_any_depth_and_a_loop_ends() {
+    let (manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    browser.text("/wall?of=house").await;
+    manager.store("sip:house@vedette.test", "list", "floor@vedette.test alice@vedette.test".into());
+    manager.store("sip:floor@vedette.test", "list", "team@vedette.test".into());
+    manager.store("sip:team@vedette.test", "list", "bob@vedette.test house@vedette.test".into());
+
+    let page = browser.text("/wall?of=house").await;
+
+    let shown: Vec<_> = page.split("data-who=\"").skip(1).filter_map(|rest| rest.split('@').next()).collect();
+    assert_eq!(shown, ["bob", "alice"]);
+}
+
+#[tokio::test]
 async fn markup_in_a_note_stays_text() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
