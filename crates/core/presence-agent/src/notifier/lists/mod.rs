@@ -63,7 +63,7 @@ const SOURCE: Place = Place::MAX;
 const EXPANDED_PER_TICK: usize = 4_000;
 /// How long a full state waits for billing and the other groups. Watches that are still unknown follow later.
 const MAX_WAIT: Duration = Duration::from_secs(2);
-/// How long the first full state after a takeover waits for the other groups. It would clear the lamps of the unknown watches.
+/// How long the first full state after a takeover waits for the other groups. A full state clears the lamps that it lacks.
 const MAX_TAKEOVER_WAIT: Duration = Duration::from_secs(8);
 
 #[derive(Debug)]
