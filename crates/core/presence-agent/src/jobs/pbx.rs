@@ -5,6 +5,7 @@
 //! the job removes when the PBX is lost or the state is no longer wanted. A name that is no account, such as a parking slot, is a
 //! user with one address.
 
+mod owners;
 mod recount;
 mod visit;
 
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use owners::OwnerQuestions;
 use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::package::{self, Package};
@@ -51,6 +53,7 @@ pub(crate) struct PbxSources {
     /// By domain. All managers know them, but only the leader has names and subscriptions.
     pbxs: BTreeMap<String, Arc<Pbx>>,
     names: BTreeMap<PresentityKey, Known>,
+    owners: OwnerQuestions,
     subscriber: Subscriber<Watch>,
     /// While this node leads: until when the sources of the previous leader stay.
     inherited: Option<Instant>,
@@ -118,6 +121,7 @@ impl PbxSources {
         PbxSources {
             pbxs: BTreeMap::new(),
             names: BTreeMap::new(),
+            owners: OwnerQuestions::default(),
             subscriber: Subscriber::new(config),
             inherited: None,
             reported: BTreeMap::new(),
@@ -147,6 +151,7 @@ impl PbxSources {
         let now = cx.now.monotonic;
         self.inherited = leads.then_some(now + INHERITED);
         (self.names, self.reported, self.reported_all, self.shown) = Default::default();
+        self.owners.forget_waiting();
         for pbx in self.pbxs.values().cloned().collect::<Vec<_>>() {
             self.subscriber.remove_remote(&pbx.domain, now);
             self.begin(&pbx, now);
@@ -273,6 +278,12 @@ impl PbxSources {
 
     /// Handles billing's answer about the owner of an address.
     pub fn handle_owner(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
+        self.owners.answered(cx);
+        self.set_owner(cx, address, answer);
+    }
+
+    /// Without an answer of billing the stored copies of addresses count.
+    fn set_owner(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
         let main = addresses::resolve(cx, &address, answer);
         let Some(known) = self.names.get_mut(&address) else { return };
         if answer.decision != Decision::Unavailable {

@@ -25,6 +25,9 @@ pub struct Office {
     /// Commands wait for the log while this is set.
     pub is_stalled: bool,
     proposed: VecDeque<(Ticket, Bytes)>,
+    /// Questions wait for billing while this is set.
+    pub is_billing_slow: bool,
+    pub questions: VecDeque<Output>,
     /// Changes billing's answers.
     pub billing: fn(&Subject, &mut Authorisation),
     pub health: RemoteHealth,
@@ -87,6 +90,8 @@ impl Office {
 
             is_stalled: false,
             proposed: VecDeque::new(),
+            is_billing_slow: false,
+            questions: VecDeque::new(),
             billing: |_, _| {},
             health,
             notified,
@@ -257,6 +262,7 @@ impl Office {
                     };
                     self.agent.handle_entry(entry, clocks(self.time));
                 }
+                Output::Authorise { .. } if self.is_billing_slow => self.questions.push_back(output),
                 Output::Authorise { ticket, question, .. } => {
                     let mut answer = Authorisation::allowed();
                     (self.billing)(&question.subject, &mut answer);
@@ -278,6 +284,7 @@ impl Office {
         let released = self.proposed.pop_front_if(|_| !self.is_stalled);
         released
             .map(|(ticket, command)| Output::Propose { ticket, command })
+            .or_else(|| self.questions.pop_front_if(|_| !self.is_billing_slow))
             .or_else(|| self.agent.poll_output())
     }
 

@@ -644,6 +644,42 @@ fn the_subscriptions_begin_with_level_3() {
     assert_eq!(office.subscribed().len(), 3);
 }
 
+#[test]
+fn few_questions_about_owners_are_open_at_a_time_also_across_terms_and_all_are_asked() {
+    let mut office = with_slow_billing();
+    office.billing = |subject, answer| {
+        answer.addresses = (subject.account == DESK).then(|| key("900@lab.test")).into_iter().collect();
+    };
+    office.term = Some(2);
+    office.wait(5_000);
+    assert_eq!(office.questions.len(), owners::MAX_OPEN);
+
+    office.is_billing_slow = false;
+    office.wait(30_000);
+
+    assert!(office.subscribed().contains(&"900 dialog".to_owned()));
+}
+
+#[test]
+fn a_name_whose_question_finds_no_room_gets_its_state_without_billing() {
+    let mut office = with_slow_billing();
+    report(&mut office, Status::OnThePhone);
+    assert_eq!(office.sources(DESK), 0);
+
+    office.wait(3_500);
+
+    assert!(office.sources(DESK) > 0);
+}
+
+/// Returns a leader with more names than open questions. `DESK` is the last of them.
+fn with_slow_billing() -> Office {
+    let mut office = beside(pbx());
+    office.is_billing_slow = true;
+    let listed = (50..=101).map(|number| key(&format!("{number:03}@lab.test"))).collect();
+    set(&mut office, Some(Pbx { listed, ..pbx() }));
+    office
+}
+
 fn pbx() -> Pbx {
     Pbx {
         domain: "lab.test".into(),

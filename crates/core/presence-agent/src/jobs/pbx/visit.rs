@@ -12,8 +12,7 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_own, shows_call};
-use crate::agent::pending::AuthorisationPurpose;
-use crate::auth::AuthorisationRequest;
+use crate::auth::Authorisation;
 use crate::bound::Bound;
 use crate::context::Context;
 use crate::features::new_repeat_key;
@@ -53,6 +52,11 @@ impl Job for PbxSources {
         let now = cx.now.monotonic;
         let pbx =
             self.pbxs.get(key.domain()).filter(|_| cx.shard.level().has(Capability::PbxSources)).cloned();
+        // Slow billing delays a lamp only until the question would be repeated.
+        let is_overdue = |known: &Known| known.main.is_none() && known.ask_at <= now;
+        if self.owners.is_waiting(key) && self.names.get(key).is_some_and(is_overdue) {
+            self.set_owner(cx, key.clone(), &Authorisation::unavailable());
+        }
         let mut known = self.names.remove(key).unwrap_or_default();
         known.count_watchers(key, cx);
         known
@@ -70,8 +74,7 @@ impl Job for PbxSources {
                 || !known.aliases.is_empty());
         if is_needed && known.ask_at <= now {
             known.ask_at = now + ASK_AGAIN;
-            cx.outbox
-                .authorise(AuthorisationPurpose::PbxName(key.clone()), AuthorisationRequest::of_address(key));
+            self.owners.ask(cx, key, known.main.is_some());
         }
         let pbx = pbx.filter(|_| cx.config.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
         self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
