@@ -16,6 +16,8 @@ use proto::v1::Envelope;
 /// Limit of the remembered sources, and of the reported ones. Beyond it only members are remembered, and no rejection
 /// is reported.
 const REMEMBERED: usize = 256;
+/// More messages than the groups of a member send before it has learnt the nonce for its proof.
+const UNPROVEN_IN_A_ROW: u64 = 256;
 
 /// Call `check` for every received message.
 #[derive(Debug)]
@@ -25,6 +27,8 @@ pub struct MessageFilter {
     /// The latest incarnation seen of each source.
     starts: BTreeMap<NodeId, u64>,
     reported: BTreeSet<(NodeId, Rejection)>,
+    /// The messages without a proof of each member since its last accepted one.
+    unproven: BTreeMap<NodeId, u64>,
 }
 
 /// Why a message is rejected.
@@ -47,6 +51,8 @@ pub enum Rejection {
 pub struct Rejected {
     pub reason: Rejection,
     pub is_first: bool,
+    /// Set once when a member continues to send without a proof.
+    pub is_lasting: bool,
 }
 
 impl Rejection {
@@ -63,7 +69,13 @@ impl Rejection {
 
 impl MessageFilter {
     pub fn new(cluster: ClusterId, me: NodeId) -> MessageFilter {
-        MessageFilter { cluster, me, starts: BTreeMap::new(), reported: BTreeSet::new() }
+        MessageFilter {
+            cluster,
+            me,
+            starts: BTreeMap::new(),
+            reported: BTreeSet::new(),
+            unproven: BTreeMap::new(),
+        }
     }
 
     /// `proven`: the sender according to its proof.
@@ -76,7 +88,9 @@ impl MessageFilter {
         let source = NodeId(envelope.source);
         self.check_sender(source, envelope, proven, directory).map_err(|reason| {
             let room = self.reported.len() < REMEMBERED;
-            Rejected { reason, is_first: room && self.reported.insert((source, reason)) }
+            let is_lasting =
+                reason == Rejection::Unproven && self.unproven.get(&source) == Some(&UNPROVEN_IN_A_ROW);
+            Rejected { reason, is_first: room && self.reported.insert((source, reason)), is_lasting }
         })
     }
 
@@ -102,8 +116,12 @@ impl MessageFilter {
             return Err(Rejection::OldCopy);
         }
         if directory.level >= MEMBER_CHANGE_LEVEL && proven != Some(source) {
+            if member.is_some() {
+                *self.unproven.entry(source).or_default() += 1;
+            }
             return Err(Rejection::Unproven);
         }
+        self.unproven.remove(&source);
         if envelope.incarnation > seen && (self.starts.len() < REMEMBERED || member.is_some()) {
             self.starts.insert(source, envelope.incarnation);
         }
@@ -183,6 +201,17 @@ mod tests {
 
         assert_eq!(check(Some(NodeId(2))), Ok(()));
         assert_eq!([check(None), check(Some(NodeId(3)))], [Err(Rejection::Unproven); 2]);
+    }
+
+    #[test]
+    fn a_member_that_continues_without_a_proof_is_reported_once() {
+        let (mut filter, raised) = (filter(), Directory { level: 2, ..directory() });
+        let mut reports = |messages| {
+            filter.check(&OURS, Some(NodeId(2)), &raised).unwrap();
+            (0..messages).filter(|_| filter.check(&OURS, None, &raised).unwrap_err().is_lasting).count()
+        };
+
+        assert_eq!([reports(UNPROVEN_IN_A_ROW - 1), reports(1), reports(3 * UNPROVEN_IN_A_ROW)], [0, 0, 1]);
     }
 
     fn reason_for(filter: &mut MessageFilter, envelope: Envelope) -> Rejection {

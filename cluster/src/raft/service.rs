@@ -111,13 +111,15 @@ impl Service {
         };
         let why = rejected.reason;
         metrics::counter!(MESSAGES_REFUSED, "reason" => why.label()).increment(1);
-        if rejected.is_first {
+        if rejected.is_first || rejected.is_lasting {
             let source = directory.name_of(NodeId(to.source));
             match why {
                 // Usual at a removal: the sender learns of it after the others.
                 Rejection::Gone => info!(source, %why, "Refused a message"),
                 // Usual after a start: the sender learns the nonce for its proof from this refusal.
-                Rejection::Unproven if directory.members.contains_key(&NodeId(to.source)) => {
+                Rejection::Unproven
+                    if !rejected.is_lasting && directory.members.contains_key(&NodeId(to.source)) =>
+                {
                     info!(source, "Asked a member to prove that it knows the secret")
                 }
                 _ => {
