@@ -49,6 +49,7 @@ pub struct Group {
 }
 
 type Entries = Option<Arc<[PresentityKey]>>;
+type EntriesByList = HashMap<PresentityKey, Arc<[PresentityKey]>>;
 
 /// The entries of addresses that are lists, and `None` for those that are not.
 pub type Lists = Recent<PresentityKey, Entries>;
@@ -102,12 +103,16 @@ impl Selection {
                 }
             }
         }
-        for (entries, address) in pages.entries_of_each(caller, others).await {
-            match entries? {
-                Some(entries) if entries.len() > MAX_PEOPLE => return Err(too_many()),
+        let mut stored = EntriesByList::new();
+        for (entries, address) in pages.entries_of_each(caller, others.clone()).await {
+            stored.extend(entries?.map(|entries| (address, entries)));
+        }
+        pages.add_inner_lists(caller, &mut stored).await?;
+        for address in others {
+            match stored.get(&address) {
                 None => named.add("", address),
                 Some(entries) => {
-                    pages.add_list(caller, &mut named, &address, &entries).await?;
+                    named.add_list(&address, entries, &stored);
                     lists.push(address);
                 }
             }
@@ -170,18 +175,9 @@ impl Groups {
             None => self.groups.push(Group { title: title.to_owned(), places: vec![place] }),
         }
     }
-}
 
-impl Pages {
     /// Adds the entries of a list. Those that are lists themselves become groups of their own.
-    async fn add_list(
-        &self,
-        caller: &Caller,
-        named: &mut Groups,
-        list: &PresentityKey,
-        entries: &[PresentityKey],
-    ) -> Result<(), ApiError> {
-        let lists = self.inner_lists(caller, list, entries).await?;
+    fn add_list(&mut self, list: &PresentityKey, entries: &[PresentityKey], lists: &EntriesByList) {
         let (mut open, mut met) = (vec![(list, entries.iter())], HashSet::from([list]));
         while let Some((outer, rest)) = open.last_mut() {
             match rest.next().map(|entry| (entry, lists.get(entry))) {
@@ -189,21 +185,17 @@ impl Pages {
                 Some((inner, Some(entries))) => {
                     open.extend(met.insert(inner).then(|| (inner, entries.iter())))
                 }
-                Some((person, None)) => named.add(&outer.user(), person.clone()),
+                Some((person, None)) => self.add(&outer.user(), person.clone()),
             }
         }
-        Ok(())
     }
+}
 
-    /// Returns the entries of a list and of all lists within it, which are read level by level.
-    async fn inner_lists(
-        &self,
-        caller: &Caller,
-        list: &PresentityKey,
-        entries: &[PresentityKey],
-    ) -> Result<HashMap<PresentityKey, Arc<[PresentityKey]>>, ApiError> {
-        let mut lists = HashMap::from([(list.clone(), Arc::from(entries))]);
-        let (mut level, mut met) = (entries.to_vec(), HashSet::from([list.clone()]));
+impl Pages {
+    /// Adds all lists within these lists. Each level is read together, because the managers may be at another site.
+    async fn add_inner_lists(&self, caller: &Caller, lists: &mut EntriesByList) -> Result<(), ApiError> {
+        let mut level: Vec<_> = lists.values().flat_map(|entries| entries.iter().cloned()).collect();
+        let mut met: HashSet<_> = lists.keys().cloned().collect();
         while !level.is_empty() {
             level.retain(|entry| met.insert(entry.clone()));
             if met.len() - lists.len() > MAX_PEOPLE {
@@ -222,7 +214,7 @@ impl Pages {
                 }
             }
         }
-        Ok(lists)
+        Ok(())
     }
 
     /// Returns [`Self::entries`] for each address. Of many addresses only the lists are read: the managers may be at another site.
