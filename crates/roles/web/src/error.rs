@@ -145,7 +145,9 @@ impl From<Status> for ApiError {
                 ApiError::new(StatusCode::CONFLICT, error, hint)
             }
             Code::Unavailable => {
-                ApiError::busy(&error, "ask again shortly; `GET /v1/status` shows which managers answer")
+                // The manager's advice is for its own gRPC clients.
+                let error = error.trim_end_matches("; retry in a few seconds");
+                ApiError::busy(error, "ask again shortly; `GET /v1/status` shows which managers answer")
             }
             Code::ResourceExhausted if cause(&status) == ATTEMPTS => {
                 let hint = format!("check the password; retry in {NEXT_ATTEMPT} s");
