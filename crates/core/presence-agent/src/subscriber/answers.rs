@@ -55,6 +55,9 @@ impl<K: Clone + Ord> Subscriber<K> {
                 false => self.refresh(number, now),
             }
         } else if wanted.purpose == Purpose::Unsubscribe {
+            if status < 300 {
+                link.set_up();
+            }
             self.remove(number);
         } else if let Some(loss) = loss(response, status, link, is_test) {
             self.lose(number, loss, now);

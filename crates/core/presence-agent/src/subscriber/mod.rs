@@ -144,12 +144,18 @@ impl<K: Clone + Ord> Subscriber<K> {
         }
     }
 
-    /// Ends the subscriptions at a server, and stops testing it.
+    /// Ends the subscriptions at a server, and stops testing it. If the server is added again, as after a split, the requests that end
+    /// the old dialogs yield to those of the new ones.
     pub fn remove_remote(&mut self, name: &str, now: Instant) {
         let Some(link) = self.links.get_mut(name) else { return };
         link.is_removed = true;
+        let latest = now + Duration::from_secs(EXPIRES.into());
         for number in link.subscriptions.clone() {
             self.end(number, now);
+            self.set_step(number, Step::Due(latest));
+            if let Some((_, link)) = self.parts(number) {
+                link.spare.insert((latest, number));
+            }
         }
     }
 
@@ -248,7 +254,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         let Some((wanted, link)) = self.parts(number) else { return Step::Nothing };
         let before = std::mem::replace(&mut wanted.step, step);
         match before {
-            Step::Due(at) => drop(link.due.remove(&(at, number))),
+            Step::Due(at) => link.remove_due(at, number),
             Step::Open { .. } => link.open_transactions -= 1,
             Step::Nothing => {}
         }

@@ -50,6 +50,8 @@ pub(super) struct Link {
     /// The numbers of all subscriptions, and when those without an open transaction send their next request.
     pub subscriptions: BTreeSet<u64>,
     pub due: BTreeSet<(Instant, u64)>,
+    /// The entries of `due` that are sent early while nothing else is due.
+    pub spare: BTreeSet<(Instant, u64)>,
     pub open_transactions: usize,
     heard_at: Option<Instant>,
     /// The connection of each dispatcher to the server, as of its last response.
@@ -103,12 +105,18 @@ impl Link {
     pub fn take_due(&mut self, now: Instant) -> Option<u64> {
         let max_open = if self.has_served { MAX_OPEN } else { 1 };
         let since_start = now - Instant(0);
-        self.due.first().filter(|(at, _)| {
-            *at <= now && self.open_transactions < max_open && self.paced_until <= since_start
-        })?;
+        let next = self.due.first().filter(|(at, _)| *at <= now).or(self.spare.first());
+        let &(at, number) =
+            next.filter(|_| self.open_transactions < max_open && self.paced_until <= since_start)?;
 
         self.paced_until = self.paced_until.max(since_start.saturating_sub(BURST)) + self.interval();
-        self.due.pop_first().map(|(_, number)| number)
+        self.remove_due(at, number);
+        Some(number)
+    }
+
+    pub fn remove_due(&mut self, at: Instant, number: u64) {
+        self.due.remove(&(at, number));
+        self.spare.remove(&(at, number));
     }
 
     /// Returns whether a pass begins now.
@@ -139,7 +147,7 @@ impl Link {
         self.heard_at.is_none_or(|at| at + SILENCE <= now)
     }
 
-    /// Notes an answer to OPTIONS.
+    /// Notes an answer that says nothing about the account, as to OPTIONS.
     pub fn set_up(&mut self) {
         if self.health.is_up.replace(true) != Some(true) {
             self.health.failure = None;

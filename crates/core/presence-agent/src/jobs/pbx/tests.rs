@@ -193,6 +193,25 @@ fn a_new_term_keeps_the_lamps_and_leaves_no_second_subscription() {
 }
 
 #[test]
+fn after_a_restart_of_the_job_new_dialogs_begin_before_the_many_old_ones_end() {
+    let listed = (102..150).map(|number| key(&format!("{number}@lab.test"))).collect();
+    let mut office =
+        beside(Pbx { listed, remote: Some(Remote { per_second: 5, ..remote(Some("pw")) }), ..pbx() });
+    let lamp = office.watch(BOB, DESK, "dialog");
+    office.set_busy("101", true, 1);
+    office.wait(300_000);
+    let (notified, subscribed) = (office.notified[&lamp].len(), office.subscribed());
+
+    office.term = Some(2);
+    office.wait(2_000);
+    assert!(office.health.active > 0);
+    office.wait(300_000);
+
+    assert!(office.is_lit(&lamp));
+    assert_eq!((office.notified[&lamp].len(), office.subscribed()), (notified, subscribed));
+}
+
+#[test]
 fn a_dialog_is_refreshed_when_its_dispatcher_is_replaced() {
     let (mut office, _) = with_lit_lamp();
     office.server.received.clear();
