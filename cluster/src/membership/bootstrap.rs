@@ -90,6 +90,10 @@ pub enum StartRefusal {
          replace it, or empty this data folder to join it"
     )]
     NotLost(ClusterId),
+    #[error(
+        "this standby was promoted or restored, but the serving site of cluster {0} runs; it joins as a standby again"
+    )]
+    SiteReturned(ClusterId),
     #[error("{0} has the same id as this node: one of the two data folders is a copy")]
     SameId(String),
     #[error("another node runs under the name {name}, at {address}, with id {id}")]

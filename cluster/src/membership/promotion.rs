@@ -54,7 +54,9 @@ impl Members {
             return Err(NotPromoted::StillServes);
         }
         let (mut agreed, now) = (self.agreed.lock(), Instant::now());
-        match agreed.filter(|(other, until)| *other != founder && now < *until) {
+        match agreed
+            .filter(|(other, until)| *other != founder && now < *until && directory.standby.contains(other))
+        {
             Some((other, _)) => Err(NotPromoted::OtherFounder(directory.name_of(other))),
             None => {
                 *agreed = Some((founder, now + AGREEMENT));
@@ -68,7 +70,9 @@ impl Members {
         self.agreed_founder() == Some(self.local.identity().id)
     }
 
+    /// An agreement also ends when its founder has joined the serving site again, which it does under a new id.
     pub fn agreed_founder(&self) -> Option<NodeId> {
-        self.agreed.lock().filter(|(_, until)| Instant::now() < *until).map(|(founder, _)| founder)
+        let (founder, until) = (*self.agreed.lock())?;
+        (Instant::now() < until && self.local.directory().standby.contains(&founder)).then_some(founder)
     }
 }

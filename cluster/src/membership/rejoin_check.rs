@@ -50,7 +50,7 @@ pub fn decide(
     answers: &[Answer],
     phase: Phase,
 ) -> RejoinAction {
-    if let Some(action) = after_restore(own, answers, phase) {
+    if let Some(action) = after_restore(me, own, answers, phase) {
         return action;
     }
     let answers = &without_lost(answers, Some(own.cluster));
@@ -92,7 +92,7 @@ pub fn wait_for_standbys(
 }
 
 /// Decides between a restored cluster and the one that it came from, if this node and an answer belong to such a pair.
-fn after_restore(own: &Directory, answers: &[Answer], phase: Phase) -> Option<RejoinAction> {
+fn after_restore(me: &NodeInfo, own: &Directory, answers: &[Answer], phase: Phase) -> Option<RejoinAction> {
     if let Some(theirs) = successor(own.cluster, answers) {
         let refusal = StartRefusal::Replaced { ours: own.cluster, theirs };
         return Some(match phase {
@@ -105,8 +105,12 @@ fn after_restore(own: &Directory, answers: &[Answer], phase: Phase) -> Option<Re
     }
     let infos = || answers.iter().filter_map(Answer::expected);
     let lost = infos().filter_map(NodeInfo::cluster).find(|theirs| own.cluster.succeeds(*theirs))?;
-    has_majority(newest_directory(answers, lost)?, answers)
-        .then_some(RejoinAction::Refuse(StartRefusal::NotLost(lost)))
+    let theirs = newest_directory(answers, lost).filter(|theirs| has_majority(theirs, answers))?;
+    // A founder that only exited would be started again and again, and replace the cluster with old data at the site's next outage.
+    Some(match theirs.standby.iter().any(|node| theirs.name_of(*node) == me.name) {
+        true => RejoinAction::UseNewId(StartRefusal::SiteReturned(lost)),
+        false => RejoinAction::Refuse(StartRefusal::NotLost(lost)),
+    })
 }
 
 /// Returns why the directory excludes this start, if it does.
@@ -199,6 +203,20 @@ mod tests {
         assert!(waits(no_answer("c"), 5));
         assert!(!waits(no_answer("c"), 6));
         assert!(!waits(answer_of(&with(&node("c", 9), &directory)), 0));
+    }
+
+    #[test]
+    fn a_promoted_standby_joins_again_if_the_serving_site_returns_before_the_new_cluster_begins() {
+        let (b, c) = (node("b", 3), node("c", 9));
+        let mut former = bootstrapped(&initial(1, &[&node("a", 6), &b, &c]));
+        former.standby.insert(NodeId(6));
+        let promoted = initial(former.cluster.successor(1).0, &[&node("a", 7)]);
+        let returned = [answer_of(&with(&b, &former)), answer_of(&with(&c, &former))];
+
+        let joins = RejoinAction::UseNewId(StartRefusal::SiteReturned(former.cluster));
+        assert_eq!(at_start("a", 7, &promoted, &returned), joins);
+        assert_eq!(at_start("a", 7, &promoted, &returned[..1]), RejoinAction::Continue);
+        assert_eq!(at_start("a", 7, &bootstrapped(&promoted), &returned), RejoinAction::Continue);
     }
 
     #[test]

@@ -156,8 +156,8 @@ impl Startup {
 
     async fn use_new_id(&mut self, refusal: StartRefusal) -> Result<WaitReason, StartError> {
         let quarantine = self.reset_data(&refusal.to_string()).await?;
-        // The record of the lost cluster may have changes that the other managers of the restored one lack.
-        if matches!(refusal, StartRefusal::Replaced { .. }) {
+        // The record of another cluster may have changes that the managers of this one lack.
+        if matches!(refusal, StartRefusal::Replaced { .. } | StartRefusal::SiteReturned(_)) {
             let path = self.config.data.clone();
             let move_record = move || {
                 data_folder::set_record_aside(&path, &quarantine)

@@ -65,8 +65,19 @@ async fn until_served(
         |node: &NodeStatus| node.cluster != *replaces && node.groups.iter().all(|group| group.leader != 0);
     while Instant::now() < deadline {
         // The API may be part of the founder's process, which starts again.
-        if client.status().await.is_ok_and(|status| nodes(&status).any(serves)) {
-            return Ok(());
+        match client.status().await {
+            Ok(status) if nodes(&status).any(serves) => return Ok(()),
+            // At first the founder has not stopped yet, and a leader may not have noticed the loss of its majority.
+            Ok(status)
+                if hint_at.is_none_or(|at| at <= Instant::now())
+                    && is_abandoned(&status, founder, replaces) =>
+            {
+                return Err(Failure::NotDone(format!(
+                    "nothing was promoted: the other site serves again, and {founder} is its standby. To promote anyway, stop the \
+                     managers of that site and repeat this command"
+                )));
+            }
+            _ => {}
         }
         if hint_at.take_if(|at| *at <= Instant::now()).is_some() {
             eprintln!(
@@ -77,6 +88,14 @@ async fn until_served(
         tokio::time::sleep(LOOK_EVERY).await;
     }
     Err(Failure::NotDone(format!("the new cluster does not serve yet: read the log of {founder}")))
+}
+
+/// Returns whether the cluster that was to be replaced has a leader, and the founder as a standby.
+fn is_abandoned(status: &ClusterStatus, founder: &str, replaces: &str) -> bool {
+    let former = || nodes(status).filter(|node| node.cluster == replaces);
+    let leads =
+        |node: &NodeStatus| node.groups.iter().any(|group| group.group == 0 && group.leader == node.node);
+    former().any(leads) && former().any(|node| node.is_standby && node.name == founder)
 }
 
 fn promoted(Promotion { founder, groups, .. }: &Promotion) -> String {
@@ -152,4 +171,25 @@ pub fn silent_site(cluster: &ClusterStatus) -> Option<String> {
 
 fn lag(copy: &StandbyCopy) -> String {
     if copy.lag_ms < 10_000 { format!("{:.1}s", copy.lag_ms as f64 / 1e3) } else { span(copy.lag_ms / 1_000) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::tests::{away, up};
+
+    #[test]
+    fn a_promotion_is_abandoned_if_the_former_cluster_has_a_leader_and_the_founder_again() {
+        let founder = || {
+            let mut founder = up(3, "follower");
+            founder.status.as_mut().unwrap().is_standby = true;
+            founder
+        };
+        let abandoned =
+            |managers| is_abandoned(&ClusterStatus { managers, work: vec![] }, "m3", "0000000000000abc");
+
+        assert!(abandoned(vec![up(1, "leader"), founder()]));
+        assert!(!abandoned(vec![away(1), founder()]));
+        assert!(!abandoned(vec![up(1, "leader"), away(3)]));
+    }
 }
