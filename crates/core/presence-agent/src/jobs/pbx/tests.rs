@@ -425,6 +425,31 @@ fn a_call_that_ended_during_a_takeover_is_dark_with_the_first_report_of_ami() {
 }
 
 #[test]
+fn a_mailbox_follows_ami_while_a_new_leader_waits_for_its_subscription() {
+    const TWO: &str = "Messages-Waiting: yes\r\nVoice-Message: 2/0\r\n";
+    let report = |office: &mut Office, document: &'static str| {
+        let (address, document) = (key(DESK), document.into());
+        office.input(Input::Job(JobInput::PbxReported { address, package: package::MAILBOX, document }));
+        office.input(Input::Job(JobInput::PbxReportedAll("lab.test".into())));
+        office.wait(2_500);
+    };
+    for (changed, shown) in [("Messages-Waiting: yes\r\nVoice-Message: 1/1\r\n", "1/1"), ("", "Waiting: no")]
+    {
+        let mut office = beside(pbx());
+        let mailbox = office.watch(DESK, DESK, "message-summary");
+        report(&mut office, TWO);
+        (office.term, office.server.is_silent) = (Some(2), true);
+        office.wait(200);
+        report(&mut office, TWO);
+        assert_eq!(office.sources(DESK), 2);
+
+        report(&mut office, changed);
+
+        assert!(office.shown(&mailbox).contains(shown), "{}", office.shown(&mailbox));
+    }
+}
+
+#[test]
 fn a_phone_that_left_during_a_takeover_is_offline_with_the_first_list_of_ami() {
     for (mut office, owner) in after_takeover_with_ami() {
         assert_eq!(office.sources(owner), 1);

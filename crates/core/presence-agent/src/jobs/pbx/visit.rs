@@ -78,6 +78,7 @@ impl Job for PbxSources {
         }
         let pbx = pbx.filter(|_| cx.config.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
         self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
+        self.drop_outdated_mailboxes(key, &mut known, cx);
         let correction = self.correction(key, &known, pbx.is_some(), cx);
 
         if correction.is_some() {
@@ -152,6 +153,30 @@ impl PbxSources {
             };
             self.subscriber.subscribe((key.clone(), watch.0.clone(), watch.1), &pbx.domain, topic, now);
             known.subscribed.entry(watch).or_default();
+        }
+    }
+
+    /// Drops the previous leader's state of a mailbox from SIP when AMI reports a change. The fuller of the two would count until the new
+    /// subscription has had its turn.
+    fn drop_outdated_mailboxes(&self, key: &PresentityKey, known: &mut Known, cx: &Context<'_>) {
+        let has_all = self.reported_all.contains(key.domain()) && self.reported.contains_key(key.domain());
+        for ((address, event), state) in &mut known.subscribed {
+            if *event != package::MAILBOX || state.document.is_some() {
+                continue;
+            }
+            let reported = if address == key {
+                Some(&known.reported)
+            } else {
+                self.names.get(address).map(|other| &other.reported)
+            };
+            let reported = reported.and_then(|reported| reported.get(event));
+            let stored =
+                cx.shard.presentity(key).and_then(|user| user.sources.get(&ami_source(address, event)));
+            if stored.is_some_and(|stored| {
+                reported.map_or(has_all, |document| document[..] != stored.document[..])
+            }) {
+                state.document = Some(Bytes::new());
+            }
         }
     }
 
