@@ -175,7 +175,7 @@ impl Driver {
         let shell = ManagerShell {
             clock,
             jobs: JobLink::new(group.clone(), connectors),
-            pbxs: PbxLink::new(group.clone(), known.slots.groups().len() as u32, pbxs, own.inputs.clone()),
+            pbxs: PbxLink::new(group.clone(), &known.slots, pbxs, own.inputs.clone()),
             group,
             routes: known,
             relays: BTreeMap::new(),
@@ -356,7 +356,7 @@ impl Driver {
     fn follow_routes(&mut self) {
         if self.routes.has_changed().unwrap_or_default() {
             self.shell.routes = self.routes.borrow_and_update().clone();
-            self.shell.pbxs.set_groups(self.shell.routes.slots.groups().len() as u32);
+            self.shell.pbxs.set_slots(&self.shell.routes.slots);
             self.agent.set_slots(&self.shell.routes.slots, self.now());
             if self.shell.routes.is_placed {
                 self.follow_placement();

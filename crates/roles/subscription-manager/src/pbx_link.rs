@@ -9,7 +9,7 @@ use facts::Fact;
 use metrics::{counter, gauge};
 use pbx::metrics::{DOWN, SUBSCRIPTIONS};
 use pbx::{AmiEvent, AmiLink, CallOrder, CheckedPbx, Resolved};
-use placement::{PresentityKey, Slot};
+use placement::{PresentityKey, Slot, SlotTable};
 use presence_agent::Agent;
 use presence_agent::jobs::{JobInput, JobOutput, Pbx, Remote, RemoteHealth, Room};
 use proto::v1;
@@ -25,8 +25,10 @@ use crate::work;
 /// Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct PbxLink {
     group: Group,
-    /// The number of groups, which share the rate of requests to a PBX.
-    groups: u32,
+    /// The number of this group's slots. The groups share the rate of requests to a PBX by their slots.
+    slots: u32,
+    /// The agent does not know the present share yet.
+    has_new_share: bool,
     driver: mpsc::Sender<Input>,
     known: KnownPbxs,
     changes: watch::Receiver<BTreeMap<String, KnownPbx>>,
@@ -75,12 +77,13 @@ pub struct FromAmi {
 pub type PbxHealth = BTreeMap<String, [v1::PbxLink; 2]>;
 
 impl PbxLink {
-    pub fn new(group: Group, groups: u32, known: KnownPbxs, driver: mpsc::Sender<Input>) -> PbxLink {
+    pub fn new(group: Group, slots: &SlotTable, known: KnownPbxs, driver: mpsc::Sender<Input>) -> PbxLink {
         let mut changes = known.follow();
         changes.mark_changed();
         PbxLink {
+            slots: slots.slots_of(group.id()).count() as u32,
+            has_new_share: false,
             group,
-            groups,
             driver,
             known,
             changes,
@@ -94,9 +97,10 @@ impl PbxLink {
         }
     }
 
-    /// Takes the number of groups after a split. The new share applies from the next change of a PBX or of the leader.
-    pub fn set_groups(&mut self, groups: u32) {
-        self.groups = groups;
+    /// Takes the table of slots after a split.
+    pub fn set_slots(&mut self, slots: &SlotTable) {
+        let slots = slots.slots_of(self.group.id()).count() as u32;
+        self.has_new_share |= std::mem::replace(&mut self.slots, slots) != slots;
     }
 
     /// Performs an output of the agent if it concerns a PBX.
@@ -125,7 +129,11 @@ impl PbxLink {
                     used.sip = health.clone();
                     let mut after = used.sip_health();
                     // One of several groups may well have only users without an extension.
-                    if self.groups > 1 && after.down == 0 && after.active == 0 && health.absent > 0 {
+                    if self.slots < Slot::COUNT.into()
+                        && after.down == 0
+                        && after.active == 0
+                        && health.absent > 0
+                    {
                         let (group, reason) = (self.group.id(), std::mem::take(&mut after.error));
                         if before.error.is_empty() && !reason.is_empty() {
                             info!(%group, domain, reason, "A PBX has accepted no subscription of this group");
@@ -165,6 +173,12 @@ impl PbxLink {
             self.known.set_all(self.group.id(), named.collect());
         }
         let mut inputs = Vec::new();
+        if std::mem::take(&mut self.has_new_share) {
+            inputs.extend(self.used.iter().map(|(domain, used)| JobInput::SetPbx {
+                domain: domain.clone(),
+                pbx: Some(Arc::new(self.for_job(&used.checked, &used.resolved))),
+            }));
+        }
         if self.changes.has_changed().unwrap_or_default() {
             self.follow_pbxs(&mut inputs);
         }
@@ -305,7 +319,8 @@ impl PbxLink {
             servers: resolved.servers.clone(),
             from: pbx.from.clone(),
             account: pbx.account.clone(),
-            per_second: (limits.requests_per_second / self.groups.max(1)).max(1),
+            per_second: (limits.requests_per_second.saturating_mul(self.slots) / u32::from(Slot::COUNT))
+                .max(1),
         });
         Pbx {
             domain: pbx.settings.domain.clone(),
