@@ -55,10 +55,8 @@ pub async fn run(
     super::answer(out, as_json, &promotion, promoted)
 }
 
-async fn until_served(
-    client: &Client,
-    Promotion { founder, replaces, .. }: &Promotion,
-) -> Result<(), Failure> {
+async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Failure> {
+    let Promotion { founder, replaces, .. } = promotion;
     let deadline = Instant::now() + PROMOTION;
     let mut hint_at = Some(Instant::now() + USUAL_PROMOTION);
     let serves =
@@ -67,21 +65,17 @@ async fn until_served(
         // The API may be part of the founder's process, which starts again.
         match client.status().await {
             Ok(status) if nodes(&status).any(serves) => return Ok(()),
-            // At first the founder has not stopped yet, and a leader may not have noticed the loss of its majority.
-            Ok(status)
-                if hint_at.is_none_or(|at| at <= Instant::now())
-                    && is_abandoned(&status, founder, replaces) =>
-            {
+            Ok(status) if is_abandoned(&status, promotion) => {
                 return Err(Failure::NotDone(format!(
-                    "nothing was promoted: the other site serves again, and {founder} is its standby. To promote anyway, stop the \
-                     managers of that site and repeat this command"
+                    "nothing was promoted: the other site came back, and {founder} is its standby again. To promote anyway, make sure \
+                     that the managers of that site are stopped, and repeat this command"
                 )));
             }
             _ => {}
         }
         if hint_at.take_if(|at| *at <= Instant::now()).is_some() {
             eprintln!(
-                "vedette: waiting for {}; if it has failed, start it and repeat this command",
+                "vedette: waiting for {}, whose log has the reason; if it has failed or given the promotion up, see docs/sites.md",
                 printable(founder)
             );
         }
@@ -90,12 +84,10 @@ async fn until_served(
     Err(Failure::NotDone(format!("the new cluster does not serve yet: read the log of {founder}")))
 }
 
-/// Returns whether the cluster that was to be replaced has a leader, and the founder as a standby.
-fn is_abandoned(status: &ClusterStatus, founder: &str, replaces: &str) -> bool {
-    let former = || nodes(status).filter(|node| node.cluster == replaces);
-    let leads =
-        |node: &NodeStatus| node.groups.iter().any(|group| group.group == 0 && group.leader == node.node);
-    former().any(leads) && former().any(|node| node.is_standby && node.name == founder)
+/// Returns whether the founder has joined the cluster that it was to replace, which it does under a new id.
+fn is_abandoned(status: &ClusterStatus, promotion: &Promotion) -> bool {
+    let mut former = nodes(status).filter(|node| node.cluster == promotion.replaces);
+    former.any(|node| node.name == promotion.founder && node.node != promotion.founder_node)
 }
 
 fn promoted(Promotion { founder, groups, .. }: &Promotion) -> String {
@@ -179,17 +171,18 @@ mod tests {
     use crate::view::tests::{away, up};
 
     #[test]
-    fn a_promotion_is_abandoned_if_the_former_cluster_has_a_leader_and_the_founder_again() {
-        let founder = || {
-            let mut founder = up(3, "follower");
-            founder.status.as_mut().unwrap().is_standby = true;
-            founder
+    fn a_promotion_is_abandoned_if_the_founder_has_a_new_id_in_the_former_cluster_even_without_its_voters() {
+        let status =
+            ClusterStatus { managers: vec![away(1), up(2, "follower"), up(3, "follower")], work: vec![] };
+        let abandoned = |founder_node, replaces: &str| {
+            is_abandoned(
+                &status,
+                &Promotion { founder: "m3".into(), founder_node, replaces: replaces.into(), groups: vec![] },
+            )
         };
-        let abandoned =
-            |managers| is_abandoned(&ClusterStatus { managers, work: vec![] }, "m3", "0000000000000abc");
 
-        assert!(abandoned(vec![up(1, "leader"), founder()]));
-        assert!(!abandoned(vec![away(1), founder()]));
-        assert!(!abandoned(vec![up(1, "leader"), away(3)]));
+        assert!(abandoned(7, "0000000000000abc"));
+        assert!(!abandoned(3, "0000000000000abc"), "it has not stopped yet");
+        assert!(!abandoned(7, "0000000000000abb"), "it has founded the next cluster");
     }
 }

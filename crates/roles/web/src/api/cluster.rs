@@ -77,8 +77,12 @@ pub async fn promote(
     let founder = service.promote(&caller).await?;
     let groups =
         founder.groups.iter().filter(|group| group.group != 0).filter_map(json::StandbyCopy::of).collect();
-    let promotion =
-        json::Promotion { founder: founder.name, replaces: ClusterId(founder.cluster).to_string(), groups };
+    let promotion = json::Promotion {
+        founder: founder.name,
+        founder_node: founder.node,
+        replaces: ClusterId(founder.cluster).to_string(),
+        groups,
+    };
     Ok((StatusCode::ACCEPTED, Json(promotion)))
 }
 

@@ -209,6 +209,8 @@ pub struct Promote {
 pub struct Promotion {
     /// The standby with the most, which founds the new cluster.
     pub founder: String,
+    /// Its id as a standby. If it has another one in the cluster `replaces`, the promotion was given up.
+    pub founder_node: u64,
     /// The cluster that is replaced; `GET /v1/status` shows another one when the promotion is done.
     pub replaces: String,
     /// What the new cluster gets of each group of presentities.
