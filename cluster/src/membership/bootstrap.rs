@@ -94,6 +94,11 @@ pub enum StartRefusal {
         "this standby was promoted or restored, but the serving site of cluster {0} runs; it joins as a standby again"
     )]
     SiteReturned(ClusterId),
+    #[error(
+        "{name} joined at the site {joined:?}, which decided whether it votes, and is now set to {set:?}. To move it, run \
+         `vedette ctl member remove {name}` and `vedette ctl member add {name}`, and start it; otherwise set its site back"
+    )]
+    OtherSite { name: String, joined: String, set: String },
     #[error("{0} has the same id as this node: one of the two data folders is a copy")]
     SameId(String),
     #[error("another node runs under the name {name}, at {address}, with id {id}")]

@@ -26,7 +26,7 @@ pub enum NotPromoted {
     #[error("this site has been promoted already")]
     Done,
     #[error(
-        "{0} is being promoted: wait for it. If it is lost, try again in 10 minutes, or restart the other standbys first"
+        "{0} is being promoted: wait for it. If it is lost or has given up, try again in 10 minutes, or restart the other standbys first"
     )]
     OtherFounder(String),
 }

@@ -14,6 +14,7 @@
 
 use std::time::Duration;
 
+use placement::directory::SITE_LEVEL;
 use placement::{ClusterId, Directory};
 
 use crate::config::Declared;
@@ -68,6 +69,9 @@ pub fn decide(
         (Some(refusal), Phase::Running) => return RejoinAction::Refuse(refusal),
     }
     if let Some(refusal) = outdated(me, newest, phase) {
+        return RejoinAction::Refuse(refusal);
+    }
+    if let Some(refusal) = other_site(me, newest, declared).filter(|_| phase == Phase::Start) {
         return RejoinAction::Refuse(refusal);
     }
     match newest.is_bootstrapped() {
@@ -126,6 +130,21 @@ fn outdated(me: &NodeInfo, newest: &Directory, phase: Phase) -> Option<StartRefu
         Phase::Running => latest > ours,
     };
     old.then_some(StartRefusal::OldCopy { name, latest, ours })
+}
+
+/// Returns a refusal if the settings move this member to the other site: it would keep its role, and pass it on to all that join there.
+/// A site may be renamed, which removes its old name from the list of members.
+fn other_site(me: &NodeInfo, newest: &Directory, declared: &Declared) -> Option<StartRefusal> {
+    // The founder of a restored cluster has no site until its first start is committed.
+    let joined = &newest.members.get(&me.id).filter(|member| member.incarnation > 0)?.site;
+    let has_other_role = |node| newest.standby.contains(node) != newest.standby.contains(&me.id);
+    let is_move = declared.members.iter().any(|member| member.site == *joined)
+        || newest.members.iter().any(|(node, member)| has_other_role(node) && member.site == me.site);
+    (newest.level >= SITE_LEVEL && *joined != me.site && is_move).then(|| StartRefusal::OtherSite {
+        name: me.name.clone(),
+        joined: joined.clone(),
+        set: me.site.clone(),
+    })
 }
 
 /// Returns a refusal if most declared members belong to another cluster, or at the start to several others, as after a restore on
@@ -217,6 +236,25 @@ mod tests {
         assert_eq!(at_start("a", 7, &promoted, &returned), joins);
         assert_eq!(at_start("a", 7, &promoted, &returned[..1]), RejoinAction::Continue);
         assert_eq!(at_start("a", 7, &bootstrapped(&promoted), &returned), RejoinAction::Continue);
+    }
+
+    #[test]
+    fn a_site_can_be_renamed_but_a_member_does_not_start_at_the_other_site() {
+        let mut directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        directory.level = SITE_LEVEL;
+        directory.standby.insert(NodeId(9));
+        directory.members.get_mut(&NodeId(9)).unwrap().site = "far".into();
+        directory.members.values_mut().for_each(|member| member.incarnation = 1);
+        let starts = |site: &str, listed: &str| {
+            let me = NodeInfo { site: site.into(), incarnation: 2, supports: SITE_LEVEL, ..node("a", 7) };
+            let mut declared = declared();
+            declared.members.iter_mut().for_each(|member| member.site = listed.into());
+            decide(&me, &directory, &declared, &[], Phase::Start) == RejoinAction::Continue
+        };
+
+        assert!(starts("", "") && starts("renamed", "renamed"));
+        assert!(!starts("far", "far"), "the standbys are there");
+        assert!(!starts("new", ""), "its former site still exists");
     }
 
     #[test]
