@@ -35,6 +35,9 @@ pub(crate) struct Pending {
     next: u64,
     /// The number of client requests among them. Commands of the agent itself do not count.
     requests: usize,
+    /// The numbers of questions to billing among them that check subscriptions, and copies of addresses.
+    rechecks: usize,
+    address_checks: usize,
     /// Client requests that wait for billing or the log, by repeat key.
     copies: BTreeSet<(RepeatKey, Ticket)>,
     /// When the commands of requests were lost. They may still be committed.
@@ -173,6 +176,8 @@ impl Pending {
             waiting: BTreeMap::new(),
             next: 1,
             requests: 0,
+            rechecks: 0,
+            address_checks: 0,
             copies: BTreeSet::new(),
             lost: Cache::new(max_lost),
         }
@@ -181,7 +186,9 @@ impl Pending {
     pub fn add(&mut self, waiting: Waiting) -> Ticket {
         let ticket = Ticket(self.next);
         self.next += 1;
-        self.requests += usize::from(waiting.is_request());
+        if let Some(count) = self.count_of(&waiting) {
+            *count += 1;
+        }
         self.copies.extend(waiting.repeat_key().map(|repeat| (repeat, ticket)));
         self.waiting.insert(ticket, waiting);
         ticket
@@ -189,7 +196,9 @@ impl Pending {
 
     pub fn take(&mut self, ticket: Ticket) -> Option<Waiting> {
         let waiting = self.waiting.remove(&ticket)?;
-        self.requests -= usize::from(waiting.is_request());
+        if let Some(count) = self.count_of(&waiting) {
+            *count -= 1;
+        }
         if let Some(repeat) = waiting.repeat_key() {
             self.copies.remove(&(repeat, ticket));
         }
@@ -220,19 +229,30 @@ impl Pending {
     pub fn requests(&self) -> usize {
         self.requests
     }
+
+    pub fn rechecks(&self) -> usize {
+        self.rechecks
+    }
+
+    pub fn address_checks(&self) -> usize {
+        self.address_checks
+    }
+
+    fn count_of(&mut self, waiting: &Waiting) -> Option<&mut usize> {
+        match waiting {
+            Waiting::Authorisation { purpose, .. } => match purpose {
+                AuthorisationPurpose::Recheck { .. } => Some(&mut self.rechecks),
+                AuthorisationPurpose::Address(_) => Some(&mut self.address_checks),
+                AuthorisationPurpose::ListEntry(_) => None,
+                _ => Some(&mut self.requests),
+            },
+            Waiting::Commit { .. } | Waiting::Api(_) | Waiting::Upload(..) => Some(&mut self.requests),
+            _ => None,
+        }
+    }
 }
 
 impl Waiting {
-    fn is_request(&self) -> bool {
-        match self {
-            Waiting::Authorisation { purpose, .. } => {
-                use AuthorisationPurpose::{Address, ListEntry, Recheck};
-                !matches!(purpose, Recheck { .. } | ListEntry(_) | Address(_))
-            }
-            waiting => matches!(waiting, Waiting::Commit { .. } | Waiting::Api(_) | Waiting::Upload(..)),
-        }
-    }
-
     /// Returns the key of the client request that waits.
     fn repeat_key(&self) -> Option<RepeatKey> {
         match self {

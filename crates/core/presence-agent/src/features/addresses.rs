@@ -28,8 +28,8 @@ pub(crate) struct Addresses {
     registered: BTreeSet<PresentityKey>,
 }
 
-/// Questions of one step; there are ten steps a second.
-const QUESTIONS_PER_STEP: usize = 32;
+/// Open questions. A start asks about all copies, and billing must keep room for the requests of phones.
+pub const MAX_OPEN: usize = 32;
 
 impl Addresses {
     /// Asks billing for the owners of these addresses, a few at a time.
@@ -82,7 +82,8 @@ impl Addresses {
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>) {
-        for address in std::iter::from_fn(|| self.unverified.pop_first()).take(QUESTIONS_PER_STEP) {
+        let room = MAX_OPEN.saturating_sub(cx.outbox.pending.address_checks());
+        for address in std::iter::from_fn(|| self.unverified.pop_first()).take(room) {
             let question = AuthorisationRequest::of_address(&address);
             cx.outbox.authorise(AuthorisationPurpose::Address(address), question);
         }

@@ -15,6 +15,9 @@ use crate::features::addresses;
 use crate::requests::common::route_flow;
 use crate::shard::{Capability, Ended, SubscriptionId};
 
+/// No step begins while so many questions are open, so that billing keeps room for the requests of phones.
+const BUSY: usize = 32;
+
 impl Notifier {
     /// Handles a report of billing about changed accounts.
     pub fn handle_invalidated(&mut self, cx: &mut Context<'_>, invalidated: &Invalidated) {
@@ -30,7 +33,8 @@ impl Notifier {
     pub fn request_rechecks(&mut self, cx: &mut Context<'_>) {
         let deliveries = &self.deliveries;
         // Before the Boot is in the log, this node does not know what it owns.
-        if !cx.shard.has_booted(cx.config.node, cx.config.incarnation) {
+        if !cx.shard.has_booted(cx.config.node, cx.config.incarnation) || cx.outbox.pending.rechecks() >= BUSY
+        {
             return;
         }
         for id in self.rechecks.take_due(deliveries.len(), |from| deliveries.ids_from(from), cx.now.monotonic)
@@ -145,5 +149,35 @@ impl Notifier {
     ) {
         let command = v1::SetSubscriptionState { id: id.0, epoch, state: state.into() };
         cx.outbox.propose(Waiting::SetSubscriptionState(id), Kind::SetSubscriptionState(command));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::testing::config;
+    use crate::auth::Decision;
+    use crate::driver::Input;
+    use crate::subscriber::testing::Office;
+
+    #[test]
+    fn a_report_about_all_accounts_leaves_few_questions_open_at_slow_billing_and_reaches_every_subscription()
+    {
+        let mut office = Office::start(config(false));
+        office.billing = |subject, answer| {
+            answer.addresses = vec![PresentityKey::restored(&format!("desk-{}", subject.account))];
+        };
+        let calls: Vec<_> =
+            (0..100).map(|n| office.watch(&format!("u{n}@lab.test"), "bob@lab.test", "presence")).collect();
+        office.is_billing_slow = true;
+
+        office.input(Input::Invalidated(Invalidated::All));
+        office.wait(2_000);
+        assert_eq!(office.questions.len(), BUSY + addresses::MAX_OPEN);
+
+        office.billing = |_, answer| answer.decision = Decision::Deny;
+        office.is_billing_slow = false;
+        office.wait(2_000);
+        assert!(calls.iter().all(|call| office.shown(call).contains("reason=rejected")));
     }
 }
