@@ -58,10 +58,9 @@ pub fn router(service: Arc<Service>, call_state: CallState, calendar_bytes: usiz
     let all = handlers.fold(Router::new(), |router, (path, methods)| {
         // For the log, which must not contain the requested path.
         let named = map_response(async move |response: Response| (Extension(Route(path)), response));
-        router.route(path, methods.layer(named))
+        router.route(path, methods.layer((named, from_fn(in_time))))
     });
-    all.layer(from_fn(in_time))
-        .layer(Extension(calendar_uploads::CalendarUploads::new(calendar_bytes)))
+    all.layer(Extension(calendar_uploads::CalendarUploads::new(calendar_bytes)))
         .layer(Extension(uploads::Uploads::new(&imports::FILES, crate::imports::MAX_IMPORT_BYTES)))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
