@@ -95,7 +95,7 @@ pub enum StartRefusal {
     )]
     SiteReturned(ClusterId),
     #[error(
-        "{name} joined at the site {joined:?}, which decided whether it votes, and is now set to {set:?}. To move it, run \
+        "{name} joined with `site = {joined:?}`, which decided whether it votes, and now has `site = {set:?}`. To move it, run \
          `vedette ctl member remove {name}` and `vedette ctl member add {name}`, and start it; otherwise set its site back"
     )]
     OtherSite { name: String, joined: String, set: String },

@@ -97,12 +97,8 @@ fn promoted(Promotion { founder, groups, .. }: &Promotion) -> String {
         table.row([copy.group.to_string(), copy.complete_until.clone(), lag(copy)]);
     }
     let summary =
-        format!("the second site is the cluster now, with the data of {founder}; the other managers join it");
-    format!(
-        "{}\n\n{}\n\nLead the phones to the dispatchers of this site.",
-        printable(&summary),
-        table.render()
-    )
+        format!("the standbys are the cluster now, with the data of {founder}; the other managers join it");
+    format!("{}\n\n{}\nLead the phones to the dispatchers of this site.", printable(&summary), table.render())
 }
 
 fn sites(cluster: &ClusterStatus) -> String {
