@@ -53,9 +53,10 @@ pub struct Publish {
     pub source: String,
     pub request: Request,
     pub lifetime: Lifetime,
-    /// How long the publication outlasts its lifetime, for a publisher that refreshes late and cannot recover from a 412. Such a
-    /// publisher may also refresh a publication whose removal is delayed.
+    /// How long the publication outlasts its lifetime, for a publisher that refreshes late and cannot recover from a 412.
     pub grace: Lifetime,
+    /// The entity-tag also matches a publication that has run out, but is not removed yet.
+    pub may_be_late: bool,
     pub id: RequestId,
     pub client: Option<Client>,
 }
@@ -100,8 +101,8 @@ impl Publications {
         now: Timestamp,
     ) -> Result<Accepted, TagUnmatched> {
         let mut forgotten = Vec::new();
-        let Publish { event, source, request, lifetime, grace, id, client } = publish;
-        let live_at = if grace == Lifetime::ZERO { now } else { Timestamp(0) };
+        let Publish { event, source, request, lifetime, grace, may_be_late, id, client } = publish;
+        let live_at = if may_be_late { Timestamp(0) } else { now };
         let (document, documented_at, made_by, change) = match request {
             // A publication with a lifetime of 0 is accepted and never stored (RFC 3903 section 6 step 6).
             Request::Initial { .. } if lifetime == Lifetime::ZERO => {
@@ -281,6 +282,7 @@ mod tests {
             request,
             lifetime: Lifetime(60),
             grace: Lifetime::ZERO,
+            may_be_late: false,
             id: id(repeat),
             client: None,
         }
@@ -385,7 +387,11 @@ mod tests {
     fn a_publisher_with_a_grace_may_refresh_what_is_still_shown() {
         let mut publications = published();
 
-        let late = Publish { grace: Lifetime(10), ..publish(Request::Refresh { tag: "first".into() }, 2) };
+        let late = Publish {
+            grace: Lifetime(10),
+            may_be_late: true,
+            ..publish(Request::Refresh { tag: "first".into() }, 2)
+        };
         publications.apply(late, "second".into(), Position(2), Timestamp(90_000)).unwrap();
 
         let publication = publications.get(&"second".into()).unwrap();

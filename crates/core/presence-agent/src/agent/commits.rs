@@ -187,7 +187,7 @@ impl Agent {
         let publication = presentity.and_then(|presentity| presentity.publications.get(&tag));
         let stamp = self.shard.stamp();
         let is_good = publication.is_some_and(|publication| {
-            publication.event == publish.package.name && stamp < publication.expires_at
+            publication.event == publish.package.name && self.shard.is_live(publication.expires_at, stamp)
         });
         match publish.flaw {
             Some(flaw) if is_good => flaw,

@@ -184,7 +184,7 @@ impl Agent {
     }
 
     fn propose_expiry(&mut self, now: Now, term: u64) {
-        let due = self.shard.next_deadline().is_some_and(|at| at.max(self.shard.expires_from()) <= now.log);
+        let due = self.shard.next_deadline().is_some_and(|at| !self.shard.is_live(at, now.log));
         // Without a majority the command would be committed later, when phones can refresh their state again.
         let may_expire =
             self.status.booted && now.has_lease() && now.monotonic >= self.maintenance.expire_from;

@@ -303,6 +303,11 @@ impl Shard {
         self.expires_from
     }
 
+    /// Returns whether a record that ends at `expires_at` is still kept, and can be refreshed.
+    pub fn is_live(&self, expires_at: Timestamp, now: Timestamp) -> bool {
+        now < expires_at.max(self.expires_from)
+    }
+
     /// Returns the level of the rules that this group follows.
     pub fn level(&self) -> Level {
         self.level
@@ -420,9 +425,10 @@ impl Shard {
             None => {}
         }
         let tag = EntityTag::minted(slot, moment.at);
-        let fresh = tag.clone();
-        let applied =
-            self.change(key, slot, tag, moment, |presentity| presentity.publish(publish, fresh, moment));
+        let (fresh, expires_from) = (tag.clone(), self.expires_from);
+        let applied = self.change(key, slot, tag, moment, |presentity| {
+            presentity.publish(publish, fresh, expires_from, moment)
+        });
         // The newer publication may be removed before another copy of this request is applied.
         if applied.outcome == Outcome::Refused(CommandRefusal::OutOfOrder) {
             self.add_tombstone(slot, request.superseded(), EntityTag::default(), moment);

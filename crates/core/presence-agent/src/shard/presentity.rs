@@ -84,15 +84,16 @@ impl Presentity {
     /// The most entries of the history. Above: the oldest are removed.
     pub const MAX_CHANGES: usize = 32;
 
-    /// A repeat gets the response of the first copy.
+    /// A repeat gets the response of the first copy. `expires_from`: see [`super::Shard::expires_from`].
     pub(super) fn publish(
         &mut self,
         publish: v1::Publish,
         fresh: EntityTag,
+        expires_from: Timestamp,
         moment: Moment,
     ) -> Result<(Outcome, Changed), CommandRefusal> {
         let (keep, change) = (publish.keep, SourceEvent::of_publish(&publish));
-        let request = publish_request(publish, moment);
+        let request = publish_request(publish, expires_from, moment);
         let event = request.event.clone();
         if let Some((tag, known)) = self.publications.find_repeat(&request.id) {
             let known = Outcome::Published { tag: tag.clone(), lifetime: known.lifetime };
@@ -426,7 +427,7 @@ pub(super) fn own(document: &Bytes) -> Bytes {
     Bytes::copy_from_slice(document)
 }
 
-fn publish_request(publish: v1::Publish, moment: Moment) -> Publish {
+fn publish_request(publish: v1::Publish, expires_from: Timestamp, moment: Moment) -> Publish {
     let v1::Publish { repeat_key, event, source, if_match, document, expires, call, cseq, grace, .. } =
         publish;
     let document = own(&document);
@@ -443,6 +444,7 @@ fn publish_request(publish: v1::Publish, moment: Moment) -> Publish {
         request,
         lifetime: Lifetime(expires),
         grace: Lifetime(grace),
+        may_be_late: grace > 0 || moment.now < expires_from,
         id: RequestId::asked(&repeat_key, moment.now),
         client: (call != 0).then_some(Client { call, cseq }),
     }

@@ -51,6 +51,21 @@ fn records_that_expired_meanwhile_are_removed() {
     assert_eq!(only_subscription(&new).ended, Some(Ended::Timeout));
 }
 
+#[test]
+fn a_publication_that_ran_out_meanwhile_can_be_refreshed_for_two_minutes() {
+    let mut lost = Shard::default();
+    lost.apply(Kind::Boot(v1::Boot { node: 1, incarnation: 1, level: 3, from_slot: 0 }), at(1), Timestamp(0));
+    let tag = tag_of(&lost.apply(publish(1, "", "open", 60), at(2), Timestamp(0)));
+    let is_refreshed = |seconds| {
+        let mut new = founded(&lost);
+        new.apply(boot(9, 1), at(INDEX + 1), FOUNDED);
+        let refresh = new.apply(publish(2, &tag, "", 60), at(INDEX + 2), FOUNDED + Lifetime(seconds));
+        matches!(refresh.outcome, Outcome::Published { .. })
+    };
+
+    assert_eq!([119, 120].map(is_refreshed), [true, false]);
+}
+
 fn founded(lost: &Shard) -> Shard {
     let hour = Duration::from_millis(FOUNDED.0);
     let founding = Founding { founder: NodeId(9), index: INDEX, at: hour, since_backup: hour, restores: 0 };
