@@ -187,7 +187,8 @@ fn check_withdrawal(
 }
 
 fn unknown(directory: &Directory, name: &str) -> NotChanged {
-    let there: Vec<_> = directory.members.values().map(|member| member.name.as_str()).collect();
+    let mut there: Vec<_> = directory.members.values().map(|member| member.name.as_str()).collect();
+    there.sort_unstable();
     NotChanged::Unknown { name: name.to_owned(), there: there.join(", ") }
 }
 

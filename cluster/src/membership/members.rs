@@ -68,8 +68,8 @@ pub enum MemberState {
 
 /// For the commit of a change. The HTTP request waits 5 s in all.
 const COMMIT_WAIT: Duration = Duration::from_millis(1500);
-/// Attempts when the members change in between.
-const TRIES: u32 = 3;
+/// Attempts when the members change in between. Of changes that are asked for together, one succeeds in each round.
+const TRIES: u32 = 16;
 /// Interval at which a leaving member asks whether it was removed.
 const ASK_EVERY: Duration = Duration::from_millis(500);
 /// Interval at which the leader of the system group looks for members to remove.
@@ -157,28 +157,30 @@ impl Members {
 
     /// Commits the action to the directory. A member to be removed leaves the directory some seconds later.
     pub async fn change(&self, name: &str, action: MemberAction) -> Result<(), NotChanged> {
+        // Once for all attempts, because a silent member makes it slow.
+        let status = self.status().await;
+        let silent = status.members.iter().filter(|member| member.error.is_some());
+        let silent: BTreeSet<_> = silent.map(|member| member.node).collect();
         for _ in 0..TRIES {
-            let status = self.status().await;
-            let silent = status.members.iter().filter(|member| member.error.is_some());
-            let silent: BTreeSet<_> = silent.map(|member| member.node).collect();
             let directory = self.local.directory();
             let Some(change) = decide(&directory, name, action, &silent)? else { return Ok(()) };
-            match directory::commit(&self.requests, change, COMMIT_WAIT).await {
-                ChangeOutcome::Committed(Ok(())) => {
-                    info!(name, ?action, "Changed a member");
-                    // The directory is published a moment after the commit, and the caller's next request must see
-                    // it.
-                    let mut published = self.local.watch_directory();
-                    let changed = published.wait_for(|now| now.version > directory.version);
-                    let _ = tokio::time::timeout(COMMIT_WAIT, changed).await;
-                    return Ok(());
-                }
+            let result = match directory::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Err(ChangeRefused::LastMember)) => {
                     return Err(NotChanged::Last(name.to_owned()));
                 }
-                // Another change was committed first and is published a moment later.
-                ChangeOutcome::Committed(Err(_)) => {}
+                ChangeOutcome::Committed(result) => result,
                 ChangeOutcome::Unknown => return Err(NotChanged::NotCommitted),
+            };
+            // This change, or the one that came first, is published a moment after the commit. The next attempt or request must see it.
+            let mut published = self.local.watch_directory();
+            let changed = published.wait_for(|now| now.version > directory.version);
+            let is_published = tokio::time::timeout(COMMIT_WAIT, changed).await.is_ok();
+            if result.is_ok() {
+                info!(name, ?action, "Changed a member");
+                return Ok(());
+            }
+            if !is_published {
+                break;
             }
         }
         Err(NotChanged::Overtaken)

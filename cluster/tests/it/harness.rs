@@ -477,7 +477,7 @@ impl Cluster {
         tickets.for_each(|ticket| self.commit(at, GROUP, ticket..ticket + 1));
     }
 
-    fn runtime(&self, at: usize) -> &Runtime {
+    pub fn runtime(&self, at: usize) -> &Runtime {
         &self.nodes[at].running.as_ref().expect("it runs").runtime
     }
 

@@ -42,6 +42,20 @@ fn a_cluster_grows_from_one_to_three_members_and_back() {
 }
 
 #[test]
+fn removals_that_are_asked_for_together_are_all_granted() {
+    let mut cluster = Cluster::prepare_many(7, 1, patient());
+    cluster.be_born();
+    let leader = cluster.leader(GroupId::SYSTEM);
+    let members = cluster.node(leader).members();
+
+    let removals =
+        (1..=4).map(|n| members.change(&cluster.nodes[(leader + n) % 7].name, MemberAction::Remove));
+    let results = cluster.runtime(leader).block_on(futures_util::future::join_all(removals));
+
+    assert_eq!(results, vec![Ok(()); 4]);
+}
+
+#[test]
 fn a_removed_leader_transfers_its_groups_and_joins_again_only_with_permission() {
     let mut cluster = Cluster::start(2, patient());
     let (leader, removed) = (cluster.leader(GROUP), cluster.leader(GROUP));

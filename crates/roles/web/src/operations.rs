@@ -70,7 +70,7 @@ impl Service {
         let request = v1::ChangeMemberRequest { name: name.to_owned(), change: change.into() };
         let ask = async |manager: ManagerClients| manager.admin().change_member(request.clone()).await;
         self.managers.operate(ask).await.map_err(|status| {
-            let hint = "`GET /v1/members` shows who is there";
+            let hint = "`vedette ctl member` and `GET /v1/members` show who is there";
             match status.code() {
                 Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), hint),
                 Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), hint),
