@@ -57,11 +57,12 @@ pub async fn run(
 
 async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Failure> {
     let Promotion { founder, replaces, .. } = promotion;
-    let deadline = Instant::now() + PROMOTION;
-    let mut hint_at = Some(Instant::now() + USUAL_PROMOTION);
+    let begun = Instant::now();
+    let mut hint_at = Some(begun + USUAL_PROMOTION);
     let serves =
         |node: &NodeStatus| node.cluster != *replaces && node.groups.iter().all(|group| group.leader != 0);
-    while Instant::now() < deadline {
+    while begun.elapsed() < PROMOTION {
+        let waited = begun.elapsed();
         // The API may be part of the founder's process, which starts again.
         match client.status().await {
             Ok(status) if nodes(&status).any(serves) => return Ok(()),
@@ -69,6 +70,11 @@ async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Fail
                 return Err(Failure::NotDone(format!(
                     "nothing was promoted: the other site came back, and {founder} is its standby again. To promote anyway, make sure \
                      that the managers of that site are stopped, and repeat this command"
+                )));
+            }
+            Ok(status) if has_restarted(&status, promotion, waited) => {
+                return Err(Failure::NotDone(format!(
+                    "nothing was promoted: {founder} has failed, and runs as a standby again. Read its log, and repeat this command"
                 )));
             }
             _ => {}
@@ -88,6 +94,12 @@ async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Fail
 fn is_abandoned(status: &ClusterStatus, promotion: &Promotion) -> bool {
     let mut former = nodes(status).filter(|node| node.cluster == promotion.replaces);
     former.any(|node| node.name == promotion.founder && node.node != promotion.founder_node)
+}
+
+/// Returns whether the founder has started in the former cluster since the promotion began, `waited` ago.
+fn has_restarted(status: &ClusterStatus, promotion: &Promotion, waited: Duration) -> bool {
+    let mut former = nodes(status).filter(|node| node.cluster == promotion.replaces);
+    former.any(|node| node.node == promotion.founder_node && node.uptime < waited.as_secs())
 }
 
 fn promoted(Promotion { founder, groups, .. }: &Promotion) -> String {
@@ -180,5 +192,24 @@ mod tests {
         assert!(abandoned(7, "0000000000000abc"));
         assert!(!abandoned(3, "0000000000000abc"), "it has not stopped yet");
         assert!(!abandoned(7, "0000000000000abb"), "it has founded the next cluster");
+    }
+
+    #[test]
+    fn a_founder_has_restarted_if_it_is_younger_than_the_promotion_and_in_the_former_cluster() {
+        let status = ClusterStatus { managers: vec![up(3, "follower")], work: vec![] };
+        let uptime = nodes(&status).next().unwrap().uptime;
+        let restarted = |waited, replaces: &str| {
+            let promotion = Promotion {
+                founder: "m3".into(),
+                founder_node: 3,
+                replaces: replaces.into(),
+                groups: vec![],
+            };
+            has_restarted(&status, &promotion, Duration::from_secs(waited))
+        };
+
+        assert!(restarted(uptime + 1, "0000000000000abc"));
+        assert!(!restarted(uptime, "0000000000000abc"));
+        assert!(!restarted(uptime + 1, "0000000000000abb"));
     }
 }
