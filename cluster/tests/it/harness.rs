@@ -340,8 +340,7 @@ impl Cluster {
 
     /// Returns the leader of a group as far as the node `at` knows.
     pub fn leader_of(&self, at: usize, group: GroupId) -> Option<usize> {
-        let group = if group == GroupId::SYSTEM { self.node(at).system() } else { self.group(at, group) };
-        let leader = group.status().leader?;
+        let leader = self.group(at, group).status().leader?;
         self.alive().into_iter().find(|at| self.id(*at) == leader)
     }
 
@@ -423,7 +422,7 @@ impl Cluster {
     }
 
     pub fn group(&self, at: usize, id: GroupId) -> Group {
-        self.running(at).groups[&id].0.clone()
+        if id == GroupId::SYSTEM { self.node(at).system() } else { self.running(at).groups[&id].0.clone() }
     }
 
     pub fn ledger(&self, at: usize, id: GroupId) -> Arc<Ledger> {
