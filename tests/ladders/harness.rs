@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::{NodeId, PresentityKey};
 use presence::time::Timestamp;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, Proof, Subject};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, Priority, Proof, Subject};
 use presence_agent::config::Settings;
 use presence_agent::driver::Shell;
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Silence, Ticket};
@@ -260,6 +260,7 @@ impl Shell for Scribe<'_> {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
+        _: Priority,
     ) -> Option<Authorisation> {
         let (who, Subject { account, method, presentity, .. }) = (self.who, question.subject);
         let proof = match question.proof {

@@ -11,7 +11,7 @@ use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, RosterState, SetDocument, Write};
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Priority, Subject};
 use presence_agent::config::Settings;
 use presence_agent::driver::{Input, Shell};
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Ticket};
@@ -389,6 +389,7 @@ impl Shell for Lab {
         ticket: Ticket,
         question: AuthorisationRequest,
         _: String,
+        _: Priority,
     ) -> Option<Authorisation> {
         match &mut self.unanswered {
             _ if self.is_billing_silent => {}

@@ -8,7 +8,7 @@ use placement::{GroupId, NodeId, PresentityKey, SlotTable, Split, rendezvous};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState};
-use presence_agent::auth::{Authorisation, AuthorisationRequest};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
 use presence_agent::config::Settings;
 use presence_agent::driver::{Input, Shell};
 use presence_agent::shard::{CommandRefusal, Outcome, Shard};
@@ -185,8 +185,9 @@ impl Shell for Outputs {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
+        priority: Priority,
     ) -> Option<Authorisation> {
-        self.outputs.push(Output::Authorise { ticket, question, source });
+        self.outputs.push(Output::Authorise { ticket, question, source, priority });
         None
     }
 

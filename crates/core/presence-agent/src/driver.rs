@@ -7,7 +7,7 @@ use proto::v1;
 use sip::Message;
 
 use crate::api::{ApiRequest, ApiTicket};
-use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
+use crate::auth::{Authorisation, AuthorisationRequest, Invalidated, Priority};
 use crate::features::roster_copies::RosterMessage;
 use crate::jobs::{JobInput, Remote};
 use crate::{Agent, GroupMessage, LinkId, Now, Output, Ticket};
@@ -50,6 +50,7 @@ pub trait Shell {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
+        priority: Priority,
     ) -> Option<Authorisation>;
 
     /// Performs any other output.
@@ -93,8 +94,8 @@ impl Agent {
                         self.handle_failed(ticket, shell.now(self.applied()));
                     }
                 }
-                Output::Authorise { ticket, question, source } => {
-                    if let Some(authorisation) = shell.authorise(ticket, question, source) {
+                Output::Authorise { ticket, question, source, priority } => {
+                    if let Some(authorisation) = shell.authorise(ticket, question, source, priority) {
                         self.handle_authorisation(ticket, authorisation, shell.now(self.applied()));
                     }
                 }

@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, LoginRefused};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, LoginRefused, Priority};
 use presence_agent::{Ticket, driver};
 use proto::v1::account_list_client::AccountListClient;
 use proto::v1::auth_client::AuthClient;
@@ -25,7 +25,7 @@ use proto::v1::{
     ListAccountsRequest, ListedAccount,
 };
 use tls::LogLimit;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -35,7 +35,9 @@ use crate::billing_codec;
 use crate::config::LinkLimits;
 use crate::demux::Demux;
 use crate::driver::Input;
-use crate::metrics::{INVALIDATED, INVALIDATIONS_HEARD, LOGINS_REFUSED, QUESTIONS, QUESTIONS_FAILED};
+use crate::metrics::{
+    INVALIDATED, INVALIDATIONS_HEARD, LOGINS_REFUSED, QUESTIONS, QUESTIONS_FAILED, QUESTIONS_WAITING,
+};
 
 mod adapters;
 
@@ -46,6 +48,8 @@ pub struct AuthLink {
     adapters: Arc<Adapters>,
     streams: Arc<Mutex<StreamCount>>,
     room: Arc<Semaphore>,
+    /// The part of `room` that the work in the background of all groups may use.
+    background_room: Arc<Semaphore>,
     timeout: Duration,
     urls: Arc<str>,
     /// The last request got no answer, which was logged.
@@ -95,6 +99,7 @@ impl AuthLink {
             adapters: Arc::new(Adapters::new(urls, limits.verdict_timeout, internal_tls)?),
             streams: Arc::default(),
             room: Arc::new(Semaphore::new(limits.questions)),
+            background_room: Arc::new(Semaphore::new(limits.questions.div_ceil(4))),
             timeout: limits.verdict_timeout,
             urls: urls.join(", ").into(),
             is_silent: Arc::default(),
@@ -115,12 +120,13 @@ impl AuthLink {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
+        priority: Priority,
         driver: mpsc::Sender<Input>,
     ) {
         counter!(QUESTIONS).increment(1);
         let link = self.clone();
         tokio::spawn(async move {
-            let authorisation = match link.authorisation(question, source).await {
+            let authorisation = match link.authorisation(question, source, priority).await {
                 Ok(authorisation) => {
                     if link.is_silent.swap(false, Ordering::Relaxed) {
                         info!("The auth-adapter answers again");
@@ -302,7 +308,12 @@ impl AuthLink {
         &self,
         question: AuthorisationRequest,
         source: String,
+        priority: Priority,
     ) -> anyhow::Result<Authorisation> {
+        let _turn = match priority {
+            Priority::Request => None,
+            Priority::Background => Some(self.background_turn().await?),
+        };
         let _room = self
             .room
             .clone()
@@ -313,6 +324,15 @@ impl AuthLink {
         let mut answer = answer.context("the auth-adapter did not answer in time")??;
         self.note_holder(request.account, &mut answer);
         Ok(billing_codec::authorisation(answer))
+    }
+
+    /// Waits until a question of the background may be sent. Each agent limits the number of those that wait.
+    async fn background_turn(&self) -> anyhow::Result<SemaphorePermit<'_>> {
+        let waiting = gauge!(QUESTIONS_WAITING);
+        waiting.increment(1);
+        let turn = self.background_room.acquire().await;
+        waiting.decrement(1);
+        Ok(turn?)
     }
 
     /// Sends the request to one adapter, and to the next one if that fails or takes more than half of the time.
@@ -407,6 +427,7 @@ mod tests {
 
     use futures_util::stream::{self, BoxStream};
     use placement::PresentityKey;
+    use presence_agent::auth::{Proof, Subject};
     use proto::v1::InvalidatedAccounts;
     use proto::v1::auth_server::{Auth, AuthServer};
     use tokio::net::TcpListener;
@@ -462,6 +483,31 @@ mod tests {
             assert!(tokio::time::timeout(link.timeout, answer).await.expect("in time").is_ok());
         }
 
+        server.abort();
+    }
+
+    #[tokio::test]
+    async fn questions_of_the_background_wait_for_their_turn_and_leave_room_for_requests() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let server = tonic::transport::Server::builder().add_service(AuthServer::new(Fake::default()));
+        let server = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+        let limits =
+            LinkLimits { questions: 8, verdict_timeout: Duration::from_secs(60), ..LinkLimits::default() };
+        let link = AuthLink::new(&[url], limits, &tls::InternalTls::plain()).unwrap();
+        let question = AuthorisationRequest {
+            subject: Subject::default(),
+            proof: Proof::Dialog,
+            watcher: String::new(),
+            realm: String::new(),
+        };
+
+        let priorities = [Priority::Background; 20].into_iter().chain([Priority::Request; 6]);
+        let asked = priorities.map(|priority| link.authorisation(question.clone(), String::new(), priority));
+        let answers = join_all(asked).await;
+
+        let failures: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
+        assert!(failures.is_empty(), "{failures:?}");
         server.abort();
     }
 

@@ -73,7 +73,7 @@ pub struct LinkLimits {
     /// host or network (otherwise the connection would have been closed). Its connection is closed, and another
     /// dispatcher with its listener sends the NOTIFYs within 2 s.
     pub silence: Duration,
-    /// Pending authorisation requests. Above: the request is answered 503.
+    /// Pending authorisation requests. Above: the request is answered 503. Work in the background gets a quarter of them, and waits.
     pub questions: usize,
     /// The time for an answer of billing. After it the request is answered 503.
     pub verdict_timeout: Duration,

@@ -61,6 +61,8 @@ metric_list! {
         "Authorisation requests sent to the auth-adapter.";
     counter QUESTIONS_FAILED = "vedette_manager_questions_failed_total"
         "Authorisation requests without an answer in time, or not sent because too many were in flight.";
+    gauge QUESTIONS_WAITING = "vedette_manager_questions_waiting"
+        "Authorisation requests of work in the background that wait for their turn.";
     counter LOGINS_REFUSED = "vedette_manager_logins_refused_total"
         "Requests refused for their digest or its account, by `reason`: unknown_account, wrong_password or denied.";
     counter PENDING = "vedette_manager_subscribes_pending_total"

@@ -226,20 +226,20 @@ impl Agent {
             AuthorisationPurpose::Request { client, .. } => client.source.clone(),
             AuthorisationPurpose::Program { credentials, .. } => credentials.source.clone(),
             AuthorisationPurpose::LogIn { request, .. } => request.source.clone(),
-
             AuthorisationPurpose::Recheck { source, .. } => {
                 self.outbox.count(MetricEvent::AskedAgain);
                 source.clone()
             }
             _ => String::new(),
         };
-        let count = self.notifier.rechecks().count();
+        let (count, priority) = (self.notifier.rechecks().count(), purpose.priority());
         let ticket = self.outbox.pending.add(Waiting::Authorisation {
             purpose,
             question: Box::new(question.clone()),
             count,
         });
-        self.outbox.push(Output::Authorise { ticket, question: instead.unwrap_or(question), source });
+        let question = instead.unwrap_or(question);
+        self.outbox.push(Output::Authorise { ticket, question, source, priority });
     }
 
     pub fn handle_authorisation(&mut self, ticket: Ticket, authorisation: Authorisation, now: Now) {

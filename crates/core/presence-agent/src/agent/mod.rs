@@ -52,7 +52,7 @@ use sip::{Instant, Message};
 pub use tracing::{TraceStep, Traced};
 
 use crate::api::{ApiReply, ApiTicket, RosterState};
-use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused};
+use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused, Priority};
 use crate::bound::Bound;
 use crate::config::Config;
 use crate::context::{Keys, Outbox};
@@ -219,6 +219,7 @@ pub enum Output {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
+        priority: Priority,
     },
     Propose {
         ticket: Ticket,

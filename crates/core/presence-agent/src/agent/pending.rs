@@ -15,7 +15,7 @@ use sip::{Instant, Message, Method};
 use crate::agent::reports::ObservedCall;
 use crate::agent::{LinkId, Ticket};
 use crate::api::{ApiTicket, LogIn, ProgramCredentials, SetSource};
-use crate::auth::AuthorisationRequest;
+use crate::auth::{AuthorisationRequest, Priority};
 use crate::features::calls::decision::QuestionId;
 use crate::features::calls::dial::DialRequest;
 use crate::features::calls::onward::CallRequest;
@@ -248,6 +248,16 @@ impl Pending {
             },
             Waiting::Commit { .. } | Waiting::Api(_) | Waiting::Upload(..) => Some(&mut self.requests),
             _ => None,
+        }
+    }
+}
+
+impl AuthorisationPurpose {
+    pub fn priority(&self) -> Priority {
+        use AuthorisationPurpose::{Address, ListEntry, PbxName, Recheck};
+        match self {
+            Address(_) | ListEntry(_) | PbxName(_) | Recheck { .. } => Priority::Background,
+            _ => Priority::Request,
         }
     }
 }

@@ -10,7 +10,7 @@ use sip::{Instant, Limits, Message};
 use super::{Agent, LinkId, LogEntry, Now, Output, Ticket, context};
 use crate::agent::pending::Waiting;
 use crate::api::{ApiReply, ApiTicket, SetSource, SourceState, Write};
-use crate::auth::{Authorisation, AuthorisationRequest};
+use crate::auth::{Authorisation, AuthorisationRequest, Priority};
 use crate::config::{Config, Settings};
 use crate::context::Context;
 use crate::driver::Shell;
@@ -156,7 +156,13 @@ impl Shell for Lab<'_> {
         true
     }
 
-    fn authorise(&mut self, _: Ticket, question: AuthorisationRequest, _: String) -> Option<Authorisation> {
+    fn authorise(
+        &mut self,
+        _: Ticket,
+        question: AuthorisationRequest,
+        _: String,
+        _: Priority,
+    ) -> Option<Authorisation> {
         self.questions.push(question);
         Some(Authorisation::allowed())
     }

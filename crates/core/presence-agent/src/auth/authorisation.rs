@@ -19,6 +19,15 @@ pub struct AuthorisationRequest {
     pub realm: String,
 }
 
+/// Whether an [`AuthorisationRequest`] may wait for its turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    /// A client waits for its response.
+    Request,
+    /// The agent checks its state. It limits the number of these questions, and sets no time for their answers.
+    Background,
+}
+
 /// The operation that is authorised.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {

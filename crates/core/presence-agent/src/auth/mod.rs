@@ -7,7 +7,7 @@ pub(crate) mod peers;
 pub(crate) mod roster;
 
 pub use authorisation::{
-    Authorisation, AuthorisationRequest, Decision, Digest, Invalidated, LoginFailure, LoginRefused, Proof,
-    Subject,
+    Authorisation, AuthorisationRequest, Decision, Digest, Invalidated, LoginFailure, LoginRefused, Priority,
+    Proof, Subject,
 };
 pub(crate) use cache::AuthorisationCache;

@@ -11,7 +11,7 @@ use metrics::counter;
 use placement::{GroupId, PresentityKey, Slot};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, RosterState};
-use presence_agent::auth::{Authorisation, AuthorisationRequest};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
 use presence_agent::driver::{self, Shell};
 use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
 use sip::Instant;
@@ -82,9 +82,10 @@ impl Shell for ManagerShell {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
+        priority: Priority,
     ) -> Option<Authorisation> {
         let Some(auth) = &self.auth else { return Some(Authorisation::allowed()) };
-        auth.ask(ticket, question, source, self.own.inputs.clone());
+        auth.ask(ticket, question, source, priority, self.own.inputs.clone());
         None
     }
 
