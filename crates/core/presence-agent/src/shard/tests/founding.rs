@@ -53,13 +53,17 @@ fn records_that_expired_meanwhile_are_removed() {
 
 #[test]
 fn a_publication_that_ran_out_meanwhile_can_be_refreshed_for_two_minutes() {
+    let with_branch = |repeat, tag: &str, document| {
+        let Kind::Publish(publish) = publish(repeat, tag, document, 60) else { unreachable!() };
+        Kind::Publish(v1::Publish { repeat_key: vec![repeat; 20].into(), ..publish })
+    };
     let mut lost = Shard::default();
     lost.apply(Kind::Boot(v1::Boot { node: 1, incarnation: 1, level: 3, from_slot: 0 }), at(1), Timestamp(0));
-    let tag = tag_of(&lost.apply(publish(1, "", "open", 60), at(2), Timestamp(0)));
+    let tag = tag_of(&lost.apply(with_branch(1, "", "open"), at(2), Timestamp(0)));
     let is_refreshed = |seconds| {
         let mut new = founded(&lost);
         new.apply(boot(9, 1), at(INDEX + 1), FOUNDED);
-        let refresh = new.apply(publish(2, &tag, "", 60), at(INDEX + 2), FOUNDED + Lifetime(seconds));
+        let refresh = new.apply(with_branch(2, &tag, ""), at(INDEX + 2), FOUNDED + Lifetime(seconds));
         matches!(refresh.outcome, Outcome::Published { .. })
     };
 
