@@ -6,6 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use proto::v1::StatusRequest;
@@ -32,6 +33,8 @@ pub struct Cluster {
     /// The managers in `manager.members`.
     declared: usize,
     processes: Vec<(String, Child)>,
+    /// Makes other tests wait for [`MANY_GROUPS`].
+    turn: Option<MutexGuard<'static, ()>>,
 }
 
 struct Ports {
@@ -50,6 +53,9 @@ struct ManagerPorts {
 const MANAGERS: usize = 3;
 /// The longest time for any step on a busy machine; after it a test fails.
 const STEP_TIME: Duration = Duration::from_secs(60);
+/// Lets one cluster with many groups run at a time. Unoptimised, the heartbeats of four such clusters need more than two cores, so that
+/// their groups lose their leaders.
+static MANY_GROUPS: Mutex<()> = Mutex::new(());
 
 impl Cluster {
     /// Starts a cluster and waits until it serves.
@@ -101,7 +107,9 @@ impl Cluster {
 
     /// Starts a cluster in which three managers hold each group.
     pub fn start_with_copies() -> Cluster {
+        let turn = MANY_GROUPS.lock().unwrap_or_else(PoisonError::into_inner);
         let mut cluster = Cluster::prepare(None, 1, "", MANAGERS);
+        cluster.turn = Some(turn);
         cluster.manager_keys += "copies = 3\n";
         cluster.start_first_site()
     }
@@ -140,6 +148,7 @@ impl Cluster {
             manager_keys: format!("groups = {groups}\n"),
             declared: managers,
             processes: Vec::new(),
+            turn: None,
         }
     }
 
