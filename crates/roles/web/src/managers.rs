@@ -268,6 +268,7 @@ impl Managers {
 
     /// Calls every serving manager and returns the answers that arrive in time.
     pub async fn each<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Vec<T> {
+        self.find_members().await;
         let used = self.used();
         let serving = used.iter().filter(|manager| manager.is_serving());
         let answers = serving.map(|manager| timeout(PROBE_TIMEOUT, call(manager.clients(None))));

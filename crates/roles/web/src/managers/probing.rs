@@ -28,13 +28,7 @@ impl Managers {
     /// Returns the status of every member, the configured managers first, in their order. While the members are
     /// unknown: the result of each address.
     pub async fn status(&self) -> Vec<(String, Result<NodeStatus, String>)> {
-        // The first probe learns of the members that are not configured, and the second one reaches them. `ctl` asks right after its start.
-        for _ in self.probes.load(Ordering::Relaxed)..2 {
-            self.probe_all().await;
-            if self.known.lock().len() == self.configured.len() {
-                break;
-            }
-        }
+        self.find_members().await;
         let used = self.used();
         let mut answers = join_all(used.iter().map(async |manager| {
             let answer = manager.status(READ_TIMEOUT).await.and_then(|status| self.own(manager, status));
@@ -62,6 +56,17 @@ impl Managers {
             answers.extend(others.into_iter().flatten().map(|(address, status)| (address, Ok(status))));
         }
         answers
+    }
+
+    /// Makes the first probes, if they have not ended yet: `ctl --config` asks right after its start. The first probe learns of the members
+    /// that are not configured, and the second one reaches them.
+    pub(super) async fn find_members(&self) {
+        for _ in self.probes.load(Ordering::Relaxed)..2 {
+            self.probe_all().await;
+            if self.known.lock().len() == self.configured.len() {
+                break;
+            }
+        }
     }
 
     async fn ask_unprobed(&self, member: Member) -> Option<(String, NodeStatus)> {

@@ -86,15 +86,23 @@ async fn api_clients_of_all_managers_are_listed_with_the_watchers() {
         found["followers"].clone()
     };
 
-    // Managers get requests once a probe has found them serving.
-    until("both are asked", async || listed().await.as_array().unwrap().len() == 2).await;
-
     let followers = listed().await;
     let said = |name: &str| -> BTreeSet<_> {
         followers.as_array().unwrap().iter().map(|each| each[name].as_str().unwrap().to_owned()).collect()
     };
     assert_eq!(said("owner_name"), BTreeSet::from(["m1".to_owned(), "m2".to_owned()]));
     assert!(said("program").contains("192.0.2.7"), "{followers}");
+}
+
+#[tokio::test]
+async fn the_first_request_to_an_api_reaches_also_the_members_that_its_settings_lack() {
+    let (one, two) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    one.set_members(&[&one, &two]);
+    let api = Api::start(&[&one.address]).await;
+
+    let found: Value = api.get("/v1/watchers/alice@vedette.test").await.json().await.unwrap();
+
+    assert_eq!(found["followers"].as_array().unwrap().len(), 2, "{found}");
 }
 
 #[tokio::test]
