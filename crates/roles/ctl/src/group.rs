@@ -144,7 +144,7 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
     let (present, absent): (Vec<_>, Vec<_>) =
         newest.holders_of(0).partition(|member| answers(cluster, member));
     if !newest.holders.is_empty() && !is_led(0) && present.len() <= absent.len() {
-        lost.push("not served: every group, until more than half of all managers run".to_owned());
+        lost.push("not served: every group, until more than half of the voters run".to_owned());
     } else if !lost.is_empty() {
         lost.push(REMEDY.to_owned());
     }
@@ -275,7 +275,9 @@ impl Groups {
                     .chain([leader, row.managers.join(" ") + &others]),
             );
         }
-        table.render() + &self.progress.iter().map(|line| format!("\n{line}")).collect::<String>()
+        let copies = (self.copies > 0).then(|| format!("copies of each group: {}", self.copies));
+        table.render()
+            + &copies.iter().chain(&self.progress).map(|line| format!("\n{line}")).collect::<String>()
     }
 }
 
@@ -308,12 +310,18 @@ mod tests {
     fn the_list_names_holders_that_are_away_and_counts_the_steps_to_come() {
         let mut leader = up(1, "leader");
         leader.status.as_mut().unwrap().steps_left = 4;
-        let cluster = ClusterStatus { managers: vec![leader, up(2, "follower"), away(3)], work: vec![] };
+        let mut cluster = ClusterStatus { managers: vec![leader, up(2, "follower"), away(3)], work: vec![] };
+        cluster
+            .managers
+            .iter_mut()
+            .filter_map(|manager| manager.status.as_mut())
+            .for_each(|node| node.copies = 3);
 
         let expected = "\
 GROUP  SLOTS  PRESENTITIES  SUBSCRIPTIONS  LEADER  MANAGERS
     1   1024             3              5  m1      m1 m2 (away: m3)
 
+copies of each group: 3
 splits and moves still to come: 4";
         assert_eq!(Groups::of(&cluster).view(), expected);
     }

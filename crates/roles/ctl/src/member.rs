@@ -4,13 +4,14 @@ use std::io::Write;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use web::json::{MemberState, Members};
+use web::json::{ClusterStatus, MemberState, Members};
 
 use super::client::Client;
 use super::failure::Failure;
 use super::group::Progress;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
+use super::view::nodes;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
@@ -96,39 +97,43 @@ async fn until_removed(client: &Client, name: &str, mut members: Members) -> Res
     Ok(members)
 }
 
-/// Waits until the others own all subscriptions of a manager.
+/// Waits until the others lead all groups of a manager, and own its subscriptions.
 async fn until_idle(client: &Client, name: &str) -> Result<(), Failure> {
     let (mut deadline, mut report_at) = (Instant::now() + DRAIN, Instant::now() + REPORT_EVERY);
     let mut fewest = u64::MAX;
     loop {
-        let owned: u64 = match client.status().await {
-            Ok(status) => {
-                let nodes = status.managers.into_iter().filter_map(|manager| manager.status);
-                let groups = nodes.filter(|node| node.name == name).flat_map(|node| node.groups);
-                let owned = groups.map(|group| group.counts.owned).sum();
-                if owned < fewest {
-                    (fewest, deadline) = (owned, Instant::now() + DRAIN);
+        let left = match client.status().await {
+            Ok(cluster) => {
+                let (owned, led) = duties(&cluster, name);
+                if owned + led == 0 {
+                    return Ok(());
                 }
-                owned
+                if owned + led < fewest {
+                    (fewest, deadline) = (owned + led, Instant::now() + DRAIN);
+                }
+                format!("subscriptions left at {name}: {owned}; groups that it leads: {led}")
             }
-            Err(failure) if failure.may_pass() => 1,
+            Err(failure) if failure.may_pass() => format!("the API does not show what is left at {name}"),
             Err(failure) => return Err(failure),
         };
-        if owned > 0 && Instant::now() >= report_at {
-            eprintln!("vedette: subscriptions left at {name}: {owned}");
+        if Instant::now() >= deadline {
+            return Err(Failure::NotDone(format!(
+                "{left}. The rest moves when it stops; first check the other managers with `vedette ctl status`"
+            )));
+        }
+        if Instant::now() >= report_at {
+            eprintln!("vedette: {left}");
             report_at = Instant::now() + REPORT_EVERY;
         }
-        match owned {
-            0 => return Ok(()),
-            _ if Instant::now() < deadline => tokio::time::sleep(LOOK_EVERY).await,
-            _ => {
-                return Err(Failure::NotDone(format!(
-                    "{name} still has {owned} subscriptions, which move when it stops; first check the other managers with \
-                     `vedette ctl status`"
-                )));
-            }
-        }
+        tokio::time::sleep(LOOK_EVERY).await;
     }
+}
+
+/// Returns the numbers of the subscriptions that a manager owns, and of the groups that it leads.
+fn duties(cluster: &ClusterStatus, name: &str) -> (u64, u64) {
+    let Some(node) = nodes(cluster).find(|node| node.name == name) else { return (0, 0) };
+    let led = node.groups.iter().filter(|group| group.leader == node.node).count();
+    (node.groups.iter().map(|group| group.counts.owned).sum(), led as u64)
 }
 
 pub fn view(Members { members, removed }: &Members) -> String {
@@ -143,6 +148,9 @@ pub fn view(Members { members, removed }: &Members) -> String {
     for MemberState { name, error, .. } in members.iter().filter(|member| !member.error.is_empty()) {
         text += &format!("\n{}", printable(&format!("{name} {error}")));
     }
+    if members.iter().filter(|member| !["standby", "leaving"].contains(&&*member.state)).count() == 2 {
+        text += "\nwith two managers the failure of either stops the service; add a third one";
+    }
     if !removed.is_empty() {
         let removed = printable(&removed.join(", "));
         text += &format!("\nremoved: {removed} (`vedette ctl member add NAME` lets one join again)");
@@ -153,17 +161,27 @@ pub fn view(Members { members, removed }: &Members) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::view::tests::up;
+
+    #[test]
+    fn a_leader_without_subscriptions_is_not_drained_yet() {
+        let cluster = ClusterStatus { managers: vec![up(1, "leader"), up(2, "follower")], work: vec![] };
+
+        assert_eq!(["m1", "m2"].map(|name| duties(&cluster, name)), [(0, 2), (0, 0)]);
+    }
+
+    #[test]
+    fn a_cluster_of_two_gets_a_warning() {
+        let warns = |third| {
+            let members = vec![member("m1", "voter", ""), member("m2", "voter", ""), member("m3", third, "")];
+            view(&Members { members, removed: vec![] }).contains("the failure of either")
+        };
+
+        assert_eq!(["voter", "standby", "leaving"].map(warns), [false, true, true]);
+    }
 
     #[test]
     fn members_are_listed_with_their_errors() {
-        let member = |name: &str, state: &str, error: &str| MemberState {
-            node: 7,
-            name: name.into(),
-            grpc: format!("{name}:7201"),
-            sip: format!("{name}:7101"),
-            state: state.into(),
-            error: error.into(),
-        };
         let members = Members {
             members: vec![
                 member("m2", "leaving", "does not answer at m2:7201: timed out"),
@@ -180,5 +198,16 @@ mod tests {
         );
         assert!(text.contains("\nm2 does not answer at m2:7201: timed out"), "{text}");
         assert!(text.ends_with("removed: m9 (`vedette ctl member add NAME` lets one join again)"), "{text}");
+    }
+
+    fn member(name: &str, state: &str, error: &str) -> MemberState {
+        MemberState {
+            node: 7,
+            name: name.into(),
+            grpc: format!("{name}:7201"),
+            sip: format!("{name}:7101"),
+            state: state.into(),
+            error: error.into(),
+        }
     }
 }
