@@ -30,6 +30,7 @@
 {{- toYaml (mergeOverwrite $settings (deepCopy .Values.config)) }}
 {{- end }}
 
+{{- if eq (int .Values.managers.replicas) 2 }}{{ fail "managers.replicas is 2, but two managers stop when either fails: use 1, or 3 and more" }}{{ end }}
 {{- $manager := include "vedette.name" (list . "manager") }}
 {{- $site := mergeOverwrite (dict "name" "" "second" false "other" (dict "name" "")) (deepCopy (.Values.site | default dict)) }}
 {{- $members := list }}
@@ -46,6 +47,8 @@
 {{- end }}
 {{- if and $others (eq $site.name $site.other.name) }}{{ fail "site.name and site.other.name are equal: give the sites different names" }}{{ end }}
 {{- if and $site.second (not $others) }}{{ fail "site.other.managers is empty: with site.second, list the managers of the first site" }}{{ end }}
+{{- if and $site.second (not .Values.secret.existing) }}{{ fail "secret.existing is empty, but with site.second the release needs the secret of the first site: copy that Secret, and name it there" }}{{ end }}
+{{- if and $site.second (eq .Values.tls.source "generated") }}{{ fail "tls.source is generated, but with site.second the release needs the CA of the first site: set it to existing or cert-manager" }}{{ end }}
 {{- $members = ternary (concat $others $members) (concat $members $others) $site.second }}
 apiVersion: v1
 kind: ConfigMap

@@ -20,7 +20,7 @@ UPDATES = sys.argv[1:] == ["update"]
 VALIDATED = set()
 # Wrong values, each with a word that the error must contain.
 MISTAKES = {
-    "managers.replicas=2": "replicas",
+    "managers.replicas=2": "either fails",
     "managers.copies=4": "copies",
     "manager.replicas=3": "manager",
     "dispatchers.mode=nodeport": "mode",
@@ -34,6 +34,8 @@ MISTAKES = {
     "backup.survivor=manager-2,managers.replicas=0": "vedette-manager-2",
     "backup.survivor=vedette-manager-2,backup.restore=x.backup,managers.replicas=0": "both",
     "monitoring.backupHours=1d": "backupHours",
+    "site.second=true,site.name=b,site.other.managers[0].name=a-0,site.other.managers[0].grpc=a:7201": "secret.existing",
+    "site.second=true,site.name=b,site.other.managers[0].name=a-0,site.other.managers[0].grpc=a:7201,secret.existing=s": "tls.source",
 }
 
 
