@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use http_client::{Method, StatusCode, header};
 use serde_json::{Value, json};
 
-use crate::fake::{Api, FakeManager, TOKEN, config, nowhere, until};
+use crate::fake::{Api, FakeManager, TOKEN, config, nowhere};
 
 const SOURCE: &str = "/v1/presence/sip%3Aalice%40vedette.test/sources/portal";
 
