@@ -124,7 +124,7 @@ monitoring:
   dashboard: false      # a ConfigMap for Grafana's sidecar
   labels: {}            # additional labels of these objects, for the operator's selectors
   backupHours: auto     # VedetteBackupOld fires after this many hours without a backup, or `never`; auto: 26 if `backup` runs each day
-  runbookBaseUrl: docs/operations.md  # the page that the alerts' runbook_url links to
+  runbookBaseUrl: docs/monitoring.md  # the page that the alerts' runbook_url links to
 
 # Run `vedette check` on the new settings before each installation and upgrade, and stop if a role would refuse them.
 settingsCheck: true

@@ -48,6 +48,7 @@ main() {
   install -Dm644 -t "$root/usr/share/doc/vedette" README.md ARCHITECTURE.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs" docs/*.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs/decisions" docs/decisions/*.md
+  install -Dm644 -t "$root/usr/share/doc/vedette/docs/pictures" docs/pictures/*
   install -Dm644 crates/roles/vedette/vedette.toml "$root/usr/share/doc/vedette/every-setting.toml"
   # The other files that the manual links to, at the linked paths.
   local file

@@ -10,14 +10,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ with $labels.group }}Group {{ . }} has no leader{{ else }}No manager runs{{ end }} in {{ $labels.namespace }}; phones get 503"
-          runbook_url: docs/operations.md#vedettenoleader
+          runbook_url: docs/monitoring.md#vedettenoleader
       - alert: VedetteNoMajority
         expr: 2 * count by (namespace, group) (vedette_log_leader unless vedette_log_voters == 0) <= max by (namespace, group) (vedette_log_voters)
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: Half or more of the managers of group {{ $labels.group }} are down in {{ $labels.namespace }}
-          runbook_url: docs/operations.md#vedettenomajority
+          runbook_url: docs/monitoring.md#vedettenomajority
       - alert: VedetteManagerDown
         expr: |
           max by (namespace) (vedette_cluster_members)
@@ -26,21 +26,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Managers down in {{ $labels.namespace }}: {{ $value }}; the cluster survives fewer failures"
-          runbook_url: docs/operations.md#vedettemanagerdown
+          runbook_url: docs/monitoring.md#vedettemanagerdown
       - alert: VedetteStandbyBehind
         expr: max by (namespace) (min by (namespace, group) (vedette_log_standby_lag_seconds)) > 5
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The standbys in {{ $labels.namespace }} are {{ $value | humanizeDuration }} behind; the serving site or the way to it may be lost
-          runbook_url: docs/operations.md#vedettestandbybehind
+          runbook_url: docs/monitoring.md#vedettestandbybehind
       - alert: VedetteNoDispatcher
         expr: group by (namespace) (vedette_log_leader) unless on (namespace) vedette_dispatcher_requests_in_flight
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No dispatcher runs in {{ $labels.namespace }}; phones get no answers
-          runbook_url: docs/operations.md#vedettenodispatcher
+          runbook_url: docs/monitoring.md#vedettenodispatcher
       - alert: VedetteReplicasDiverged
         # A counter that appears with its first event has no increase. A failed scrape leaves a gap, so that the past needs a range.
         expr: |
@@ -49,35 +49,35 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The state of {{ $labels.pod }} differs from that of the other managers
-          runbook_url: docs/operations.md#vedettereplicasdiverged
+          runbook_url: docs/monitoring.md#vedettereplicasdiverged
       - alert: VedetteStaleWatchers
         expr: sum by (namespace) (vedette_manager_subscriptions_dirty) > 10 + 0.05 * sum by (namespace) (vedette_manager_subscriptions_owned)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} watchers in {{ $labels.namespace }} have not accepted the latest state for 5 minutes"
-          runbook_url: docs/operations.md#vedettestalewatchers
+          runbook_url: docs/monitoring.md#vedettestalewatchers
       - alert: VedetteDiskFull
         expr: vedette_manager_disk_free_bytes < 1.25 * vedette_manager_disk_needed_bytes
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pod }} has little free disk; below limits.free_disk_percent it refuses new state"
-          runbook_url: docs/operations.md#vedettediskfull
+          runbook_url: docs/monitoring.md#vedettediskfull
       - alert: VedetteMemoryFull
         expr: vedette_process_memory_bytes > 0.94 * vedette_manager_memory_usable_bytes
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pod }} has little memory left; it refuses new state above limits.memory_percent, or with less than 96 MiB free"
-          runbook_url: docs/operations.md#vedettememoryfull
+          runbook_url: docs/monitoring.md#vedettememoryfull
       - alert: VedetteAddManagers
         expr: max by (namespace) (vedette_process_memory_bytes / vedette_manager_memory_usable_bytes) > 0.6
         for: 1h
         labels: {severity: info}
         annotations:
           summary: A manager in {{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its memory; add managers before it must take the groups of another
-          runbook_url: docs/operations.md#vedetteaddmanagers
+          runbook_url: docs/monitoring.md#vedetteaddmanagers
       - alert: VedetteMoveStuck
         expr: |
           max by (namespace) (vedette_cluster_groups_moving) > 0
@@ -86,20 +86,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A group in {{ $labels.namespace }} has been moving between managers for 20 minutes
-          runbook_url: docs/operations.md#vedettemovestuck
+          runbook_url: docs/monitoring.md#vedettemovestuck
       - alert: VedetteCertificateExpires
         expr: vedette_tls_certificate_expires_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: The certificate ({{ $labels.for }}) of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}
-          runbook_url: docs/operations.md#vedettecertificateexpires
+          runbook_url: docs/monitoring.md#vedettecertificateexpires
       - alert: VedetteBillingDown
         expr: max by (namespace, pod) (vedette_auth_breaker_state) == 2 or max by (namespace, pod) (vedette_auth_billing_down) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.pod }} gets no response from the billing system; phones without a cached authorisation are refused"
-          runbook_url: docs/operations.md#vedettebillingdown
+          runbook_url: docs/monitoring.md#vedettebillingdown
       - alert: VedetteBillingFailing
         # VedetteBillingDown needs requests of phones that miss the cache.
         expr: |
@@ -109,7 +109,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The billing system or the accounts file in {{ $labels.namespace }} cannot be used; changes of accounts do not arrive
-          runbook_url: docs/operations.md#vedettebillingfailing
+          runbook_url: docs/monitoring.md#vedettebillingfailing
       - alert: VedetteNoAuthAdapter
         expr: |
           increase(vedette_manager_questions_failed_total[2m]) > 0
@@ -118,7 +118,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.pod }} gets no answers from the auth-adapters; phones without a cached authorisation are refused"
-          runbook_url: docs/operations.md#vedettenoauthadapter
+          runbook_url: docs/monitoring.md#vedettenoauthadapter
       - alert: VedetteLimitReached
         expr: |
           label_replace(
@@ -137,7 +137,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pod }} has reached a limit ({{ $labels.limit }}) and refused requests"
-          runbook_url: docs/operations.md#vedettelimitreached
+          runbook_url: docs/monitoring.md#vedettelimitreached
       - alert: VedettePbxDown
         # A PBX whose settings cannot be used has no links.
         expr: |
@@ -149,28 +149,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The PBX of {{ $labels.pbx }} is not reached ({{ $labels.link }}); its lamps are dark
-          runbook_url: docs/operations.md#vedettepbxdown
+          runbook_url: docs/monitoring.md#vedettepbxdown
       - alert: VedetteUpstreamDown
         expr: count by (namespace, upstream) (vedette_dispatcher_upstreams_live == 0)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Dispatchers in {{ $labels.namespace }} that get no answer from the upstream ({{ $labels.upstream }}): {{ $value }}; its calls get 504"
-          runbook_url: docs/operations.md#vedetteupstreamdown
+          runbook_url: docs/monitoring.md#vedetteupstreamdown
       - alert: VedettePeerDown
         expr: min by (namespace, peer) (vedette_manager_peer_up) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The presence service {{ $labels.peer }} does not answer; its users appear offline
-          runbook_url: docs/operations.md#vedettepeerdown
+          runbook_url: docs/monitoring.md#vedettepeerdown
       - alert: VedetteConnectorFailing
         expr: max by (namespace, name) (vedette_work_failing{kind="connector"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: The connector {{ $labels.name }} in {{ $labels.namespace }} has delivered nothing for 10 minutes
-          runbook_url: docs/operations.md#vedetteconnectorfailing
+          runbook_url: docs/monitoring.md#vedetteconnectorfailing
       - alert: VedetteCalendarsFailing
         # A calendar is read every 15 minutes, so that this is the third failure.
         expr: sum by (namespace) (vedette_work_failing{kind="calendars"}) > 0
@@ -178,21 +178,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Calendars in {{ $labels.namespace }} that cannot be read: {{ $value }}; new meetings set no status"
-          runbook_url: docs/operations.md#vedettecalendarsfailing
+          runbook_url: docs/monitoring.md#vedettecalendarsfailing
       - alert: VedettePeopleFailing
         expr: max by (namespace) (vedette_work_failing{kind="people"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: The directory in {{ $labels.namespace }} does not follow the accounts; new people have no names, and leavers stay visible
-          runbook_url: docs/operations.md#vedettepeoplefailing
+          runbook_url: docs/monitoring.md#vedettepeoplefailing
       - alert: VedetteTwoVersions
         expr: count by (namespace) (count by (namespace, version, commit) (vedette_build_info)) > 1
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: Pods of more than one version or commit have been running in {{ $labels.namespace }} for an hour; an upgrade is incomplete
-          runbook_url: docs/operations.md#vedettetwoversions
+          runbook_url: docs/monitoring.md#vedettetwoversions
   # Remove this group if you make no backups. 93600 s are 26 hours, for a backup each day.
   - name: vedette-backup
     rules:
@@ -204,4 +204,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster in {{ $labels.namespace }} has no backup of the last {{ "93600" | humanizeDuration }}
-          runbook_url: docs/operations.md#vedettebackupold
+          runbook_url: docs/monitoring.md#vedettebackupold

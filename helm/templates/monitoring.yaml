@@ -22,7 +22,7 @@ spec:
   {{- $isDaily := regexMatch `^@(hourly|daily|midnight)$|( +[*?]){3} *$` .Values.backup.schedule }}
   {{- $hours = ternary "26" "never" (and .Values.backup.enabled $isDaily) }}
   {{- end }}
-  {{- $rules := .Files.Get "files/alerts.yaml" | replace "docs/operations.md" $own.runbookBaseUrl }}
+  {{- $rules := .Files.Get "files/alerts.yaml" | replace "docs/monitoring.md" $own.runbookBaseUrl }}
   {{- $groups := regexSplit "  # Remove this group.*\n" $rules 2 }}
   {{- first $groups | trim | nindent 2 }}
   {{- if ne $hours "never" }}

@@ -150,7 +150,7 @@ def check_mistake(mistake):
 
 
 def check_alerts():
-    """Checks that Prometheus can parse the alerts, that their tests pass, and that each has a section in the operations manual."""
+    """Checks that Prometheus can parse the alerts, that their tests pass, and that each has a section in docs/monitoring.md."""
     rules = CHART / "files" / "alerts.yaml"
     status, output, error = run(PROMTOOL, "check", "rules", rules) if PROMTOOL else (0, "", "")
     if status:
@@ -158,12 +158,12 @@ def check_alerts():
     status, output, error = run(PROMTOOL, "test", "rules", CHART / "ci" / "alerts" / "tests.yaml") if PROMTOOL else (0, "", "")
     if status:
         yield f"promtool: {output}{error}"
-    recipes = {line[4:].strip().lower() for line in open("docs/operations.md") if line.startswith("### ")}
+    recipes = {line[4:].strip().lower() for line in open("docs/monitoring.md") if line.startswith("### ")}
     for group in yaml.safe_load(rules.read_text())["groups"]:
         for rule in group["rules"]:
             anchor = rule["annotations"]["runbook_url"].split("#")[1]
             if anchor != rule["alert"].lower() or anchor not in recipes:
-                yield f"{rule['alert']}: docs/operations.md has no section #{anchor}"
+                yield f"{rule['alert']}: docs/monitoring.md has no section #{anchor}"
 
 
 def check_version():

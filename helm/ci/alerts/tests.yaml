@@ -17,7 +17,7 @@ tests:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: Pods of more than one version or commit have been running in sip for an hour; an upgrade is incomplete
-              runbook_url: docs/operations.md#vedettetwoversions
+              runbook_url: docs/monitoring.md#vedettetwoversions
 
   - name: a pod of 0.1.0, which has no commit label, fires beside a newer one
     interval: 1m
@@ -62,7 +62,7 @@ tests:
           - exp_labels: {namespace: sip, pbx: acme.example, link: ami, severity: warning}
             exp_annotations:
               summary: The PBX of acme.example is not reached (ami); its lamps are dark
-              runbook_url: docs/operations.md#vedettepbxdown
+              runbook_url: docs/monitoring.md#vedettepbxdown
       - {alertname: VedettePbxDown, eval_time: 3m, exp_alerts: []}
 
   - name: one manager of three fires after five minutes, but a restart and a scale-down do not
@@ -81,7 +81,7 @@ tests:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: "Managers down in sip: 1; the cluster survives fewer failures"
-              runbook_url: docs/operations.md#vedettemanagerdown
+              runbook_url: docs/monitoring.md#vedettemanagerdown
       - {alertname: VedetteNoMajority, eval_time: 16m, exp_alerts: []}
       - {alertname: VedetteManagerDown, eval_time: 35m, exp_alerts: []}
 
@@ -99,7 +99,7 @@ tests:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: The billing system or the accounts file in sip cannot be used; changes of accounts do not arrive
-              runbook_url: docs/operations.md#vedettebillingfailing
+              runbook_url: docs/monitoring.md#vedettebillingfailing
       - {alertname: VedetteBillingFailing, eval_time: 8m, exp_alerts: []}
 
   - name: a PBX fires for its settings only while no link is down
@@ -114,14 +114,14 @@ tests:
           - exp_labels: {namespace: sip, pbx: acme.example, link: settings, severity: warning}
             exp_annotations:
               summary: The PBX of acme.example is not reached (settings); its lamps are dark
-              runbook_url: docs/operations.md#vedettepbxdown
+              runbook_url: docs/monitoring.md#vedettepbxdown
       - alertname: VedettePbxDown
         eval_time: 5m
         exp_alerts:
           - exp_labels: {namespace: sip, pbx: acme.example, link: sip, severity: warning}
             exp_annotations:
               summary: The PBX of acme.example is not reached (sip); its lamps are dark
-              runbook_url: docs/operations.md#vedettepbxdown
+              runbook_url: docs/monitoring.md#vedettepbxdown
 
   - name: an upstream that one dispatcher does not reach fires
     interval: 1m
@@ -136,7 +136,7 @@ tests:
           - exp_labels: {namespace: sip, upstream: "1", severity: critical}
             exp_annotations:
               summary: "Dispatchers in sip that get no answer from the upstream (1): 1; its calls get 504"
-              runbook_url: docs/operations.md#vedetteupstreamdown
+              runbook_url: docs/monitoring.md#vedetteupstreamdown
       - {alertname: VedetteUpstreamDown, eval_time: 3m, exp_alerts: []}
 
   - name: a peer that does not answer fires
@@ -151,7 +151,7 @@ tests:
           - exp_labels: {namespace: sip, peer: globex, severity: warning}
             exp_annotations:
               summary: The presence service globex does not answer; its users appear offline
-              runbook_url: docs/operations.md#vedettepeerdown
+              runbook_url: docs/monitoring.md#vedettepeerdown
       - {alertname: VedettePeerDown, eval_time: 8m, exp_alerts: []}
 
   - name: a dead connector fires once, also when another manager takes the group over
@@ -168,7 +168,7 @@ tests:
           - exp_labels: {namespace: sip, name: teams, severity: warning}
             exp_annotations:
               summary: The connector teams in sip has delivered nothing for 10 minutes
-              runbook_url: docs/operations.md#vedetteconnectorfailing
+              runbook_url: docs/monitoring.md#vedetteconnectorfailing
       - {alertname: VedetteConnectorFailing, eval_time: 14m, exp_alerts: []}
 
   - name: calendars fire with their number over all managers, but not after one failure
@@ -184,7 +184,7 @@ tests:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: "Calendars in sip that cannot be read: 3; new meetings set no status"
-              runbook_url: docs/operations.md#vedettecalendarsfailing
+              runbook_url: docs/monitoring.md#vedettecalendarsfailing
 
   - name: the directory fires after half an hour without a list of accounts
     interval: 1m
@@ -198,7 +198,7 @@ tests:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: The directory in sip does not follow the accounts; new people have no names, and leavers stay visible
-              runbook_url: docs/operations.md#vedettepeoplefailing
+              runbook_url: docs/monitoring.md#vedettepeoplefailing
 
   - name: a backup counts for 26 hours, also after its manager has restarted
     interval: 5m
@@ -213,7 +213,7 @@ tests:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: The cluster in sip has no backup of the last 1d 2h 0m 0s
-              runbook_url: docs/operations.md#vedettebackupold
+              runbook_url: docs/monitoring.md#vedettebackupold
 
   - name: a cluster without any backup fires when it has run for 26 hours
     interval: 5m
@@ -227,7 +227,7 @@ tests:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: The cluster in sip has no backup of the last 1d 2h 0m 0s
-              runbook_url: docs/operations.md#vedettebackupold
+              runbook_url: docs/monitoring.md#vedettebackupold
 
   - name: a second site fires nothing until all its standbys are behind
     interval: 1m
@@ -246,7 +246,7 @@ tests:
           - exp_labels: {namespace: sip, severity: critical}
             exp_annotations:
               summary: The standbys in sip are 3m 0s behind; the serving site or the way to it may be lost
-              runbook_url: docs/operations.md#vedettestandbybehind
+              runbook_url: docs/monitoring.md#vedettestandbybehind
 
   - name: managers that hold different groups fire nothing, until one needs room and a move waits
     interval: 1m
@@ -271,11 +271,11 @@ tests:
           - exp_labels: {namespace: sip, severity: info}
             exp_annotations:
               summary: A manager in sip uses 70% of its memory; add managers before it must take the groups of another
-              runbook_url: docs/operations.md#vedetteaddmanagers
+              runbook_url: docs/monitoring.md#vedetteaddmanagers
       - alertname: VedetteMoveStuck
         eval_time: 80m
         exp_alerts:
           - exp_labels: {namespace: sip, severity: warning}
             exp_annotations:
               summary: A group in sip has been moving between managers for 20 minutes
-              runbook_url: docs/operations.md#vedettemovestuck
+              runbook_url: docs/monitoring.md#vedettemovestuck

@@ -99,7 +99,7 @@ fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
     format!(
         "Restored {} of cluster {}, as it was {age} ago, for the new cluster {cluster}.\n{notes}\n  \
          1. Start {name} with `manager.data` = {} and the `secret` of the lost cluster.\n  \
-         2. Start {others}; they join. Empty data folders always work; docs/operations.md says when the old ones do.\n  \
+         2. Start {others}; they join. Empty data folders always work; docs/recovery.md says when the old ones do.\n  \
          3. Restart the dispatchers.\n",
         size(seen.bytes + seen.record_bytes),
         backup.directory.cluster,

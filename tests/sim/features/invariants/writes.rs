@@ -61,7 +61,7 @@ pub enum Answer {
     /// The answer of the API after the deadline.
     Unknown,
     /// A SIP transaction has ended while a copy of its request had no response. Nothing orders that copy before later writes.
-    /// Also a write that was stored under a number, as `docs/operations.md` allows during an outage of billing.
+    /// Also a write that was stored under a number, as `docs/monitoring.md` allows during an outage of billing.
     Open,
 }
 
