@@ -65,6 +65,22 @@ fn only_a_key_for_a_name_that_is_no_account_goes_to_the_upstream() {
     assert_eq!([key("alice", false), key("701", true)], [Some(200), Some(305)]);
 }
 
+#[test]
+fn a_signed_subscribe_is_no_report_and_needs_credentials() {
+    let mut server = Server::with_digest();
+
+    let sent = server.receive_report(&watch("bob", "701", 1, "", "Event: dialog\n"), SECRET);
+
+    assert_eq!(statuses(&sent), [401]);
+}
+
+#[test]
+fn a_question_with_the_signature_of_another_secret_is_refused() {
+    let question = watch("bob", "alice", 1, "", "").replace("SUBSCRIBE", "OPTIONS");
+
+    assert_eq!(statuses(&Server::open().receive_report(&question, "another")), [503]);
+}
+
 /// Sends a SUBSCRIBE with another method, and answers its challenge. Returns the final response.
 fn logged_in(server: &mut Server, user: &str, method: &str, request: &str) -> Message {
     let request = request.replace("SUBSCRIBE", method);

@@ -138,8 +138,12 @@ impl Transaction {
         let flow = FlowToken { transport: Transport::Tcp, listener, remote, connection: *user as u64 + 1 };
         let route = format!("<sip:{}@{DISPATCHER};transport=tcp;lr>", flow.seal(&secret.derive("flow")));
         let mut request = RequestWriter::new(method, uri)
-            .header("Via", format_args!("SIP/2.0/TCP {DISPATCHER};branch=z9hG4bK.{id}.{}", self.copies))
-            .header("Via", format_args!("SIP/2.0/TCP {remote};branch=z9hG4bKphone{id}"))
+            .header("Via", format_args!("SIP/2.0/TCP {DISPATCHER};branch=z9hG4bK.{id}.{}", self.copies));
+        // The dispatcher itself asks about a call.
+        if *purpose != Purpose::Call {
+            request = request.header("Via", format_args!("SIP/2.0/TCP {remote};branch=z9hG4bKphone{id}"));
+        }
+        request = request
             .header(if *purpose == Purpose::Register { "Path" } else { "Record-Route" }, route)
             .header("Max-Forwards", 69)
             .header("From", format_args!("<{from}>;tag=phone"))

@@ -6,9 +6,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 
 use serde::Deserialize;
+use sip::control::UdpListeners;
 use sip::{FlowToken, NameAddr, Scheme, Transport, Uri, Via};
 
 /// The protocol of a public listener.
@@ -47,8 +49,6 @@ pub struct LocalAddresses {
     /// The rest of the inner Record-Route after the flow token.
     after_token: String,
     listeners: Vec<PublicListener>,
-    /// The listeners for UDP, as the value of a Contact header.
-    contacts: String,
     domains: Vec<String>,
     /// The domains of the tenants in the directory of people, in lower case.
     added_domains: RwLock<BTreeSet<String>>,
@@ -58,6 +58,8 @@ pub struct LocalAddresses {
 
 struct PublicListener {
     address: SocketAddr,
+    /// Whether this host has the address that the listener is bound to. A virtual address comes and goes.
+    is_present: AtomicBool,
     /// Never empty; the last is the one over connections.
     transports: Vec<TransportNames>,
 }
@@ -104,14 +106,11 @@ impl LocalAddresses {
     ) -> LocalAddresses {
         let listeners: Vec<_> =
             listeners.iter().map(|(address, speaks)| PublicListener::new(*address, *speaks)).collect();
-        let datagrams = listeners.iter().filter(|listener| listener.speaks(Transport::Udp));
-        let contacts: Vec<_> = datagrams.map(|listener| format!("<sip:{}>", listener.address)).collect();
         LocalAddresses {
             inner,
             inner_via: format!("SIP/2.0/TCP {inner};alias;branch="),
             after_token: format!("@{inner};transport=tcp;lr>"),
             listeners,
-            contacts: contacts.join(", "),
             domains: domains.to_vec(),
             added_domains: RwLock::default(),
             public_name: None,
@@ -164,8 +163,10 @@ impl LocalAddresses {
             domains.iter().cloned().collect();
     }
 
-    pub fn domains(&self) -> &[String] {
-        &self.domains
+    /// Returns the first result for a served domain. The domains of the settings come first.
+    pub fn find_in_domains<T>(&self, find: impl FnMut(&str) -> Option<T>) -> Option<T> {
+        let added = self.added_domains.read().unwrap_or_else(PoisonError::into_inner);
+        self.domains.iter().chain(added.iter()).map(String::as_str).find_map(find)
     }
 
     /// Returns the flow of a token, to observe its messages. A listener of another dispatcher counts as the first one.
@@ -187,8 +188,25 @@ impl LocalAddresses {
     }
 
     /// Returns the listeners for UDP. A dispatcher that shares one of them can send to the same phones.
-    pub fn contacts(&self) -> &str {
-        &self.contacts
+    pub fn udp_listeners(&self) -> UdpListeners {
+        let mut listeners = UdpListeners::default();
+        for listener in self.listeners.iter().filter(|listener| listener.speaks(Transport::Udp)) {
+            if listener.is_present() {
+                listeners.present.push(listener.address);
+            } else {
+                listeners.absent.push(listener.address);
+            }
+        }
+        listeners
+    }
+
+    /// Returns whether this host has the address of a listener, and so can send from it.
+    pub fn is_present(&self, listener: usize) -> bool {
+        self.listeners[listener].is_present()
+    }
+
+    pub fn set_present(&self, listener: usize, is_present: bool) {
+        self.listeners[listener].is_present.store(is_present, Ordering::Relaxed);
     }
 
     pub fn listener_address(&self, listener: usize) -> SocketAddr {
@@ -196,16 +214,18 @@ impl LocalAddresses {
     }
 
     /// Returns the listener whose address a server of the upstream gets: one of the same address family, if possible in the same kind
-    /// of network, and with TLS if the
+    /// of network, then with an address that is present, and with TLS if the
     /// connection to the server has it. Without a TLS listener it is a plain one, and requests from the server arrive without TLS.
     pub fn listener_for(&self, address: SocketAddr, transport: Transport) -> Option<usize> {
         let towards = |transport| {
             let reaches = |listener: &PublicListener| {
                 listener.address.is_ipv4() == address.is_ipv4() && listener.speaks(transport)
             };
-            let is_near =
-                |listener: &PublicListener| reaches(listener) && scope(listener.address) == scope(address);
-            self.listeners.iter().position(is_near).or_else(|| self.listeners.iter().position(reaches))
+            let candidates = self.listeners.iter().enumerate().filter(|(_, listener)| reaches(listener));
+            let best = candidates.min_by_key(|(_, listener)| {
+                (scope(listener.address) != scope(address), !listener.is_present())
+            });
+            best.map(|(position, _)| position)
         };
         match transport {
             Transport::Tls => towards(Transport::Tls).or_else(|| towards(Transport::Udp)),
@@ -323,7 +343,11 @@ impl PublicListener {
     fn new(address: SocketAddr, protocol: ListenerProtocol) -> PublicListener {
         let transports =
             protocol.transports().iter().map(|transport| TransportNames::new(address, *transport, None));
-        PublicListener { address, transports: transports.collect() }
+        PublicListener { address, is_present: AtomicBool::new(true), transports: transports.collect() }
+    }
+
+    fn is_present(&self) -> bool {
+        self.is_present.load(Ordering::Relaxed)
     }
 
     fn speaks(&self, transport: Transport) -> bool {
@@ -444,7 +468,22 @@ mod tests {
 
     #[test]
     fn contacts_are_the_udp_listeners() {
-        assert_eq!(local().contacts(), "<sip:192.0.2.1:5060>, <sip:[2001:db8::1]:5070>");
+        let expected = ["192.0.2.1:5060", "[2001:db8::1]:5070"].map(|text| text.parse().unwrap());
+        assert_eq!(local().udp_listeners(), UdpListeners { present: expected.into(), absent: vec![] });
+    }
+
+    #[test]
+    fn a_listener_without_its_address_is_reported_as_absent_and_used_last() {
+        let [inner, first, second, server] =
+            ["10.0.0.1:7000", "192.0.2.1:5060", "192.0.2.2:5060", "192.0.2.9:5060"]
+                .map(|text| text.parse().unwrap());
+        let listeners = [first, second].map(|address| (address, ListenerProtocol::UdpAndTcp));
+        let local = LocalAddresses::new(inner, &listeners, &[]);
+
+        local.set_present(0, false);
+
+        assert_eq!(local.udp_listeners(), UdpListeners { present: vec![second], absent: vec![first] });
+        assert_eq!(local.listener_for(server, Transport::Udp), Some(1));
     }
 
     #[test]

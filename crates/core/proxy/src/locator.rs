@@ -14,7 +14,7 @@ use crate::branch::Key;
 use crate::incoming::Caller;
 use crate::local_addresses::Flow;
 use crate::registrations::user_part;
-use crate::upstream::contact::is_same;
+use crate::upstream::contact::{ShortToken, is_same, push_id};
 
 pub struct Locator {
     max_waiting: usize,
@@ -41,9 +41,20 @@ pub struct Wanted {
     pub contact: String,
     /// From the token; without a token a guess.
     pub user: Option<PresentityKey>,
-    pub has_token: bool,
-    /// The upstream has replaced host and port by those of the dispatcher.
-    pub is_rewritten: bool,
+    pub known_by: KnownBy,
+}
+
+/// What identifies the phone in the Contact that the upstream has sent.
+#[derive(Debug)]
+pub enum KnownBy {
+    Token,
+    ShortToken(ShortToken),
+    /// The user part, host and port that the phone wrote.
+    Address,
+    /// The user part, and the id for push if there is one. The upstream has replaced host and port by those of the dispatcher.
+    UserPart,
+    /// The Contact may be that of a phone in any of several domains.
+    Nothing,
 }
 
 /// Where a request goes.
@@ -122,10 +133,28 @@ impl Locator {
 }
 
 impl Wanted {
-    pub fn matches(&self, registered: &str) -> bool {
-        match self.is_rewritten {
-            true => user_part(registered) == user_part(&self.contact),
-            false => is_same(registered, &self.contact),
+    pub fn has_token(&self) -> bool {
+        matches!(self.known_by, KnownBy::Token | KnownBy::ShortToken(_))
+    }
+
+    /// Returns the wanted phone among those of one user. Of equal phones the first is chosen.
+    pub fn choose<T>(&self, phones: impl Iterator<Item = T>, contact: impl Fn(&T) -> &str) -> Option<T> {
+        let mut phones = phones.filter(|phone| self.matches(contact(phone)));
+        match self.known_by {
+            // A Contact without an id for push is that of an app only if the upstream drops parameters.
+            KnownBy::UserPart => phones.min_by_key(|phone| push_id(contact(phone)).is_some()),
+            _ => phones.next(),
+        }
+    }
+
+    fn matches(&self, registered: &str) -> bool {
+        let is_same_app = || push_id(&self.contact).is_none_or(|id| push_id(registered) == Some(id));
+        match &self.known_by {
+            KnownBy::Token => is_same(registered, &self.contact),
+            KnownBy::ShortToken(token) => token.is_for(registered),
+            KnownBy::Address => is_same(registered, &self.contact) && is_same_app(),
+            KnownBy::UserPart => user_part(registered) == user_part(&self.contact) && is_same_app(),
+            KnownBy::Nothing => false,
         }
     }
 }

@@ -10,6 +10,7 @@ use restart::Restart;
 use sip::remote::SubscriberTag;
 use sip::{Edit, Instant, Message, Method, Name, OwnRequests, Secret, Transport};
 use smallvec::SmallVec;
+use trying::Tryings;
 use undelivered::{Sender, Undelivered};
 
 use crate::branch;
@@ -44,6 +45,7 @@ mod registers;
 mod remote_side;
 mod reports;
 mod restart;
+mod trying;
 mod undelivered;
 mod upstream_side;
 
@@ -78,6 +80,7 @@ pub struct Proxy {
     registrations: Registrations,
     locator: Locator,
     passed: PassedSubscriptions,
+    tryings: Tryings,
     recent_forwards: RecentForwards,
     observer: Option<Observer>,
     /// `None` if calls do not go by the rules of the called user.
@@ -115,6 +118,7 @@ impl Proxy {
             registrations: Registrations::new(limits.observed_phones),
             locator: Locator::new(limits.relayed, limits.relayed_ways),
             passed: PassedSubscriptions::new(),
+            tryings: Tryings::new(),
             recent_forwards: RecentForwards::new(),
             observer: (has_calls && settings.observe_calls).then(|| Observer::new(&settings, seed)),
             incoming: (settings.call_rules && limits.observed_calls > 0)
@@ -264,16 +268,8 @@ impl Proxy {
             Ok(forwarded) => forwarded,
             Err(refusal) => return self.refuse(request, from, refusal, network),
         };
-        if sender != Sender::Unverified
-            && let Some(message) = self.parse(forwarded.bytes.clone())
-        {
-            forwarded.bytes = match sender {
-                Sender::OfPeer(watcher) => Edit::new(&message)
-                    .strip(Name::PAssertedIdentity)
-                    .insert(Name::PAssertedIdentity, format!("<{}>", watcher.uri()))
-                    .finish(),
-                _ => self.own_requests.sign(&message),
-            };
+        if let Some(vouched) = self.vouched(&forwarded.bytes, &sender) {
+            forwarded.bytes = vouched;
         }
         let (key, order) = (forwarded.key, self.managers.order(request));
         if request.method() == Method::Register {
@@ -305,6 +301,23 @@ impl Proxy {
             full(network, Queue::PendingRequests, 1);
             self.refuse(request, from, self.unavailable(), network);
             network.note(Note::Completed(from));
+        }
+    }
+
+    /// Returns the request with the proof of its sender; `None` if the managers have to authenticate the sender.
+    fn vouched(&self, request: &Bytes, sender: &Sender) -> Option<Bytes> {
+        match sender {
+            Sender::Unverified | Sender::RefusedByUpstream => None,
+            Sender::VerifiedByUpstream => {
+                let message = self.parse(request.clone())?;
+                debug_assert_eq!(message.method(), Method::Message, "see `sip::Signed`");
+                Some(self.own_requests.sign(&message))
+            }
+            Sender::OfPeer(watcher) => {
+                let request = self.parse(request.clone())?;
+                let edit = Edit::new(&request).strip(Name::PAssertedIdentity);
+                Some(edit.insert(Name::PAssertedIdentity, format!("<{}>", watcher.uri())).finish())
+            }
         }
     }
 

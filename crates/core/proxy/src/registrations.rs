@@ -149,6 +149,10 @@ impl Registrations {
 }
 
 impl Asked {
+    pub fn contacts(&self) -> Vec<&str> {
+        self.contacts.iter().map(|(contact, _)| contact.as_str()).collect()
+    }
+
     /// Returns how long the phone stays registered; zero after a removal or a query.
     pub fn lifetime(&self, response: &Message) -> Duration {
         self.lifetimes(response).map(|(_, lifetime)| lifetime).max().unwrap_or_default()

@@ -10,7 +10,7 @@ use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service, Target};
 use proxy::{DomainUpstream, Network, Note, Proxy, Settings, Unsent};
 use sip::control::{Location, Offer, Onward};
-use sip::{Instant, Limits, Message, Method, Name, ResponseWriter, Secret, Transport};
+use sip::{Edit, Instant, Limits, Message, Method, Name, ResponseWriter, Secret, Transport};
 
 const PBX: &str = "203.0.113.1:5060";
 const OTHER_PBX: &str = "203.0.113.2:5060";
@@ -211,8 +211,146 @@ fn an_upstream_that_refuses_connections_is_silent() {
     assert!(lab.sent.is_upstream_silent);
 }
 
+#[test]
+fn a_subscription_that_the_upstream_refuses_returns_to_the_managers_unsigned() {
+    for status in [404, 405, 489, 501] {
+        let mut lab = Lab::with_upstream(1);
+        let subscribe = request("SUBSCRIBE", "sip:701@lab.test", "alice@lab.test", "Event: dialog\r\n");
+        lab.receive(&subscribe, udp("198.51.100.7:40000"));
+        let asked = lab.sent.to_managers.pop().unwrap();
+        lab.answer_as_manager(Onward { user: "701@lab.test".into(), phones: vec![] }.response(&asked, "m"));
+
+        lab.answer_as_upstream(status);
+
+        let returned = lab.sent.to_managers.pop().unwrap();
+        assert_eq!((returned.extension("Vedette-Signature"), Offer::of(&returned)), (None, None));
+    }
+}
+
+#[test]
+fn the_challenge_of_one_message_does_not_authenticate_another_sender_with_its_call_id() {
+    let mut lab = Lab::with_upstream(1);
+    let phone = udp("198.51.100.7:40000");
+    let credentials = "Authorization: Digest username=\"boss\", realm=\"lab.test\", nonce=\"n\", uri=\"sip:b\", response=\"0\"\r\n";
+    lab.receive(&request("MESSAGE", "sip:bob@lab.test", "alice@lab.test", ""), phone);
+    lab.answer_as_upstream(401);
+
+    lab.receive(&request("MESSAGE", "sip:bob@lab.test", "boss@lab.test", credentials), phone);
+    lab.answer_as_upstream(404);
+
+    assert_eq!(lab.sent.to_managers.pop().unwrap().extension("Vedette-Signature"), None);
+}
+
+#[test]
+fn a_long_contact_reaches_its_own_phone_with_its_token_or_its_id_for_push() {
+    let mut lab = Lab::with_upstream(1);
+    let phones = [("bob@other.test", 1), ("bob@lab.test", 2), ("bob@lab.test", 3), ("bob@unserved.test", 4)];
+    let stored = phones.map(|(user, number)| (number, lab.register_rewritten(user, &app(number), number)));
+
+    for (number, with_token) in &stored {
+        for target in [with_token.as_str(), with_token.split(";vedette").next().unwrap()] {
+            lab.receive(&request("OPTIONS", target, "pbx@lab.test", ""), udp(PBX));
+            lab.proxy.handle_timeout(Instant(3_000), &mut lab.sent);
+
+            let (flow, options) = lab.sent.to_phones.pop().expect(target);
+            assert_eq!((flow.remote.port(), options.request_uri()), (*number, &*app(*number)));
+        }
+    }
+}
+
+#[test]
+fn another_dispatcher_finds_the_phone_of_a_long_contact_at_the_managers() {
+    let mut own = Lab::with_upstream(1);
+    let mut other = Lab::with_upstream(2);
+    let stored = [1, 2].map(|number| own.register_rewritten("carol@other.test", &app(number), number));
+    let location = |report: &Message| Location {
+        contact: contact(report).into(),
+        route: report.text(Name::Path).unwrap().into(),
+    };
+    let phones = own.sent.to_managers.iter().map(location).collect();
+
+    other.receive(&request("OPTIONS", &stored[1], "pbx@lab.test", ""), udp(PBX));
+    let question = other.sent.to_managers.pop().unwrap();
+    other.answer_as_manager(Onward { user: "carol@other.test".into(), phones }.response(&question, "m"));
+
+    assert_eq!(question.request_uri(), "sip:carol@other.test");
+    assert_eq!(other.sent.to_phones.pop().unwrap().0.remote.port(), 2);
+}
+
+#[test]
+fn a_call_for_a_contact_that_may_be_of_several_domains_is_refused() {
+    for target in ["sip:alice@192.0.2.1:5060", CONTACT] {
+        let mut lab = Lab::with_upstream(1);
+        lab.register_rewritten("alice@lab.test", CONTACT, 1);
+        lab.register_rewritten("alice@other.test", CONTACT, 2);
+
+        lab.receive(&request("INVITE", target, "100@lab.test", ""), udp(PBX));
+
+        assert!(lab.sent.to_phones.is_empty());
+        assert_eq!(lab.statuses(), [480], "{target}");
+    }
+}
+
+#[test]
+fn a_response_without_the_via_of_the_phone_becomes_a_trying_or_is_dropped() {
+    let datagrams = udp("198.51.100.7:40000");
+    let cases: [(_, _, &[u16]); 6] = [
+        ("INVITE", 100, &[100]),
+        ("INVITE", 183, &[100]),
+        ("INVITE", 486, &[]),
+        ("MESSAGE", 100, &[]),
+        ("MESSAGE", 202, &[]),
+        ("REGISTER", 200, &[]),
+    ];
+    for phone in [datagrams, Flow { transport: Transport::Tcp, connection: 7, ..datagrams }] {
+        for (method, status, expected) in cases {
+            let mut lab = Lab::with_upstream(1);
+            let request = request(method, "sip:100@lab.test", "alice@lab.test", "");
+            lab.receive(&request, phone);
+            let (_, relayed) = lab.sent.to_servers.pop().unwrap();
+
+            lab.receive(&response_with_one_via(&relayed, status), udp(PBX));
+
+            assert_eq!(lab.statuses(), expected, "{method} {status}");
+            for (flow, response) in &lab.sent.responses {
+                assert_eq!((*flow, response.branch()), (phone, request.branch()));
+            }
+        }
+    }
+}
+
+#[test]
+fn the_upstream_gets_a_trying_with_its_via_whenever_the_phone_sends_one_without() {
+    let mut lab = Lab::with_upstream(1);
+    let (register, _) = lab.register(udp("198.51.100.7:40000"));
+    let invite = request("INVITE", contact(&register), "100@lab.test", "Vedette-Own-Call: yes\r\n");
+    lab.receive(&invite, udp(PBX));
+    let (phone, relayed) = lab.sent.to_phones.pop().unwrap();
+
+    for status in [100, 100, 486] {
+        lab.receive(&response_with_one_via(&relayed, status), phone);
+    }
+
+    assert_eq!(lab.statuses(), [100, 100]);
+    assert!(lab.sent.responses.iter().all(|(_, response)| response.branch() == invite.branch()));
+}
+
+#[test]
+fn a_dispatcher_without_the_address_of_a_listener_leaves_a_datagram_to_the_dispatcher_of_the_phone() {
+    let (register, _) = Lab::with_upstream(1).register(udp("198.51.100.7:40000"));
+    let route = format!("Route: {}\r\n", register.text(Name::Path).unwrap());
+    let mut backup = Lab::with_upstream(2);
+    backup.local.set_present(0, false);
+
+    backup.receive(&request("OPTIONS", CONTACT, "pbx@lab.test", &route), udp(PBX));
+
+    assert!(backup.sent.to_phones.is_empty());
+    assert_eq!(backup.sent.to_dispatchers.pop().unwrap().0, inner(1));
+}
+
 struct Lab {
     proxy: Proxy,
+    local: Arc<LocalAddresses>,
     sent: Sent,
 }
 
@@ -221,13 +359,14 @@ impl Lab {
     fn new(number: u8, settings: Settings) -> Lab {
         let listeners = [("192.0.2.1:5060".parse().unwrap(), ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(inner(number), &listeners, &["lab.test".into(), "other.test".into()]);
+        let local = Arc::new(local);
         let (mut proxy, mut sent) =
-            (Proxy::new(settings, Arc::new(local), &Secret::new("lab"), 0), Sent::default());
+            (Proxy::new(settings, local.clone(), &Secret::new("lab"), 0), Sent::default());
         proxy.set_managers([("manager-0", ManagerId(1))]);
         proxy.manager_connected(ManagerId(1));
         proxy.manager_answered(ManagerId(1), Pong::Serves, NOW, &mut sent);
         proxy.set_level(3);
-        Lab { proxy, sent }
+        Lab { proxy, local, sent }
     }
 
     fn with_upstream(number: u8) -> Lab {
@@ -252,6 +391,27 @@ impl Lab {
         let accepted = ResponseWriter::new(&register, 200).to_tag("b").header("Contact", binding).finish();
         self.receive(&parse(accepted), udp(PBX));
         (register, self.sent.responses.pop().unwrap().1)
+    }
+
+    /// Registers a phone with this port at an upstream that writes the dispatcher's address into Contacts. Returns what it stores.
+    fn register_rewritten(&mut self, user: &str, written: &str, port: u16) -> String {
+        let register = request("REGISTER", "sip:lab.test", user, "");
+        let register =
+            Edit::new(&register).strip(Name::Contact).append(Name::Contact, format!("<{written}>"));
+        self.receive(&parse(register.finish()), udp(&format!("198.51.100.7:{port}")));
+        let (_, register) = self.sent.to_servers.pop().unwrap();
+        let address = written.split(['@', ';']).nth(1).unwrap();
+        let stored = contact(&register).replace(address, "192.0.2.1:5060");
+        let accepted =
+            ResponseWriter::new(&register, 200).to_tag("b").header("Contact", format!("<{stored}>"));
+        self.receive(&parse(accepted.finish()), udp(PBX));
+        assert_eq!(contact(&self.sent.responses.pop().unwrap().1), written);
+        stored
+    }
+
+    fn answer_as_upstream(&mut self, status: u16) {
+        let (_, request) = self.sent.to_servers.pop().unwrap();
+        self.receive(&parse(ResponseWriter::new(&request, status).to_tag("b").finish()), udp(PBX));
     }
 
     fn statuses(&self) -> Vec<u16> {
@@ -334,6 +494,16 @@ fn request(method: &str, target: &str, from: &str, headers: &str) -> Message {
          Max-Forwards: 70\r\nFrom: <sip:{from}>;tag=a\r\nTo: <{to}>\r\nCall-ID: {id}\r\nCSeq: 1 {method}\r\n\
          Contact: <{CONTACT}>\r\nContent-Length: 0\r\n\r\n"
     ))
+}
+
+fn response_with_one_via(request: &Message, status: u16) -> Message {
+    let response = parse(ResponseWriter::new(request, status).finish());
+    parse(Edit::new(&response).strip(Name::Via).push_via(&[request.text(Name::Via).unwrap()]).finish())
+}
+
+/// Returns the Contact of an app with push parameters.
+fn app(number: u16) -> String {
+    format!("sip:bob@192.168.1.{number}:5060;pn-provider=fcm;pn-prid={number:0200}")
 }
 
 fn contact(message: &Message) -> &str {

@@ -10,7 +10,9 @@ use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::relay::Path;
 use proxy::upstream::servers::{Server, ServerList, Service, Target};
 use proxy::{Network, Note, Proxy, Settings, Timings, Unsent};
-use sip::{FlowToken, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
+use sip::{
+    FlowToken, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Signed, Transport,
+};
 
 const PUBLIC: &str = "192.0.2.1:5060";
 const MANAGER: &str = "10.0.0.11:7070";
@@ -116,7 +118,7 @@ fn a_call_through_the_upstream_is_reported_in_signed_requests() {
                 ResponseWriter::new(&request, *status).to_tag("b").header("Contact", contact).finish();
             proxy.handle_phone_message(&parse(answer), &server, at(1), &mut sent);
             for report in sent.to_managers.drain(..).map(parse).collect::<Vec<_>>() {
-                assert!(OwnRequests::new(&secret()).verify(&report), "{report:?}");
+                assert!(OwnRequests::new(&secret()).verify(&report, Signed::Report), "{report:?}");
                 let recorded = ResponseWriter::new(&report, 200).finish();
                 proxy.handle_manager_response(&parse(recorded), Some(ManagerId(1)), at(1), &mut sent);
                 reports.push((report.method(), String::from_utf8(report.body().to_vec()).unwrap()));
@@ -176,7 +178,7 @@ fn a_call_of_the_upstream_goes_by_the_decision_of_a_manager() {
     proxy.handle_phone_message(&invite(1), &server, at(1), &mut sent);
     assert!(sent.to_phones.is_empty());
     let question = parse(sent.to_managers.pop().unwrap());
-    assert!(OwnRequests::new(&secret()).verify(&question));
+    assert!(OwnRequests::new(&secret()).verify(&question, Signed::Question));
     assert_eq!((question.method(), question.request_uri()), (Method::Options, "sip:alice@lab.test"));
     let contact = "<sip:200@lab.test>";
     let decision = ResponseWriter::new(&question, 302).to_tag("b").header("Contact", contact).finish();
@@ -325,12 +327,13 @@ fn a_sender_that_the_upstream_has_authenticated_needs_no_credentials_of_the_mana
             let answer = ResponseWriter::new(&relayed, *status).to_tag("b").finish();
             proxy.handle_phone_message(&parse(answer), &server, at(1), &mut sent);
         }
-        OwnRequests::new(&secret()).verify(&parse(sent.to_managers.pop().unwrap()))
+        OwnRequests::new(&secret()).verify(&parse(sent.to_managers.pop().unwrap()), Signed::Sender)
     };
 
     assert!(is_signed("a", "alice", &[407, 404]));
     assert!(!is_signed("b", "alice", &[404]), "the upstream has not asked");
     assert!(!is_signed("c", "eve", &[407, 404]), "From is another user");
+    assert!(!is_signed("d", "alice", &[407, 503]), "the upstream has not read the credentials");
 }
 
 /// Returns a proxy with a live manager and a server of the upstream, and the flow of that server.

@@ -11,21 +11,34 @@
 //! | MESSAGE of a phone | the upstream has authenticated the sender, and has not delivered the message | as to any MESSAGE |
 //! | SUBSCRIBE or INVITE of a phone, with an [`Offer`] | the dispatcher can send it elsewhere | [`Onward`], or as to any request |
 //!
-//! The ping and a request with an offer are not signed. All others are signed with the cluster's secret ([`OwnRequests`]), so managers accept them without credentials. Phones
-//! never receive such a request, so they cannot repeat it. Only the requests of phones have several Vias.
+//! The ping and a phone's SUBSCRIBE or INVITE are not signed. All others are signed with the cluster's secret ([`OwnRequests`]), and
+//! [`Signed`] says what the signature vouches for. Phones never receive a signed request, so they cannot repeat it. Only the requests of
+//! phones have several Vias.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::{Contacts, Edit, Message, Method, Name, RequestWriter, ResponseWriter, Secret, hex};
+use crate::{
+    Contacts, Edit, Message, Method, Name, NameAddr, RequestWriter, ResponseWriter, Secret, Uri,
+    equal_in_constant_time, hex,
+};
 
 /// What identifies a request of a dispatcher.
 pub struct Origin {
     pub via: String,
     /// Differs from request to request.
     pub number: u64,
+}
+
+/// The public listeners for UDP that a dispatcher reports in its pings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UdpListeners {
+    /// The dispatcher can send from these listeners, also to the phones of another dispatcher that shares them.
+    pub present: Vec<SocketAddr>,
+    /// The address of these listeners is not at the dispatcher's host, as with a virtual address at its backup.
+    pub absent: Vec<SocketAddr>,
 }
 
 /// The response of a manager to a ping.
@@ -101,6 +114,17 @@ pub struct Location {
     pub route: String,
 }
 
+/// What the signature of a request vouches for. The signature covers the method, so it cannot be used for another of these purposes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signed {
+    /// The dispatcher has written this question about a call or about phones.
+    Question,
+    /// The dispatcher has written this report of a call or a binding.
+    Report,
+    /// A phone has written this MESSAGE, and the upstream has authenticated the user in its From.
+    Sender,
+}
+
 /// Signs and verifies requests.
 #[derive(Clone, Debug)]
 pub struct OwnRequests(Secret);
@@ -116,23 +140,29 @@ pub const ASKED_METHOD: &str = "Vedette-Method";
 pub const PHONES: &str = "REGISTER";
 /// In the question about a call: an address that the call has visited, and to which it must not be forwarded.
 pub const VISITED: &str = "Vedette-Visited";
+/// In a ping: one of [`UdpListeners::absent`]. The present listeners are Contacts.
+const ABSENT: &str = "Vedette-Absent";
 const ONWARD: &str = "Vedette-Onward";
 const LOCATION: &str = "Vedette-Location";
 const BUSY: &str = "user-busy";
 const UNANSWERED: &str = "no-answer";
 
 impl Origin {
-    /// `contacts` are the dispatcher's listeners for UDP: another dispatcher that shares a listener can send to the same phones.
-    pub fn ping(&self, dispatcher: SocketAddr, manager: SocketAddr, contacts: &str) -> Bytes {
+    pub fn ping(&self, dispatcher: SocketAddr, manager: SocketAddr, listeners: &UdpListeners) -> Bytes {
         let (from, to) = (format!("sip:dispatcher@{dispatcher}"), format!("sip:ping@{manager}"));
-        let ping = self.request(
+        let mut ping = self.request(
             "OPTIONS",
             &to,
             (&from, &to),
             &format!("ping-{}@{dispatcher}", self.number),
             self.cseq(),
         );
-        if contacts.is_empty() { ping } else { ping.header("Contact", contacts) }.finish()
+        for (name, addresses) in [("Contact", &listeners.present), (ABSENT, &listeners.absent)] {
+            for address in addresses {
+                ping = ping.header(name, format_args!("<sip:{address}>"));
+            }
+        }
+        ping.finish()
     }
 
     /// `visited`: see [`VISITED`].
@@ -199,6 +229,22 @@ impl Origin {
 
     fn cseq(&self) -> u32 {
         (self.number & 0x7fff_ffff) as u32
+    }
+}
+
+impl UdpListeners {
+    /// Returns the listeners in a ping; `None` for any other request.
+    pub fn of(request: &Message) -> Option<UdpListeners> {
+        // A question is an OPTIONS of the dispatcher too, and names no listener.
+        if request.method() != Method::Options || !is_of_dispatcher(request) || Signed::of(request).is_some()
+        {
+            return None;
+        }
+        let address = |value| Uri::parse(NameAddr::parse(value)?.uri).ok()?.socket_addr();
+        Some(UdpListeners {
+            present: request.values(Name::Contact).filter_map(address).collect(),
+            absent: request.extensions(ABSENT).filter_map(address).collect(),
+        })
     }
 }
 
@@ -345,6 +391,20 @@ impl Onward {
     }
 }
 
+impl Signed {
+    /// Returns what the signature of a request vouches for, if [`OwnRequests::verify`] accepts it. Any other request counts as
+    /// unsigned: a phone can write the header, and dispatchers of 0.3.0 sign the SUBSCRIBEs that the upstream has refused.
+    pub fn of(request: &Message) -> Option<Signed> {
+        request.extension(SIGNATURE)?;
+        match request.method() {
+            Method::Options if is_of_dispatcher(request) => Some(Signed::Question),
+            Method::Publish | Method::Register if is_of_dispatcher(request) => Some(Signed::Report),
+            Method::Message => Some(Signed::Sender),
+            _ => None,
+        }
+    }
+}
+
 impl OwnRequests {
     pub fn new(secret: &Secret) -> OwnRequests {
         OwnRequests(secret.derive("own request"))
@@ -356,15 +416,21 @@ impl OwnRequests {
         Edit::new(request).insert(SIGNATURE, hex(&signature)).finish()
     }
 
-    /// Returns whether a request has a signature, which may be wrong.
-    pub fn is_signed(request: &Message) -> bool {
-        request.extension(SIGNATURE).is_some()
+    /// Returns whether a request has a valid signature that vouches for `purpose`.
+    pub fn verify(&self, request: &Message, purpose: Signed) -> bool {
+        if Signed::of(request) != Some(purpose) {
+            return false;
+        }
+        let signature = request.extension(SIGNATURE).unwrap_or_default();
+        with_parts(request, |parts| {
+            self.0.keys().any(|key| equal_in_constant_time(hex(&key.sign(parts)).as_bytes(), signature))
+        })
     }
+}
 
-    pub fn verify(&self, request: &Message) -> bool {
-        let Some(signature) = request.extension(SIGNATURE) else { return false };
-        with_parts(request, |parts| self.0.keys().any(|key| hex(&key.sign(parts)).as_bytes() == signature))
-    }
+/// Returns whether a dispatcher has written the request. The request of a phone has the phone's Via below that of the dispatcher.
+fn is_of_dispatcher(request: &Message) -> bool {
+    request.values(Name::Via).nth(1).is_none()
 }
 
 fn with_parts<T>(request: &Message, sign: impl FnOnce(&[&[u8]]) -> T) -> T {
@@ -408,15 +474,49 @@ mod tests {
     }
 
     #[test]
+    fn a_signature_on_the_request_of_a_phone_vouches_at_most_for_the_sender_of_a_message() {
+        let own = OwnRequests::new(&Secret::new("lab"));
+
+        for method in ["SUBSCRIBE", "PUBLISH", "REGISTER", "OPTIONS", "NOTIFY", "INVITE", "MESSAGE"] {
+            let request = RequestWriter::new(method, "sip:alice@lab.test");
+            let request = request.header("Via", "SIP/2.0/TCP dispatcher, SIP/2.0/UDP phone").finish();
+            let signed = parse(own.sign(&parse(request)));
+
+            assert!(!own.verify(&signed, Signed::Report), "{method}");
+            assert!(!own.verify(&signed, Signed::Question), "{method}");
+            assert_eq!(own.verify(&signed, Signed::Sender), method == "MESSAGE", "{method}");
+        }
+    }
+
+    #[test]
+    fn only_a_ping_reports_listeners_and_its_contacts_are_the_present_ones() {
+        let origin = Origin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK1".into(), number: 1 };
+        let [inner, present, absent] =
+            ["10.0.0.1:7000", "192.0.2.1:5060", "[2001:db8::1]:5060"].map(|text| text.parse().unwrap());
+        let listeners = UdpListeners { present: vec![present], absent: vec![absent] };
+
+        let ping = parse(origin.ping(inner, inner, &listeners));
+        let question = parse(origin.phones_question("sip:alice@lab.test", "c"));
+        let question = parse(OwnRequests::new(&Secret::new("lab")).sign(&question));
+
+        assert_eq!(UdpListeners::of(&ping), Some(listeners));
+        assert_eq!(ping.values(Name::Contact).collect::<Vec<_>>(), [b"<sip:192.0.2.1:5060>"]);
+        assert_eq!(UdpListeners::of(&question), None);
+    }
+
+    #[test]
     fn a_signed_request_is_accepted_until_it_is_changed() {
         let request = RequestWriter::new("PUBLISH", "sip:alice@lab.test").header("Expires", 60).finish();
         let own = OwnRequests::new(&Secret::new("lab"));
 
         let signed = own.sign(&parse(request.clone()));
 
-        assert!(own.verify(&parse(signed.clone())) && !own.verify(&parse(request)));
-        assert!(!OwnRequests::new(&Secret::new("other")).verify(&parse(signed.clone())));
+        assert!(
+            own.verify(&parse(signed.clone()), Signed::Report)
+                && !own.verify(&parse(request), Signed::Report)
+        );
+        assert!(!OwnRequests::new(&Secret::new("other")).verify(&parse(signed.clone()), Signed::Report));
         let changed = String::from_utf8(signed.to_vec()).unwrap().replace("alice", "bobby");
-        assert!(!own.verify(&parse(changed.into())));
+        assert!(!own.verify(&parse(changed.into()), Signed::Report));
     }
 }

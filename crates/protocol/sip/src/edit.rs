@@ -113,7 +113,7 @@ impl<'a> Edit<'a> {
         self
     }
 
-    /// Inserts a line below the Vias, and so above the existing lines of its name.
+    /// Inserts a line below the Vias, but above any Path.
     pub fn insert(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
         push_line(&mut self.inserted, format_args!("{}: {}", name.as_ref(), value.as_ref()));
         self
@@ -166,7 +166,7 @@ impl<'a> Edit<'a> {
     /// Returns the names that `write_line` and `write_pushed` handle. Lines of other names are copied.
     fn touched(&self) -> Names {
         let mut touched = self.stripped;
-        for name in [Name::Via, Name::Route, Name::RecordRoute, Name::MaxForwards] {
+        for name in [Name::Via, Name::Route, Name::RecordRoute, Name::Path, Name::MaxForwards] {
             touched.insert(name);
         }
         touched
@@ -246,6 +246,8 @@ impl<'a> Edit<'a> {
         let pushed = match line.name {
             Name::Via => &mut self.vias,
             Name::RecordRoute => &mut self.record_routes,
+            // A Path that the sender has written above its Via would otherwise pass for the inserted Path.
+            Name::Path => &mut self.inserted,
             _ => return,
         };
         if !pushed.is_empty() {

@@ -35,7 +35,7 @@ mod wire;
 mod write;
 
 pub use check::Checked;
-pub use control::{ASKED_METHOD, LEADS, OwnRequests};
+pub use control::{ASKED_METHOD, LEADS, OwnRequests, Signed};
 pub use dialog::{Addressing, DialogId, route_set};
 pub use edit::Edit;
 pub use fault::{Fault, NotSip};

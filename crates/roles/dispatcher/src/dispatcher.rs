@@ -34,6 +34,7 @@ use crate::transport::outbound_connections::{ConnectRequest, OutboundConnections
 use crate::transport::phone::PhoneListener;
 use crate::transport::{self, BindError};
 use crate::upstream::Upstream;
+use crate::virtual_addresses;
 
 /// A dispatcher with bound sockets; [`Dispatcher::serve_until`] runs it.
 pub struct Dispatcher {
@@ -162,8 +163,8 @@ impl Dispatcher {
     }
 
     /// Runs until `shutdown`; then accepts no new requests, waits for pending ones for `Timings::last_answers`, and closes all
-    /// connections. If `drain` is cancelled before, the dispatcher is not ready from then on, but serves for `Timings::drain` while it
-    /// closes its phones' connections.
+    /// connections. If `drain` is cancelled before, the dispatcher is not ready from then on and closes its phones' connections within
+    /// `Timings::drain`, but serves until `shutdown`.
     pub async fn serve_until(self, drain: CancellationToken, shutdown: CancellationToken) {
         let (receiver, tasks, closing) = (self.receiver, TaskTracker::new(), CancellationToken::new());
         let ending = CancellationToken::new();
@@ -176,6 +177,10 @@ impl Dispatcher {
             upstream.metrics.set_live(true);
             tasks.spawn(closing.clone().run_until_cancelled_owned(keep_upstream(position, receiver.clone())));
         }
+        // Already the first ping must not offer a listener whose address is at another host.
+        virtual_addresses::check(&self.listeners, &receiver);
+        let addresses = virtual_addresses::watch(self.listeners.clone(), receiver.clone());
+        tasks.spawn(closing.clone().run_until_cancelled_owned(addresses));
         let members = keep_members(receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(members));
         tasks.spawn(closing.clone().run_until_cancelled_owned(keep_domains(receiver.clone())));
@@ -217,6 +222,7 @@ impl Dispatcher {
             () = drain.cancelled() => {
                 receiver.leave();
                 shutdown.run_until_cancelled(dismiss_phones(&receiver)).await;
+                shutdown.cancelled().await;
             }
         }
         receiver.proxy.lock().drain();
@@ -395,10 +401,14 @@ async fn keep_flows(receiver: Arc<Receiver>) {
 /// get time to detect that this dispatcher is not ready, or they would send the phones back.
 async fn dismiss_phones(receiver: &Receiver) {
     const STEPS: u32 = 64;
+    // No other dispatcher takes over, so the phones would only connect here again.
+    if receiver.config.timings.drain.is_zero() {
+        return;
+    }
     let (notice, closing) = (receiver.config.timings.drain * 3 / 10, receiver.config.timings.drain * 7 / 10);
     info!(
         connections = receiver.connections.len(),
-        "Draining: not ready, but serving for another {:?}", receiver.config.timings.drain
+        "Closing the connections of phones within {:?}", receiver.config.timings.drain
     );
     sleep(notice).await;
     for steps_left in (1..=STEPS).rev() {

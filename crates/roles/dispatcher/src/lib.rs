@@ -21,6 +21,7 @@ mod status;
 mod tracer;
 pub mod transport;
 pub mod upstream;
+mod virtual_addresses;
 
 pub use config::{Config, Endpoint, Limits, Listener, Manager, Timings, Upstream};
 pub use dispatcher::Dispatcher;

@@ -214,7 +214,7 @@ impl Link {
         Origin { via, number: sequence.into() }.ping(
             receiver.local.inner(),
             manager,
-            receiver.local.contacts(),
+            &receiver.local.udp_listeners(),
         )
     }
 }

@@ -29,8 +29,16 @@ impl Status {
     /// Returns what does not work although the dispatcher is ready.
     pub fn warning(&self) -> Option<String> {
         let managers = self.serves().err().map(|reason| format!("{reason}: requests are answered 503"));
-        let warnings: Vec<_> = managers.into_iter().chain(self.upstreams()).collect();
+        let warnings: Vec<_> =
+            managers.into_iter().chain(self.absent_listeners()).chain(self.upstreams()).collect();
         (!warnings.is_empty()).then(|| warnings.join("\n"))
+    }
+
+    /// The dispatcher stays ready, because keepalived moves an address only to a host whose check passes.
+    fn absent_listeners(&self) -> impl Iterator<Item = String> {
+        self.0.local.udp_listeners().absent.into_iter().map(|listener| {
+            format!("this host lacks the address of the listener {listener}: a dispatcher that has the address serves its phones")
+        })
     }
 
     /// Presence works without the upstream, so the dispatcher stays ready.

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
 use presence_agent::{LinkId, driver};
+use sip::control::UdpListeners;
 use sip::{Frame, Framed, Limits, Message, Secret, StreamFramer, Uri, Via};
 use tls::{InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -29,7 +30,7 @@ use crate::demux::Demux;
 use crate::driver::Input;
 use crate::metrics::{FULL, LINK_DROPPED, NOT_SIP, Requests, STOOD_IN};
 use crate::relay::holder::ConnectedRelays;
-use crate::stand_in;
+use crate::stand_in::{self, Needed};
 
 /// The connections of this manager. Clones share them.
 #[derive(Clone)]
@@ -53,7 +54,7 @@ struct Table {
     queues: HashMap<LinkId, Open>,
     /// The connection for each internal address of a dispatcher.
     by_dispatcher: HashMap<SocketAddr, LinkId>,
-    /// The connection that last sent a request in place of each lost dispatcher.
+    /// The connection that last sent a request in place of each dispatcher that is lost or lacks an address.
     stand_ins: HashMap<SocketAddr, LinkId>,
 }
 
@@ -67,7 +68,7 @@ struct Open {
     /// Closes the reading side too.
     closed: CancellationToken,
     /// The dispatcher's public listeners for UDP; `None` until it pings.
-    listeners: Option<Vec<SocketAddr>>,
+    listeners: Option<UdpListeners>,
     /// Opened by this manager, and possibly not established yet.
     outbound: bool,
 }
@@ -89,10 +90,33 @@ impl Table {
 
     /// Returns a dispatcher with this listener, always the same one, so that messages stay in order.
     fn holder_of(&self, listener: SocketAddr) -> Option<LinkId> {
-        let holds =
-            |open: &Open| open.listeners.as_ref().is_some_and(|listeners| listeners.contains(&listener));
+        let holds = |open: &Open| {
+            open.listeners.as_ref().is_some_and(|listeners| listeners.present.contains(&listener))
+        };
         let holders = self.queues.iter().filter(|(_, open)| holds(open));
         holders.map(|(link, _)| *link).min()
+    }
+
+    /// Returns the connection that a dispatcher has opened.
+    fn connection_from(&self, dispatcher: SocketAddr) -> Option<LinkId> {
+        self.connection_to(dispatcher).filter(|link| !self.is_outbound(*link))
+    }
+
+    /// Returns the listeners whose address the dispatcher at a connection lacks.
+    fn absent_at(&self, link: LinkId) -> &[SocketAddr] {
+        let listeners = self.queues.get(&link).and_then(|open| open.listeners.as_ref());
+        listeners.map_or(&[], |listeners| &listeners.absent)
+    }
+
+    /// Returns the dispatcher that sends a request in place of `next_hop`, if `next_hop` cannot send it.
+    fn stand_in(&self, next_hop: SocketAddr, needed: Needed) -> Option<LinkId> {
+        let absent = self.connection_from(next_hop).map(|link| self.absent_at(link));
+        match needed {
+            Needed::Listener(listener) if absent.is_some_and(|absent| !absent.contains(&listener)) => None,
+            Needed::Listener(listener) => self.holder_of(listener),
+            // The subscriber itself replaces a dispatcher that is not connected.
+            Needed::AnyListener => absent?.iter().find_map(|listener| self.holder_of(*listener)),
+        }
     }
 
     fn close(&mut self, link: LinkId) {
@@ -204,14 +228,14 @@ impl Links {
     /// listener.
     pub fn send(&self, next_hop: SocketAddr, bytes: Bytes) {
         let mut table = self.0.table.lock();
-        if let Some(link) = table.connection_to(next_hop).filter(|link| !table.is_outbound(*link)) {
+        if let Some(link) = table.connection_from(next_hop).filter(|link| table.absent_at(*link).is_empty()) {
             return self.enqueue(&mut table, link, bytes);
         }
         // Parsing the request does not need the lock.
         drop(table);
-        let listener = stand_in::needed(bytes.clone(), &self.0.flow_key);
+        let needed = stand_in::needed(bytes.clone(), &self.0.flow_key);
         let mut table = self.0.table.lock();
-        if let Some(holder) = listener.and_then(|listener| table.holder_of(listener)) {
+        if let Some(holder) = needed.and_then(|needed| table.stand_in(next_hop, needed)) {
             counter!(STOOD_IN).increment(1);
             if table.stand_ins.len() >= self.0.limits.links {
                 table.stand_ins.clear();
@@ -366,7 +390,7 @@ impl Links {
 
     fn note_dispatcher(&self, link: LinkId, request: &Message, last: &mut LastSender) {
         let Ok(via) = request.via() else { return };
-        let listeners = stand_in::reported_listeners(request);
+        let listeners = UdpListeners::of(request);
         if listeners.is_none() && last.is(&via) {
             return;
         }
@@ -381,7 +405,11 @@ impl Links {
             table.stand_ins.remove(&address);
         }
         if let (Some(listeners), Some(open)) = (listeners, table.queues.get_mut(&link)) {
+            let has_all = listeners.absent.is_empty();
             let is_first = open.listeners.replace(listeners).is_none();
+            if has_all {
+                table.stand_ins.remove(&address);
+            }
             if is_first || is_moved {
                 self.publish_reached(&table);
             }
@@ -433,6 +461,7 @@ async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
 mod tests {
     use placement::SlotTable;
     use sip::Transport;
+    use sip::control::Origin;
     use tokio::net::TcpStream;
 
     use super::*;
@@ -441,17 +470,20 @@ mod tests {
 
     /// Connects a dispatcher and waits until its ping was handled.
     async fn dispatcher(manager: SocketAddr, inner: &str, listener: &str) -> TcpStream {
-        let ping = format!(
-            "OPTIONS sip:ping@{manager} SIP/2.0\r\nVia: SIP/2.0/TCP {inner};branch=z9hG4bKp\r\n\
-             From: <sip:dispatcher@{inner}>;tag=ping\r\nTo: <sip:ping@{manager}>\r\nCall-ID: ping\r\n\
-             CSeq: 1 OPTIONS\r\nContact: <sip:{listener}>\r\nContent-Length: 0\r\n\r\n"
-        );
         let mut stream = TcpStream::connect(manager).await.unwrap();
-        stream.write_all(format!("{ping}\r\n\r\n").as_bytes()).await.unwrap();
+        let listeners = UdpListeners { present: vec![listener.parse().unwrap()], absent: vec![] };
+        ping(&mut stream, inner, &listeners).await;
+        stream
+    }
+
+    /// Waits until the ping was handled. Fails if the dispatcher has an unread request.
+    async fn ping(stream: &mut TcpStream, inner: &str, listeners: &UdpListeners) {
+        let origin = Origin { via: format!("SIP/2.0/TCP {inner};branch=z9hG4bKp"), number: 1 };
+        let ping = origin.ping(inner.parse().unwrap(), stream.peer_addr().unwrap(), listeners);
+        stream.write_all(&[&ping[..], b"\r\n\r\n"].concat()).await.unwrap();
         let mut pong = [0; 2];
         stream.read_exact(&mut pong).await.unwrap();
         assert_eq!(&pong, b"\r\n");
-        stream
     }
 
     async fn first_line(stream: &mut TcpStream) -> String {
@@ -538,6 +570,36 @@ mod tests {
         let second = reached.borrow_and_update().clone();
         assert!(first.keys().eq(second.keys()) && first.len() == 1);
         assert_ne!(first, second);
+    }
+
+    #[tokio::test]
+    async fn datagrams_and_requests_for_servers_follow_the_address_of_a_listener() {
+        const OWN: &str = "10.0.0.1:7000";
+        const OTHER: &str = "10.0.0.2:7000";
+        const SHARED: &str = "192.0.2.1:5060";
+        let flow_key = Secret::new("lab");
+        let links = links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &flow_key);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let manager = listener.local_addr().unwrap();
+        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
+        let mut own = dispatcher(manager, OWN, SHARED).await;
+        let mut other = dispatcher(manager, OTHER, SHARED).await;
+        let active = UdpListeners { present: vec![SHARED.parse().unwrap()], absent: vec![] };
+        let backup = UdpListeners { present: vec![], absent: active.present.clone() };
+
+        for request in
+            [notify(Transport::Udp, 0, &flow_key), "SUBSCRIBE sip:a@pbx.test SIP/2.0\r\n\r\n".into()]
+        {
+            ping(&mut own, OWN, &backup).await;
+            ping(&mut other, OTHER, &active).await;
+            links.send(OWN.parse().unwrap(), request.clone());
+            ping(&mut own, OWN, &active).await;
+            assert!(first_line(&mut other).await.ends_with(" SIP/2.0"));
+
+            links.send(OWN.parse().unwrap(), request);
+            ping(&mut other, OTHER, &backup).await;
+            assert!(first_line(&mut own).await.ends_with(" SIP/2.0"));
+        }
     }
 
     #[tokio::test]

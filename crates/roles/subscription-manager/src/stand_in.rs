@@ -1,4 +1,4 @@
-//! Finds another dispatcher for requests whose own dispatcher is not connected.
+//! Finds another dispatcher for requests whose own dispatcher is not connected, or lacks the address of their listener.
 //!
 //! A phone on UDP accepts datagrams from the listener that it uses, so any dispatcher with that public listener can
 //! send them. Dispatchers report their listeners in their pings; the signed flow in a request names the listener it
@@ -7,28 +7,34 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use sip::{Contacts, FlowToken, Limits, Message, Method, Name, NameAddr, Secret, Uri};
+use sip::{FlowToken, Message, Method, Name, NameAddr, Secret, Uri};
 
-/// Returns the UDP listeners of a dispatcher if this is its ping. An OPTIONS of a phone has a second Via.
-pub fn reported_listeners(request: &Message) -> Option<Vec<SocketAddr>> {
-    if request.method() != Method::Options || request.vias().count() != 1 {
-        return None;
-    }
-    let Ok(Contacts::List(contacts)) = request.contacts() else { return None };
-    Some(contacts.iter().filter_map(|contact| Uri::parse(contact.uri).ok()?.socket_addr()).collect())
+use crate::sip_link::LIMITS;
+
+/// Which other dispatcher can send a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Needed {
+    /// A dispatcher with this listener, for a phone on UDP.
+    Listener(SocketAddr),
+    /// Any dispatcher, for a PBX or a peer: the dispatcher chooses the listener.
+    AnyListener,
 }
 
-/// Returns the listener that must send the request, if its flow uses UDP.
-pub fn needed(request: Bytes, flow_key: &Secret) -> Option<SocketAddr> {
-    let request = Message::parse(request, &Limits::default()).ok()?;
+/// Returns `None` if only the request's own dispatcher can send it.
+pub fn needed(request: Bytes, flow_key: &Secret) -> Option<Needed> {
+    let request = Message::parse(request, &LIMITS).ok()?;
+    if matches!(request.method(), Method::Subscribe | Method::Options) {
+        return Some(Needed::AnyListener);
+    }
     let route = NameAddr::parse(request.values(Name::Route).next()?)?;
     let flow = FlowToken::open(Uri::parse(route.uri).ok()?.user?, flow_key)?;
-    (!flow.transport.reliable()).then_some(flow.listener)
+    (!flow.transport.reliable()).then_some(Needed::Listener(flow.listener))
 }
 
 #[cfg(test)]
 pub mod tests {
-    use sip::Transport;
+    use sip::control::UdpListeners;
+    use sip::{Limits, Transport};
 
     use super::*;
 
@@ -57,10 +63,10 @@ pub mod tests {
 
     #[test]
     fn a_ping_has_the_listeners_of_its_dispatcher() {
-        let reported = reported_listeners(&ping("Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKp\n"));
+        let reported = UdpListeners::of(&ping("Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKp\n"));
 
         let listeners = ["192.0.2.1:5060", "[2001:db8::1]:5060"].map(|text| text.parse().unwrap());
-        assert_eq!(reported.as_deref(), Some(&listeners[..]));
+        assert_eq!(reported, Some(UdpListeners { present: listeners.into(), absent: vec![] }));
     }
 
     #[test]
@@ -68,7 +74,7 @@ pub mod tests {
         let vias =
             "Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKd\nVia: SIP/2.0/UDP 192.0.2.7;branch=z9hG4bKp\n";
 
-        assert_eq!(reported_listeners(&ping(vias)), None);
+        assert_eq!(UdpListeners::of(&ping(vias)), None);
     }
 
     #[test]
@@ -77,7 +83,7 @@ pub mod tests {
 
         let needed = needed(notify(Transport::Udp, 0, &key), &key);
 
-        assert_eq!(needed, Some("192.0.2.1:5060".parse().unwrap()));
+        assert_eq!(needed, Some(Needed::Listener("192.0.2.1:5060".parse().unwrap())));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use placement::PresentityKey;
 use presence::package;
 use proto::v1::SubscriptionState;
 use sip::control::Onward;
-use sip::{Instant, Message, Name, OwnRequests, RateLimiter, SourceNetwork};
+use sip::{Instant, Message, Name, OwnRequests, RateLimiter, Signed, SourceNetwork};
 
 use super::context;
 use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent, Waiting};
@@ -146,9 +146,9 @@ impl Agent {
         let request = &client.request;
         let sender = client.sender.as_ref();
         let realm = identity::realm(sender, intent.presentity(), self.config.served.domains());
-        let known = match OwnRequests::is_signed(request) {
-            true => Some(self.verified_sender(client)?),
-            false => self.authoriser.authenticator.asserted(request, realm),
+        let known = match Signed::of(request) {
+            Some(Signed::Sender) => Some(self.verified_sender(client)?),
+            _ => self.authoriser.authenticator.asserted(request, realm),
         };
         let claim = match known.or_else(|| self.dialog_claim(request, intent)) {
             Some(claim) => claim,
@@ -171,7 +171,7 @@ impl Agent {
 
     /// Returns the sender of a message that a dispatcher has signed, because the upstream has authenticated the sender.
     fn verified_sender(&self, client: &ClientRequest) -> Result<Claim, Refusal> {
-        if !OwnRequests::new(&self.config.secret).verify(&client.request) {
+        if !OwnRequests::new(&self.config.secret).verify(&client.request, Signed::Sender) {
             return Err(Refusal::UnknownSecret);
         }
         let sender = client.sender()?;
@@ -586,7 +586,7 @@ impl Agent {
                     Some(_) => {}
                 }
                 // The clock of one machine may be wrong.
-                message.kept.sent_at = now.log.0 / 1_000;
+                message.kept.sent_at = self.shard.calendar_time(now.log).0 / 1_000;
             }
             // Needs no authorisation.
             Intent::Observe(_) => {}

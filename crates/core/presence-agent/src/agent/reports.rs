@@ -9,7 +9,7 @@ use presence::package;
 use presence::registration::LOG_OUT;
 use presence::status::MAX_EXPIRES;
 use proto::v1;
-use sip::{Checked, Message, Method, OwnRequests};
+use sip::{Checked, Message, Method, OwnRequests, Signed};
 
 use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent};
 use crate::agent::{Agent, Now};
@@ -130,7 +130,7 @@ impl Agent {
     }
 
     fn parse_report(&mut self, request: &Message, checked: &Checked<'_>) -> Result<Intent, Refusal> {
-        if !OwnRequests::new(&self.config.secret).verify(request) {
+        if !OwnRequests::new(&self.config.secret).verify(request, Signed::Report) {
             return Err(Refusal::UnknownSecret);
         }
         if !self.accepts_requests() {

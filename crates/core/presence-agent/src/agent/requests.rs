@@ -11,7 +11,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::control::{self, Onward};
 use sip::transaction::Received;
-use sip::{Checked, Message, Method, OwnRequests};
+use sip::{Checked, Message, Method, OwnRequests, Signed};
 
 use super::context;
 use crate::agent::pending::{ClientRequest, Intent, Waiting};
@@ -92,21 +92,24 @@ impl Agent {
         if request.method() == Method::Options {
             let (to_tag, obstacle) = (self.keys.tags.response_tag(repeat), self.declined_reason());
             let bytes = match obstacle {
-                None if OwnRequests::is_signed(&request) => match called_user(&request, &self.config) {
-                    Ok(called) => {
-                        let (is_resolved, called) = (main_address.is_some(), main_address.unwrap_or(called));
-                        let caller = checked.from.uri.to_owned();
-                        let topic = match request.extension(sip::ASKED_METHOD) {
-                            Some(b"MESSAGE") => Topic::Message,
-                            Some(method) if method == control::PHONES.as_bytes() => Topic::Phones,
-                            _ => Topic::Call,
-                        };
-                        let asker = Asker::Dispatcher { link, request, to_tag };
-                        let question = Question { called, is_resolved, caller, topic, asker };
-                        return self.decisions.ask(&mut context!(self, now), question);
+                None if Signed::of(&request) == Some(Signed::Question) => {
+                    match called_user(&request, &self.config) {
+                        Ok(called) => {
+                            let (is_resolved, called) =
+                                (main_address.is_some(), main_address.unwrap_or(called));
+                            let caller = checked.from.uri.to_owned();
+                            let topic = match request.extension(sip::ASKED_METHOD) {
+                                Some(b"MESSAGE") => Topic::Message,
+                                Some(method) if method == control::PHONES.as_bytes() => Topic::Phones,
+                                _ => Topic::Call,
+                            };
+                            let asker = Asker::Dispatcher { link, request, to_tag };
+                            let question = Question { called, is_resolved, caller, topic, asker };
+                            return self.decisions.ask(&mut context!(self, now), question);
+                        }
+                        Err(refusal) => responses::refused(&request, &to_tag, &refusal),
                     }
-                    Err(refusal) => responses::refused(&request, &to_tag, &refusal),
-                },
+                }
                 _ => {
                     // Not for phones, whose requests have a second Via.
                     let leads = self.status.leads && checked.via_below.is_none();
@@ -191,8 +194,7 @@ impl Agent {
     }
 
     fn start_request(&mut self, client: ClientRequest, checked: &Checked<'_>, now: Now) {
-        // A signed message comes from a phone; see `verified_sender`.
-        if OwnRequests::is_signed(&client.request) && client.request.method() != Method::Message {
+        if Signed::of(&client.request) == Some(Signed::Report) {
             return self.handle_report(client, checked, now);
         }
         match self.parse(&client, checked, now) {
@@ -549,7 +551,7 @@ impl Agent {
 
 /// Returns the user whose call a dispatcher asks about.
 fn called_user(request: &Message, config: &Config) -> Result<PresentityKey, Refusal> {
-    if !OwnRequests::new(&config.secret).verify(request) {
+    if !OwnRequests::new(&config.secret).verify(request, Signed::Question) {
         return Err(Refusal::UnknownSecret);
     }
     presentity(request.request_uri(), config)

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use placement::{PresentityKey, Slot};
 use presence::package;
-use sip::{Checked, FlowToken, Message, Method, Name, OwnRequests, Scheme, Transport, Uri, Via};
+use sip::{Checked, FlowToken, Message, Method, Name, Scheme, Signed, Transport, Uri, Via};
 
 use crate::config::{Config, Expires};
 use crate::requests::responses::Refusal;
@@ -26,7 +26,7 @@ pub fn slot_of_request(request: &Message, domains: &[String], voicemail_code: &s
         },
         Method::Publish | Method::Notify => resource(uri, domains),
         // A dispatcher asks about a call.
-        Method::Options if OwnRequests::is_signed(request) => PresentityKey::of(uri),
+        Method::Options if Signed::of(request) == Some(Signed::Question) => PresentityKey::of(uri),
         Method::Register => PresentityKey::of(request.to().ok()?.uri),
         // A feature code changes the state of its sender.
         Method::Message | Method::Invite | Method::Ack | Method::Bye => {

@@ -2,6 +2,7 @@
 //!
 //! The token in the Contact names the user, and a manager names the flows of that user's phones. A Contact has no token if an older
 //! release registered it, or if the upstream drops parameters. The user is then taken from To or from the user part of the Contact.
+//! If that leaves the domain open, the request is refused, because it could reach the phone of another tenant.
 
 use std::time::Duration;
 
@@ -15,9 +16,10 @@ use crate::forward::route_uri;
 use crate::hop::PhoneFlow;
 use crate::incoming::{Caller, Request};
 use crate::local_addresses::Flow;
-use crate::locator::{Located, Locator, Lookup, Wanted};
+use crate::locator::{KnownBy, Located, Locator, Lookup, Wanted};
 use crate::network::{Network, Queue};
 use crate::refusal::Refusal;
+use crate::upstream::contact::ShortToken;
 use crate::upstream::routing_policy::{Route, Side};
 use crate::upstream::{branch, contact, relay};
 
@@ -28,7 +30,15 @@ impl Proxy {
     /// Returns the Contact that a request from the upstream's side is for, if it may be for one. `route` is where it goes otherwise.
     pub(super) fn wanted(&self, request: &Message, from: &Flow, route: Route) -> Option<Wanted> {
         if let Some((user, contact)) = contact::restored(request.request_uri()) {
-            return Some(Wanted { contact, user: Some(user), has_token: true, is_rewritten: false });
+            return Some(Wanted { contact, user: Some(user), known_by: KnownBy::Token });
+        }
+        let contact = request.request_uri().to_owned();
+        if let Some(token) = ShortToken::of(&contact) {
+            let served = self.local.find_in_domains(|domain| token.user_in(domain));
+            let registered =
+                || self.registrations.owners(&contact).find_map(|owner| token.user_in(owner.domain()));
+            let user = served.or_else(registered);
+            return Some(Wanted { contact, user, known_by: KnownBy::ShortToken(token) });
         }
         let may_be_for_phone =
             route == Route::Upstream || matches!(request.method(), Method::Options | Method::Notify);
@@ -38,24 +48,30 @@ impl Proxy {
         if !may_be_for_phone || !self.upstreams.is_server(from.remote) {
             return None;
         }
-        let (name, is_own) =
-            (target.user?, |domain: &str| self.local.serves(domain) && self.speaks_for(from, domain));
-        let called = request
-            .to()
-            .ok()
-            .and_then(|to| PresentityKey::of(to.uri))
-            .filter(|called| is_own(called.domain()));
-        let named = || {
-            PresentityKey::of(&format!(
-                "sip:{name}@{}",
-                self.local.domains().iter().find(|domain| is_own(domain))?
-            ))
-        };
-        Some(Wanted {
-            contact: request.request_uri().to_owned(),
-            user: called.or_else(named),
-            has_token: false,
-            is_rewritten: self.local.is_local(&target),
+        let name = target.user?;
+        let is_rewritten = self.local.is_local(&target);
+        let known_by = if is_rewritten { KnownBy::UserPart } else { KnownBy::Address };
+        let called = request.to().ok().and_then(|to| PresentityKey::of(to.uri));
+        let called = called
+            .filter(|called| self.local.serves(called.domain()) && self.speaks_for(from, called.domain()));
+        if called.is_some() {
+            return Some(Wanted { contact, user: called, known_by });
+        }
+        let domain = self.domain_of(from, None);
+        // An id for push matches no phone of another user, so a wrong domain does no harm.
+        if contact::push_id(&contact).is_some() || self.domain_of(from, domain.as_deref()).is_none() {
+            let user = domain.and_then(|domain| PresentityKey::of(&format!("sip:{name}@{domain}")));
+            return Some(Wanted { contact, user, known_by });
+        }
+        let known_by = if is_rewritten { KnownBy::Nothing } else { known_by };
+        Some(Wanted { contact, user: None, known_by })
+    }
+
+    /// Returns the first served domain of the upstream at this flow, apart from `except`.
+    fn domain_of(&self, from: &Flow, except: Option<&str>) -> Option<String> {
+        self.local.find_in_domains(|domain| {
+            let is_excepted = except.is_some_and(|except| except.eq_ignore_ascii_case(domain));
+            (!is_excepted && self.speaks_for(from, domain)).then(|| domain.to_owned())
         })
     }
 
@@ -104,8 +120,8 @@ impl Proxy {
     ) {
         let Lookup { key, messages, from, wanted, fallback } = lookup;
         let phone =
-            answer.and_then(|answer| answer.phones.into_iter().find(|phone| wanted.matches(&phone.contact)));
-        let named = phone.zip(wanted.user).map(|(phone, user)| Located {
+            answer.and_then(|answer| wanted.choose(answer.phones.into_iter(), |phone| &phone.contact));
+        let named = phone.zip(wanted.user.clone()).map(|(phone, user)| Located {
             caller: self.upstream_caller(&from, Some(&user)),
             user,
             phone: Some(phone),
@@ -120,7 +136,9 @@ impl Proxy {
         for message in &messages {
             match &located {
                 Some(located) => self.send_to_located(key, message, &from, located, now, network),
-                None if wanted.has_token => self.refuse_for_phone(message, &from, Refusal::NoPhone, network),
+                None if wanted.has_token() => {
+                    self.refuse_for_phone(message, &from, Refusal::NoPhone, network)
+                }
                 None => {
                     match self.policy.route(message, Side::Upstream, &self.local, self.relay.flow_key()) {
                         Route::Managers => self.for_managers(message, &from, now, network),
@@ -188,7 +206,7 @@ impl Proxy {
         now: Instant,
     ) -> Option<(Located, Instant)> {
         let of = |user: &PresentityKey| {
-            let phone = self.registrations.phones(user, now).find(|phone| wanted.matches(&phone.contact))?;
+            let phone = wanted.choose(self.registrations.phones(user, now), |phone| &phone.contact)?;
             let location = Location {
                 contact: phone.contact.clone(),
                 route: self.forwarder.route_to(&phone.flow, &self.local),
@@ -196,8 +214,8 @@ impl Proxy {
             let caller = self.upstream_caller(from, Some(user));
             Some((Located { user: user.clone(), phone: Some(location), caller }, phone.registered_at))
         };
-        if let Some(found) = wanted.user.as_ref().map(of).filter(|found| found.is_some() || wanted.has_token)
-        {
+        let found = wanted.user.as_ref().and_then(of);
+        if found.is_some() || wanted.has_token() {
             return found;
         }
         // Phones of several customers may have the same Contact, each in its own network.

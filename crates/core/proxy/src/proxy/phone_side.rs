@@ -104,6 +104,7 @@ impl Proxy {
             Caller::Phone => None,
         };
         let bytes = self.relay.to_phone(request, phone, upstream.as_deref(), &self.local, &self.forwarder)?;
+        self.prepare_trying(*key, message, from);
         let sent = match self.other_dispatcher(phone) {
             Some(to) => network
                 .send_to_dispatcher(to, self.relay.hops.wrap(&phone.token, &bytes))
@@ -184,10 +185,11 @@ impl Proxy {
         }
     }
 
-    /// Returns the dispatcher that must send to a phone, unless this one can: all with the same listener can send a datagram.
+    /// Returns the dispatcher that must send to a phone, unless this one can: all that have the listener's address can send a datagram.
     fn other_dispatcher(&self, phone: &PhoneFlow) -> Option<SocketAddr> {
-        let is_shared =
-            phone.token.transport == Transport::Udp && self.local.listener(phone.token.listener).is_some();
+        let listener = self.local.listener(phone.token.listener);
+        let is_shared = phone.token.transport == Transport::Udp
+            && listener.is_some_and(|listener| self.local.is_present(listener));
         phone.dispatcher.filter(|_| !is_shared)
     }
 

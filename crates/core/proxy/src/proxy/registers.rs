@@ -34,10 +34,11 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        let restored =
-            upstream.and_then(|_| contact::without_tokens(received)).and_then(|bytes| self.parse(bytes));
+        let asked = self.registrations.accepted(key, received);
+        let contacts = asked.as_ref().map(Asked::contacts).unwrap_or_default();
+        let restored = upstream.and_then(|_| contact::without_tokens(received, &contacts));
+        let restored = restored.and_then(|bytes| self.parse(bytes));
         let response = restored.as_ref().unwrap_or(received);
-        let asked = self.registrations.accepted(key, response);
         let bytes = match asked.as_ref().filter(|asked| asked.asks_about_calls) {
             Some(asked) => {
                 Edit::new(response).pop_via().append(CALLS, self.way_of_calls(asked, upstream)).finish()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use limits::Cache;
-use sip::{Instant, Method, Uri};
+use sip::{Instant, Message, Method, Uri};
 
 use super::Proxy;
 use crate::branch::Key;
@@ -21,7 +21,7 @@ const KEEPS_MESSAGES: u32 = 2;
 pub(super) struct Undelivered {
     /// The messages that were sent to the upstream. They stay here after the response, for retransmissions.
     sent: Cache<Key, Arc<Relayed>>,
-    /// The Call-IDs of messages whose credentials the upstream has demanded.
+    /// The messages whose credentials the upstream has demanded, by [`challenge_key`].
     challenged: Cache<String, ()>,
 }
 
@@ -76,19 +76,27 @@ impl Proxy {
             return false;
         };
         let Some(relayed) = undelivered.sent.peek(&key).cloned() else { return false };
-        let call_id = relayed.request.call_id();
+        let challenge = challenge_key(&relayed.request);
         if matches!(status, 401 | 407) {
-            undelivered.challenged.insert(call_id.to_owned(), ());
+            undelivered.challenged.insert(challenge.clone(), ());
         }
         if !is_undelivered {
             return false;
         }
-        let is_challenged = undelivered.challenged.peek(call_id).is_some();
+        // With a 503 no server has checked the credentials: the upstream is overloaded, or cannot be reached.
+        let is_checked = status != 503 && undelivered.challenged.peek(&challenge).is_some();
         let sender = match phones::authenticated(&relayed.request) {
-            Some(_) if is_challenged => Sender::VerifiedByUpstream,
+            Some(_) if is_checked => Sender::VerifiedByUpstream,
             _ => Sender::Unverified,
         };
         self.request_managers(&relayed.request, &relayed.from, sender, now, network);
         true
     }
+}
+
+/// Returns what a message shares with its repetition after a challenge. The Call-ID alone is not enough, because the upstream may refuse
+/// another sender or target without reading the credentials.
+fn challenge_key(message: &Message) -> String {
+    let sender = message.from().map_or("", |from| from.uri);
+    [message.call_id(), sender, message.request_uri()].join("\n")
 }

@@ -184,6 +184,7 @@ impl Proxy {
         let is_trusted = self.forwarder.is_trusted(from.remote.ip());
         let relayed = Arc::new(Relayed { request: request.clone(), from: *from });
         self.note_message(key, &relayed);
+        self.prepare_trying(key, request, from);
         let upstream = &mut self.upstreams[at];
         let targets = upstream.targets(request, key, &self.local, &self.forwarder, now);
         if request.method() == Method::Cancel {
@@ -259,12 +260,17 @@ impl Proxy {
         {
             return self.upstream_received(upstream, Received::Probe, now, network);
         }
-        match self.relay.branch_of(response, &self.local) {
-            None => network.note(Note::Dropped(DropReason::NotOurs)),
-            Some(branch) if branch.towards == Towards::Upstream => {
-                self.upstream_response(response, &branch, from, now, network)
+        let Some(branch) = self.relay.branch_of(response, &self.local) else {
+            return network.note(Note::Dropped(DropReason::NotOurs));
+        };
+        let Some(response) = self.with_via_of_sender(response, &branch) else {
+            return network.note(Note::Dropped(DropReason::Unanswerable));
+        };
+        match branch.towards {
+            Towards::Upstream => self.upstream_response(&response, &branch, from, now, network),
+            Towards::Phone | Towards::OtherPhone => {
+                self.response_of_phone(&response, &branch, from, now, network)
             }
-            Some(branch) => self.response_of_phone(response, &branch, from, now, network),
         }
     }
 

@@ -4,6 +4,8 @@
 //! second binding there, and could not remove the first one. So the token has only what stays the same: the user, and the address that
 //! the phone wrote. The present flow is looked up by these. The token needs no signature, because only the upstream may use it, and it
 //! leads only to a registered phone.
+//!
+//! Registrars limit the length of a Contact, and push parameters (RFC 8599) use most of it. So a long Contact gets a [`ShortToken`].
 
 use std::net::SocketAddr;
 
@@ -26,9 +28,54 @@ pub enum ContactForm {
     Unchanged,
 }
 
+/// A token with hashes in place of the user and the address. The hashes have no key, so that a new secret changes no Contact.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShortToken {
+    user: [u8; 6],
+    /// Only has to differ between the phones of one user.
+    phone: [u8; 3],
+    /// The user without the domain. It is written only if it is not the user part of the Contact.
+    name: String,
+}
+
 const PARAMETER: &str = "vedette";
-/// In bytes. A longer Contact gets no token, because registrars store about 255 and add parameters of their own.
+/// Begins a short token. It is no base64, so dispatchers of 0.3.0 read the Contact as one without a token.
+const SHORT: char = '.';
+/// The longest URI with a full token, in bytes. Registrars store about 255 and add parameters of their own.
 const MAX_URI: usize = 210;
+
+impl ShortToken {
+    /// Reads the short token of a URI.
+    pub fn of(text: &str) -> Option<ShortToken> {
+        let (uri, token) = token_of(text)?;
+        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(SHORT)?).ok()?;
+        let (user, rest) = bytes.split_first_chunk()?;
+        let (phone, name) = rest.split_first_chunk()?;
+        let name = if name.is_empty() { uri.user? } else { str::from_utf8(name).ok()? };
+        Some(ShortToken { user: *user, phone: *phone, name: name.to_owned() })
+    }
+
+    /// Returns the user of the token if that user is in this domain.
+    pub fn user_in(&self, domain: &str) -> Option<PresentityKey> {
+        let user = PresentityKey::of(&format!("sip:{}@{domain}", self.name))?;
+        (hash(user.as_str()) == self.user).then_some(user)
+    }
+
+    /// Returns whether the token was made for this Contact of its user.
+    pub fn is_for(&self, contact: &str) -> bool {
+        parse(contact).is_some_and(|contact| hash(&identity(&contact)) == self.phone)
+    }
+
+    fn text(user: &PresentityKey, contact: &Uri<'_>) -> String {
+        let mut bytes = Vec::from(hash::<6>(user.as_str()));
+        bytes.extend(hash::<3>(&identity(contact)));
+        let name = user.as_str().rsplit_once('@').map_or("", |(name, _)| name);
+        if contact.user != Some(name) {
+            bytes.extend(name.as_bytes());
+        }
+        format!("{SHORT}{}", URL_SAFE_NO_PAD.encode(bytes))
+    }
+}
 
 /// Adds the token to each Contact of a REGISTER. `own` is the listener and the transport towards the upstream.
 pub fn with_tokens<'a>(
@@ -44,34 +91,41 @@ pub fn with_tokens<'a>(
         let (address, transport) = (host_port(&uri), uri.params.get("transport").flatten());
         let token =
             URL_SAFE_NO_PAD.encode(format!("{user} {address} {}", transport.unwrap_or_default()).trim_end());
-        let marked = match (form, own) {
+        let with = |token: &str| match (form, own) {
             (ContactForm::Address, (own, Transport::Udp)) => {
-                write(text, &uri, &own.to_string(), None, Some(&token))
+                write(text, &uri, &own.to_string(), None, Some(token))
             }
             (ContactForm::Address, (own, over)) => {
-                write(text, &uri, &own.to_string(), Some(&over.as_str().to_ascii_lowercase()), Some(&token))
+                write(text, &uri, &own.to_string(), Some(&over.as_str().to_ascii_lowercase()), Some(token))
             }
-            _ => write(text, &uri, &address, transport, Some(&token)),
+            _ => write(text, &uri, &address, transport, Some(token)),
         };
-        // A token that the phone wrote is removed all the same.
-        Some(if marked.len() <= MAX_URI { marked } else { write(text, &uri, &address, transport, None) })
+        let marked = with(&token);
+        Some(if marked.len() <= MAX_URI { marked } else { with(&ShortToken::text(&user, &uri)) })
     })
 }
 
-/// Returns the response to a REGISTER with the Contacts as the phones wrote them; `None` if no Contact has a token.
-pub fn without_tokens(response: &Message) -> Option<Bytes> {
-    let restore = |uri: &str| restored(uri).map(|(_, contact)| contact);
+/// Returns the response to a REGISTER with the Contacts as the phones wrote them; `None` if no Contact has a token. `asked` are the
+/// Contacts of that REGISTER.
+pub fn without_tokens(response: &Message, asked: &[&str]) -> Option<Bytes> {
+    let restore = |uri: &str| without_token(uri, asked);
     response.values(Name::Contact).filter_map(NameAddr::parse).find_map(|contact| restore(contact.uri))?;
     Some(replace_contacts(response, Edit::new(response), restore).finish())
 }
 
-/// Returns the user in the token of a URI, and the URI as the phone wrote it. The upstream may have changed its address.
+/// Returns a URI as the phone wrote it; `None` if it has no token. A short token has no address, so the URI keeps the address that the
+/// upstream has written unless the token is for one of the `known` Contacts.
+pub fn without_token(text: &str, known: &[&str]) -> Option<String> {
+    let Some(token) = ShortToken::of(text) else { return restored(text).map(|(_, contact)| contact) };
+    let original = known.iter().copied().find(|contact| token.is_for(contact));
+    let original = parse(original.unwrap_or(text))?;
+    Some(write(text, &parse(text)?, &host_port(&original), original.params.get("transport").flatten(), None))
+}
+
+/// Returns the user in the full token of a URI, and the URI as the phone wrote it. The upstream may have changed its address.
 pub fn restored(text: &str) -> Option<(PresentityKey, String)> {
-    if !text.contains(PARAMETER) {
-        return None;
-    }
-    let uri = parse(text)?;
-    let token = String::from_utf8(URL_SAFE_NO_PAD.decode(uri.params.get(PARAMETER).flatten()?).ok()?).ok()?;
+    let (uri, token) = token_of(text)?;
+    let token = String::from_utf8(URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
     let mut parts = token.split(' ');
     let user = PresentityKey::of(&format!("sip:{}", parts.next()?))?;
     let contact = write(text, &uri, parts.next()?, parts.next(), None);
@@ -81,9 +135,35 @@ pub fn restored(text: &str) -> Option<(PresentityKey, String)> {
 
 /// Compares user, host and port: registrars rewrite the parameters.
 pub fn is_same(one: &str, other: &str) -> bool {
-    let parts =
-        |text| parse(text).map(|uri| (uri.user.map(sip::unescape), uri.host.to_ascii_lowercase(), uri.port));
-    one == other || parts(one).is_some_and(|one| Some(one) == parts(other))
+    one == other
+        || parse(one).zip(parse(other)).is_some_and(|(one, other)| identity(&one) == identity(&other))
+}
+
+/// Returns the id of an app at its push service: `pn-prid` (RFC 8599), or `pn-tok` of older apps.
+pub fn push_id(contact: &str) -> Option<String> {
+    let params = parse(contact)?.params;
+    let id = params.get("pn-prid").or_else(|| params.get("pn-tok")).flatten()?;
+    Some(sip::unescape(id).into_owned())
+}
+
+/// Returns user, host and port in a form that can be compared.
+fn identity(uri: &Uri<'_>) -> String {
+    format!("{}@{}", sip::unescape(uri.user.unwrap_or_default()), host_port(uri).to_ascii_lowercase())
+}
+
+fn hash<const N: usize>(text: &str) -> [u8; N] {
+    let bytes = placement::hash(text.as_bytes()).to_be_bytes();
+    std::array::from_fn(|at| bytes[at])
+}
+
+fn token_of(text: &str) -> Option<(Uri<'_>, &str)> {
+    // Most URIs need no parsing.
+    if !text.contains(PARAMETER) {
+        return None;
+    }
+    let uri = parse(text)?;
+    let token = uri.params.get(PARAMETER).flatten()?;
+    Some((uri, token))
 }
 
 fn parse(text: &str) -> Option<Uri<'_>> {
@@ -148,7 +228,7 @@ mod tests {
                 let relayed = relayed(contact, form);
 
                 assert!(contacts(&relayed).contains(";vedette="), "{contact}");
-                assert_eq!(contacts(&message(without_tokens(&relayed).unwrap())), contact);
+                assert_eq!(contacts(&message(without_tokens(&relayed, &[]).unwrap())), contact);
             }
         }
     }
@@ -173,11 +253,35 @@ mod tests {
         for more in ["", &long] {
             let relayed = relayed(&format!("<sip:a@10.0.0.7{forged}{more}>"), ContactForm::Token);
             assert!(!contacts(&relayed).contains(&forged));
-            assert_eq!(
-                contacts(&relayed).contains(";vedette="),
-                more.is_empty(),
-                "a long contact gets no token"
-            );
+            assert_eq!(contacts(&relayed).matches(";vedette=").count(), 1);
+        }
+    }
+
+    #[test]
+    fn a_contact_that_fits_has_the_token_that_upstreams_have_stored() {
+        let relayed = relayed("<sip:a@10.0.0.7>", ContactForm::Token);
+
+        assert_eq!(contacts(&relayed), "<sip:a@10.0.0.7;vedette=YWxpY2VAbGFiLnRlc3QgMTAuMC4wLjc>");
+    }
+
+    #[test]
+    fn a_long_contact_gets_a_short_token_that_names_its_user_and_phone() {
+        for form in [ContactForm::Token, ContactForm::Address] {
+            for phone in
+                ["sip:alice@10.0.0.7:5062", "sips:x1@[2001:db8::7];transport=tcp", "sip:e61n.invalid"]
+            {
+                let contact = format!("{phone};pn-prid={}", "x".repeat(200));
+
+                let relayed = relayed(&format!("<{contact}>"), form);
+
+                let uri = relayed.contact().unwrap().unwrap().uri;
+                let token = ShortToken::of(uri).unwrap();
+                assert!(token_of(uri).unwrap().1.len() <= 20, "{uri}");
+                assert_eq!(token.user_in("lab.test"), Some(PresentityKey::restored("alice@lab.test")));
+                assert_eq!(token.user_in("other.test"), None);
+                assert!(token.is_for(&contact) && !token.is_for("sip:alice@10.0.0.7:5064"));
+                assert_eq!(without_token(uri, &[&contact]), Some(contact));
+            }
         }
     }
 
@@ -189,7 +293,7 @@ mod tests {
             ("<sip:a@h>", ContactForm::Unchanged),
         ] {
             let relayed = relayed(contact, form);
-            assert_eq!((contacts(&relayed), without_tokens(&relayed)), (contact, None));
+            assert_eq!((contacts(&relayed), without_tokens(&relayed, &[])), (contact, None));
         }
     }
 

@@ -170,7 +170,7 @@ impl Relay {
             return Ok(edit.finish());
         };
         let mut edit = forwarder.pop_own_routes(message, false, local, edit);
-        if let Some((_, contact)) = contact::restored(message.request_uri()) {
+        if let Some(contact) = contact::without_token(message.request_uri(), &[]) {
             edit = edit.request_uri(&contact);
         }
         if records(message.method()) {

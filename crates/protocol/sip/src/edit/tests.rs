@@ -164,6 +164,15 @@ fn an_inserted_line_stands_above_those_of_its_name() {
 }
 
 #[test]
+fn an_inserted_path_is_the_first_also_if_the_sender_has_a_path_above_its_via() {
+    let register = parse("REGISTER sip:x SIP/2.0\r\nPath: <sip:edge;lr>\r\nVia: SIP/2.0/UDP h\r\n\r\n");
+
+    let edited = parse(Edit::new(&register).insert(Name::Path, "<sip:ours;lr>").finish());
+
+    assert_eq!(edited.values(Name::Path).collect::<Vec<_>>(), [b"<sip:ours;lr>", b"<sip:edge;lr>"]);
+}
+
+#[test]
 fn stray_spaces_of_the_start_line_are_not_passed_on() {
     let request = parse("OPTIONS  sip:x  SIP/2.0 \r\nVia: SIP/2.0/UDP h\r\nContent-Length: 0\r\n\r\n");
 

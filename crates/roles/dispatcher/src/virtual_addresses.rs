@@ -1,0 +1,132 @@
+//! Detects whether this host has the addresses that the listeners are bound to.
+//!
+//! With `ip_nonlocal_bind` a listener is bound to a virtual address also while another host has that address. Over IPv4 it then cannot
+//! send, and over IPv6 networks may drop its datagrams as forged. The pings report such a listener, so that managers use another dispatcher.
+
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::sync::Arc;
+
+use tokio::time::sleep;
+use tracing::{debug, info};
+
+use crate::receiver::Receiver;
+
+/// Checks the addresses once for each ping. `bound` has the addresses of all public listeners, in their order.
+pub async fn watch(bound: Vec<SocketAddr>, receiver: Arc<Receiver>) {
+    while bound.iter().any(can_move) {
+        sleep(receiver.config.timings.ping).await;
+        check(&bound, &receiver);
+    }
+}
+
+/// Records which listeners have their address.
+pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
+    for (listener, address) in bound.iter().enumerate().filter(|(_, address)| can_move(address)) {
+        match is_present(*address) {
+            Ok(is_present) if is_present == receiver.local.is_present(listener) => {}
+            Ok(is_present) => {
+                receiver.local.set_present(listener, is_present);
+                if is_present {
+                    info!(%address, "This host has the address of a listener");
+                } else {
+                    info!(%address, "This host lacks the address of a listener. A dispatcher that has the address serves its phones");
+                }
+            }
+            // A lack of descriptors, for instance, says nothing about the address.
+            Err(error) => {
+                debug!(%address, %error, "Cannot check whether this host has the address of a listener")
+            }
+        }
+    }
+}
+
+fn can_move(address: &SocketAddr) -> bool {
+    !address.ip().is_unspecified() && !address.ip().is_loopback()
+}
+
+/// Asks the kernel for a route to the address. Connecting a UDP socket sends nothing.
+fn is_present(address: SocketAddr) -> io::Result<bool> {
+    let source = match address.ip() {
+        // IPv4 has no route from an address of another host.
+        IpAddr::V4(_) => address.ip(),
+        // IPv6 has such a route, but chooses the destination as the source only if this host has it (RFC 6724 section 5, rule 1).
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let chosen = UdpSocket::bind((source, 0)).and_then(|socket| {
+        socket.connect(address)?;
+        socket.local_addr()
+    });
+    match chosen {
+        Ok(chosen) => Ok(chosen.ip() == address.ip()),
+        Err(error) => match error.kind() {
+            // Older kernels report a foreign source as invalid input.
+            ErrorKind::AddrNotAvailable
+            | ErrorKind::NetworkUnreachable
+            | ErrorKind::HostUnreachable
+            | ErrorKind::InvalidInput => Ok(false),
+            _ => Err(error),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// Set while the test runs in a network namespace of its own.
+    const INSIDE: &str = "TEST_IN_OWN_NETWORK";
+
+    #[test]
+    fn an_address_is_present_only_while_the_host_has_it() {
+        if std::env::var_os(INSIDE).is_none() {
+            return run_in_own_network();
+        }
+        ip("link set lo up");
+        ip("link add here type veth peer name there");
+        ip("link set here up");
+        ip("link set there up");
+        let families = [
+            ("ipv4", "192.0.2.1/24", "192.0.2.9/24", "192.0.2.9:5060"),
+            ("ipv6", "2001:db8::1/64 nodad", "2001:db8::9/64 nodad preferred_lft 0", "[2001:db8::9]:5060"),
+        ];
+
+        for (family, own, shared, listener) in families {
+            if family == "ipv6" && !test_inputs::has_ipv6() {
+                continue;
+            }
+            std::fs::write(format!("/proc/sys/net/{family}/ip_nonlocal_bind"), "1").unwrap();
+            let listener = listener.parse().unwrap();
+            ip(&format!("address add dev here {own}"));
+            assert!(!is_present(listener).unwrap(), "{family}");
+
+            ip(&format!("address add dev here {shared}"));
+            assert!(is_present(listener).unwrap(), "{family}");
+
+            ip(&format!("address delete dev here {shared}"));
+            assert!(!is_present(listener).unwrap(), "{family}");
+        }
+    }
+
+    /// Runs the current test again, in another process.
+    fn run_in_own_network() {
+        let unshare = || {
+            let mut command = Command::new("unshare");
+            command.args(["--map-root-user", "--net"]).env(INSIDE, "1");
+            command
+        };
+        if !unshare().args(["ip", "link"]).output().is_ok_and(|output| output.status.success()) {
+            return test_inputs::skip("network namespaces need unshare, ip and the right to use them");
+        }
+        let program = std::env::current_exe().unwrap();
+        let output = unshare().arg(program).arg("virtual_addresses::").output().unwrap();
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && report.contains("1 passed"), "{report}");
+    }
+
+    fn ip(words: &str) {
+        assert!(Command::new("ip").args(words.split(' ')).status().unwrap().success(), "ip {words}");
+    }
+}
