@@ -97,7 +97,11 @@ impl Authority {
         let mut roots = rustls::RootCertStore::empty();
         let ca = CertificateDer::from_pem_slice(self.pem.as_bytes()).expect("the CA is in PEM");
         roots.add(ca).expect("the certificate is that of a CA");
-        let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let config = ClientConfig::builder_with_provider(tls::provider())
+            .with_safe_default_protocol_versions()
+            .expect("ring has these versions")
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         let mut socket = TcpStream::connect(address).await?;
         socket.write_all(header).await?;
         let stream = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), socket).await?;

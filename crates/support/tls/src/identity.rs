@@ -76,6 +76,10 @@ pub fn trust(bundle: &File) -> Result<Arc<RootCertStore>, BadFiles> {
 }
 
 /// Returns the cryptographic provider. Passed explicitly, so that rustls needs no global default.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but aws-lc is a large C library to build"
+)]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

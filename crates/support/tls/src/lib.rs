@@ -47,6 +47,7 @@ pub use advertised::Advertised;
 pub use channel::GrpcChannel;
 pub use connect::{Connector, grpc_endpoint};
 pub use external::{ExternalTls, ExternalTlsFiles};
+pub use identity::provider;
 pub use internal::{InternalTls, InternalTlsFiles};
 pub use log_limit::LogLimit;
 pub use peer::PeerTls;

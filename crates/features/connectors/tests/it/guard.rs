@@ -7,7 +7,6 @@ use connectors::guard::{Client, Failure, Fetched, Forbidden, Guard, RequestLimit
 use http_client::Bytes;
 use http_client::http::{Request, StatusCode};
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use test_authority::Authority;
@@ -68,7 +67,7 @@ async fn a_certificate_must_be_valid_for_the_name_and_not_the_address() {
     let authority = Authority::new();
     let issued = authority.issue(&["calendar.test"]);
     let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ServerConfig::builder_with_provider(tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

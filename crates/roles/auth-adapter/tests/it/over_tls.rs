@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use auth_adapter::{AccountSource, Rules};
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tempfile::NamedTempFile;
@@ -33,7 +32,7 @@ impl Front {
         let authority = Authority::new();
         let issued = authority.issue(&["127.0.0.1"]);
         let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
-        let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let mut config = ServerConfig::builder_with_provider(tls::provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

@@ -276,8 +276,9 @@ fn life(expires: &Value, now: Duration) -> Option<Duration> {
         Some(time) => time / 1000.0,
         None => {
             let text = expires.as_str()?.trim();
-            let in_utc =
-                || text.parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok().map(|at| at.timestamp());
+            let in_utc = || {
+                text.parse::<DateTime>().ok()?.to_zoned_datetime(TimeZone::UTC).ok().map(|at| at.timestamp())
+            };
             text.parse::<Timestamp>().ok().or_else(in_utc)?.as_second() as f64
         }
     };

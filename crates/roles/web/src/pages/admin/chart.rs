@@ -100,7 +100,7 @@ pub async fn page(visit: Visit) -> Answer {
 async fn chart(visit: &Visit, scope: &Scope) -> Result<Option<Chart>, ApiError> {
     let Some((title, people, count)) = chosen(visit, scope).await? else { return Ok(None) };
     let ((zone, zone_name), now) = (visit.zone()?, jiff::Timestamp::now());
-    let day = visit.date("day")?.unwrap_or_else(|| now.to_zoned(zone.clone()).date());
+    let day = visit.date("day")?.unwrap_or_else(|| now.to_zoned_datetime(zone.clone()).date());
     let monday = day.saturating_sub(day.weekday().to_monday_zero_offset().days());
     let week = days(monday, 7, &zone);
     let (mut timeline, mut is_complete) = (Timeline::new(week.clone()), true);
@@ -131,8 +131,12 @@ async fn chart(visit: &Visit, scope: &Scope) -> Result<Option<Chart>, ApiError> 
     let statuses: BTreeSet<_> = timeline.steps(week).iter().flat_map(Times::keys).copied().collect();
     let period = |title, range| Period::of(title, timeline.steps(range), &statuses, read);
     let of_day = |day: Date, format| period(day.strftime(format).to_string(), days(day, 1, &zone));
-    let hour =
-        |at| period(Timestamp(at).date().to_zoned(zone.clone()).strftime("%H:%M").to_string(), at..at + HOUR);
+    let hour = |at| {
+        period(
+            Timestamp(at).date().to_zoned_datetime(zone.clone()).strftime("%H:%M").to_string(),
+            at..at + HOUR,
+        )
+    };
     let moved = |weeks: i64| {
         let kept = ["of", "department", "domain", "tz", "zone"].map(|name| (name, visit.query.get(name)));
         link(

@@ -64,7 +64,8 @@ impl Timeline {
 
 /// Returns the first millisecond of a day since 1970.
 pub fn begin_of(day: Date, zone: &TimeZone) -> u64 {
-    day.to_zoned(zone.clone()).map_or(0, |begin| begin.timestamp().as_millisecond().try_into().unwrap_or(0))
+    day.to_zoned_datetime(zone.clone())
+        .map_or(0, |begin| begin.timestamp().as_millisecond().try_into().unwrap_or(0))
 }
 
 fn stated(change: &v1::Change) -> Option<Status> {
