@@ -1,10 +1,8 @@
 //! Reads serial number, expiry, subject and issuer of the configured certificates, for logs, metrics and the order of the
 //! chain.
-//!
-//! A minimal parser of DER (RFC 5280 section 4.1). Certificates of peers are parsed by rustls, except those of PBXs.
 
 use jiff::Timestamp;
-use jiff::civil::DateTime;
+use x509_parser::parse_x509_certificate;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
@@ -16,71 +14,18 @@ pub struct Certificate {
     pub subject: Vec<u8>,
 }
 
-pub const SEQUENCE: u8 = 0x30;
-pub const INTEGER: u8 = 0x02;
-pub const VERSION: u8 = 0xa0;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
-
 impl Certificate {
     /// Parses a certificate. Returns `None` if `der` is not one.
     pub fn read(der: &[u8]) -> Option<Certificate> {
-        let mut certificate = Reader(Reader(der).take(SEQUENCE)?);
-        let mut signed = Reader(certificate.take(SEQUENCE)?);
-        if signed.0.first() == Some(&VERSION) {
-            signed.take(VERSION)?;
-        }
-        let serial = signed.take(INTEGER)?;
-        let _algorithm = signed.take(SEQUENCE)?;
-        let issuer = signed.take(SEQUENCE)?.to_vec();
-        let mut validity = Reader(signed.take(SEQUENCE)?);
-        let _not_before = validity.next()?;
-        let (form, not_after) = validity.next()?;
-        let subject = signed.take(SEQUENCE)?.to_vec();
-        let serial = serial.strip_prefix(&[0]).filter(|rest| !rest.is_empty()).unwrap_or(serial);
+        let (_, certificate) = parse_x509_certificate(der).ok()?;
+        let not_after = certificate.validity.not_after.timestamp();
         Some(Certificate {
-            serial: serial.iter().map(|byte| format!("{byte:02X}")).collect(),
-            expires: time(form, std::str::from_utf8(not_after).ok()?)?,
-            issuer,
-            subject,
+            serial: certificate.serial.to_bytes_be().iter().map(|byte| format!("{byte:02X}")).collect(),
+            // The last second of 9999 means "no expiry" (RFC 5280 section 4.1.2.5), and is later than any timestamp.
+            expires: Timestamp::from_second(not_after).unwrap_or(Timestamp::MAX),
+            issuer: certificate.issuer.as_raw().to_vec(),
+            subject: certificate.subject.as_raw().to_vec(),
         })
-    }
-}
-
-/// Parses `YYMMDDHHMMSSZ` (until 2049) or `YYYYMMDDHHMMSSZ` (from 2050 on).
-pub fn time(form: u8, text: &str) -> Option<Timestamp> {
-    let text = text.strip_suffix('Z')?;
-    let text = match form {
-        UTC_TIME if text.get(..2)? < "50" => format!("20{text}"),
-        UTC_TIME => format!("19{text}"),
-        GENERALIZED_TIME => text.to_owned(),
-        _ => return None,
-    };
-    let time = DateTime::strptime("%Y%m%d%H%M%S", &text).ok()?;
-    Some(time.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp())
-}
-
-/// Reads the values of a DER sequence in order.
-pub struct Reader<'a>(pub &'a [u8]);
-
-impl<'a> Reader<'a> {
-    pub fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
-        self.next().filter(|(found, _)| *found == tag).map(|(_, value)| value)
-    }
-
-    pub fn next(&mut self) -> Option<(u8, &'a [u8])> {
-        let (&[tag, first], rest) = self.0.split_first_chunk()?;
-        let (length, rest) = match first {
-            0..=0x7f => (usize::from(first), rest),
-            0x81..=0x84 => {
-                let (bytes, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-                (bytes.iter().fold(0, |length, byte| length << 8 | usize::from(*byte)), rest)
-            }
-            _ => return None,
-        };
-        let (value, rest) = rest.split_at_checked(length)?;
-        self.0 = rest;
-        Some((tag, value))
     }
 }
 
@@ -101,6 +46,15 @@ mod tests {
 
             assert_eq!((read.serial.as_str(), read.expires), ("C001", expected.parse().unwrap()));
         }
+    }
+
+    #[test]
+    fn a_certificate_without_an_expiry_is_read() {
+        let issued = Authority::new().issue_as(&["a.test"], |params| {
+            params.not_after = rcgen::date_time_ymd(9999, 12, 31);
+        });
+
+        assert_eq!(Certificate::read(&issued.der).unwrap().expires, Timestamp::MAX);
     }
 
     #[test]

@@ -42,7 +42,33 @@ fn the_common_name_counts_only_without_other_names_and_a_wildcard_never() {
 fn a_certificate_that_is_cut_anywhere_is_refused() {
     let (own, _) = self_signed("pbx.test", 2_100);
 
-    assert!((0..own.len()).all(|length| Parts::of(&own[..length]).is_none()));
+    assert!((0..own.len()).all(|length| parse(&own[..length]).is_err()));
+}
+
+#[test]
+fn a_certificate_with_any_signed_bit_changed_is_refused() {
+    let (ca, key) = self_signed("CA", 2_100);
+    let genuine = version_1(&ca, &key, "pbx.test");
+    let signed = parse(&genuine).unwrap().tbs_certificate.as_ref().to_vec();
+    let start = genuine.windows(signed.len()).position(|bytes| bytes == signed).unwrap();
+
+    assert_eq!(cause(&ca, &genuine, "pbx.test"), "");
+    for bit in 0..signed.len() * 8 {
+        let mut changed = genuine.to_vec();
+        changed[start + bit / 8] ^= 1 << (bit % 8);
+
+        assert_ne!(cause(&ca, &changed.into(), "pbx.test"), "", "bit {bit}");
+    }
+}
+
+#[test]
+fn the_common_name_does_not_count_in_place_of_malformed_names() {
+    let mut parameters = parameters("pbx.test");
+    let subject_alt_name = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 17], vec![0xff]);
+    parameters.custom_extensions.push(subject_alt_name);
+    let shown = parameters.self_signed(&KeyPair::generate().unwrap()).unwrap();
+
+    assert_eq!(names(&parse(shown.der()).unwrap()), Err(CertificateError::BadEncoding));
 }
 
 /// Returns the cause for which `shown` is refused if the file has `named`; empty if it is trusted.
@@ -61,7 +87,8 @@ fn parameters(name: &str) -> CertificateParams {
 }
 
 fn self_signed(name: &str, until: i32) -> (CertificateDer<'static>, KeyPair) {
-    let (mut parameters, key) = (parameters(name), KeyPair::generate().unwrap());
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let mut parameters = parameters(name);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     parameters.not_after = rcgen::date_time_ymd(until, 1, 1);
     (parameters.self_signed(&key).unwrap().der().clone(), key)
@@ -69,23 +96,27 @@ fn self_signed(name: &str, until: i32) -> (CertificateDer<'static>, KeyPair) {
 
 /// Writes a certificate without version and extensions, as `openssl x509 -req` does.
 fn version_1(ca: &[u8], key: &KeyPair, name: &str) -> CertificateDer<'static> {
+    const INTEGER: u8 = 0x02;
+    const BIT_STRING: u8 = 0x03;
+    const SEQUENCE: u8 = 0x30;
     let tagged = |tag: u8, value: &[u8]| match u16::try_from(value.len()).unwrap().to_be_bytes() {
         [0, length @ ..=0x7f] => [&[tag, length], value].concat(),
         [0, length] => [&[tag, 0x81, length], value].concat(),
         [high, low] => [&[tag, 0x82, high, low], value].concat(),
     };
     let (model, _) = self_signed(name, 2_100);
-    let (ca, model) = (Parts::of(ca).unwrap(), Parts::of(&model).unwrap());
-    let algorithm = tagged(SEQUENCE, ca.signature_algorithm);
+    let model = parse(&model).unwrap();
+    let ca = parse(ca).unwrap();
+    let algorithm = tagged(SEQUENCE, &rustls::pki_types::alg_id::ECDSA_SHA256);
     let validity =
         tagged(SEQUENCE, &[tagged(0x17, b"200101000000Z"), tagged(0x18, b"21000101000000Z")].concat());
     let fields = [
         tagged(INTEGER, &[1]),
         algorithm.clone(),
-        tagged(SEQUENCE, ca.subject),
+        ca.subject.as_raw().to_vec(),
         validity,
-        tagged(SEQUENCE, model.subject),
-        model.key_info.to_vec(),
+        model.subject.as_raw().to_vec(),
+        model.subject_pki.raw.to_vec(),
     ];
     let signed = tagged(SEQUENCE, &fields.concat());
     let signature = tagged(BIT_STRING, &[vec![0], key.sign(&signed).unwrap()].concat());
