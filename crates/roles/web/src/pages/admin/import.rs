@@ -98,7 +98,7 @@ async fn received(headers: &HeaderMap, body: Body) -> Result<Upload, ApiError> {
     let body = timeout(UPLOAD_TIME, to_bytes(body, MAX_UPLOAD_BYTES)).await.map_err(slow)?.map_err(large)?;
     let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let content_type = content_type.unwrap_or_default().to_owned();
-    blocking(move || Upload::parse(&content_type, &body)).await
+    blocking(move || Upload::parse(&content_type, body)).await
 }
 
 /// Performs the preview or the import. An import with a refused row changes nothing, and is shown as a preview.

@@ -1,11 +1,15 @@
 //! Reads a form with a file, as browsers send it (`multipart/form-data`, RFC 7578).
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
+use futures_util::FutureExt;
+use multer::Multipart;
 
 use crate::error::ApiError;
 use crate::pages::session::escape;
 
-const MAX_PARTS: usize = 16;
+const MAX_PARTS: usize = 15;
+/// In bytes (RFC 2046 section 5.1.1).
+const MAX_BOUNDARY: usize = 70;
 /// The longest value of a field that is no file, and the longest headers of a part, in bytes.
 const MAX_TEXT: usize = 4 * 1024;
 
@@ -20,44 +24,35 @@ pub struct Upload {
 }
 
 impl Upload {
-    pub fn parse(content_type: &str, body: &Bytes) -> Result<Upload, ApiError> {
+    pub fn parse(content_type: &str, body: Bytes) -> Result<Upload, ApiError> {
         let unreadable = || ApiError::bad_request("the form is not complete", "send it again from the page");
-        Upload::of(content_type, body).ok_or_else(unreadable)
+        // The whole body is in memory, so the parser never waits.
+        Upload::read(content_type, body).now_or_never().flatten().ok_or_else(unreadable)
     }
 
-    fn of(content_type: &str, body: &Bytes) -> Option<Upload> {
-        let boundary = content_type.split(';').find_map(|part| part.trim().strip_prefix("boundary="))?;
-        // RFC 2046 section 5.1.1.
-        let boundary =
-            Some(boundary.trim_matches('"')).filter(|boundary| (1..=70).contains(&boundary.len()))?;
-        let delimiter = format!("\r\n--{boundary}").into_bytes();
-        let (mut upload, mut rest) = (Upload::default(), body.strip_prefix(&delimiter[2..])?);
-        for _ in 0..MAX_PARTS {
-            if rest.starts_with(b"--") {
-                return Some(upload);
-            }
-            let (part, after) = split(rest, &delimiter)?;
-            let (headers, value) =
-                split(part, b"\r\n\r\n").filter(|(headers, _)| headers.len() <= MAX_TEXT)?;
-            match split(split(headers, b" name=\"")?.1, b"\"")?.0 {
-                b"file" => upload.file = body.slice_ref(value),
-                b"kept" => upload.kept = body.slice_ref(value),
-                _ if value.len() > MAX_TEXT => return None,
-                name => {
-                    let [name, value] = [name, value].map(|text| escape(&String::from_utf8_lossy(text)));
-                    upload.fields += &format!("{name}={value}&");
-                }
-            }
-            rest = after;
+    async fn read(content_type: &str, body: Bytes) -> Option<Upload> {
+        let boundary = multer::parse_boundary(content_type).ok()?;
+        if !(1..=MAX_BOUNDARY).contains(&boundary.len()) {
+            return None;
         }
-        None
+        let mut form = Multipart::new(Body::from(body).into_data_stream(), boundary);
+        let mut upload = Upload::default();
+        while let Some(part) = form.next_field().await.ok()? {
+            let header_sizes = part.headers().iter().map(|(name, value)| name.as_str().len() + value.len());
+            if part.index() >= MAX_PARTS || header_sizes.sum::<usize>() > MAX_TEXT {
+                return None;
+            }
+            let name = escape(part.name()?);
+            let value = part.bytes().await.ok()?;
+            match &*name {
+                "file" => upload.file = value,
+                "kept" => upload.kept = value,
+                _ if value.len() > MAX_TEXT => return None,
+                _ => upload.fields += &format!("{name}={}&", escape(&String::from_utf8_lossy(&value))),
+            }
+        }
+        Some(upload)
     }
-}
-
-/// Returns what stands before and after the first `separator`.
-fn split<'b>(bytes: &'b [u8], separator: &[u8]) -> Option<(&'b [u8], &'b [u8])> {
-    let at = bytes.windows(separator.len()).position(|part| part[0] == separator[0] && part == separator)?;
-    Some((&bytes[..at], &bytes[at + separator.len()..]))
 }
 
 #[cfg(test)]
@@ -71,15 +66,31 @@ mod tests {
 
     #[test]
     fn a_file_keeps_every_byte() {
-        let upload = Upload::parse(TYPE, &FORM.into()).unwrap();
+        let upload = Upload::parse(TYPE, FORM.into()).unwrap();
 
         assert_eq!((&*upload.fields, &*upload.file), ("do=a%26b&", &b"address\r\n\r\n--b2\r\n"[..]));
     }
 
     #[test]
+    fn parts_headers_and_text_fields_are_limited() {
+        let is_read = |parts: usize, name: &str, length: usize| {
+            let value = "v".repeat(length);
+            let part = format!("--b1\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n");
+            Upload::parse(TYPE, (part.repeat(parts) + "--b1--").into()).is_ok()
+        };
+
+        assert!(is_read(MAX_PARTS, "do", MAX_TEXT));
+        assert!(is_read(1, "file", 0));
+        assert!(is_read(1, "file", MAX_TEXT + 1));
+        assert!(!is_read(MAX_PARTS + 1, "do", 1));
+        assert!(!is_read(1, "do", MAX_TEXT + 1));
+        assert!(!is_read(1, &"n".repeat(MAX_TEXT), 1));
+    }
+
+    #[test]
     fn a_form_that_is_cut_off_is_refused() {
         for end in 0..FORM.len() - 2 {
-            assert!(Upload::parse(TYPE, &FORM[..end].into()).is_err(), "{end}");
+            assert!(Upload::parse(TYPE, FORM[..end].into()).is_err(), "{end}");
         }
     }
 }
