@@ -1,11 +1,12 @@
 //! Reads a secret from a prompt, standard input or a file. A secret on the command line is visible to other users of the host.
 
-use std::io::{self, IsTerminal};
+use std::fs::File;
+use std::io::{self, ErrorKind, IsTerminal};
 use std::path::Path;
-use std::process::{Command, Stdio};
 
+use rpassword::{ConfigBuilder, read_password_with_config};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
 
 use crate::calls::text;
 use crate::failure::Failure;
@@ -42,28 +43,27 @@ fn only_line(what: &str, text: &str) -> Result<String, Failure> {
 
 /// Reads a line without showing it.
 async fn prompt(what: &str) -> Result<String, Failure> {
-    // Before the echo is off, so that Ctrl-C cannot leave it off.
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    if !set_terminal("-echo") {
-        return Err(Failure::Usage(format!(
-            "`stty` cannot hide the {what} on this terminal: pipe it in, or name a file"
-        )));
-    }
-    eprint!("{what}: ");
-    let (sender, typed) = oneshot::channel();
-    // Not a thread of the runtime, which would wait for the line before the process ends.
-    std::thread::spawn(move || sender.send(io::stdin().lines().next()));
-    let line = tokio::select! {
-        line = typed => Ok(line.ok().flatten().and_then(Result::ok).unwrap_or_default()),
-        _ = interrupt.recv() => Err(Failure::NotDone("it was interrupted, and nothing was changed".into())),
-    };
-    set_terminal("echo");
+    // With a handler, SIGINT cannot end the process while the echo is off. Ctrl-C arrives as an error of the read.
+    let _interrupt = signal(SignalKind::interrupt())?;
+    // After `su` the device belongs to another user, and opens only as the controlling terminal.
+    let terminal = if File::open("/dev/stdin").is_ok() { "/dev/stdin" } else { "/dev/tty" };
+    let typed = spawn_blocking({
+        let what = what.to_owned();
+        move || {
+            let config = ConfigBuilder::new().input_file_path(terminal).output_discard().build();
+            eprint!("{what}: ");
+            read_password_with_config(config)
+        }
+    });
+    let line = typed.await.map_err(io::Error::from)?;
     eprintln!();
-    line
-}
-
-fn set_terminal(mode: &str) -> bool {
-    Command::new("stty").arg(mode).stdout(Stdio::null()).status().is_ok_and(|status| status.success())
+    line.or_else(|error| match error.kind() {
+        ErrorKind::UnexpectedEof => Ok(String::new()),
+        ErrorKind::Interrupted => Err(Failure::NotDone("it was interrupted, and nothing was changed".into())),
+        _ => Err(Failure::Usage(format!(
+            "the {what} cannot be read from this terminal ({error}): pipe it in, or name a file"
+        ))),
+    })
 }
 
 #[cfg(test)]
