@@ -163,6 +163,9 @@ const USERS: &[(&str, &str)] = &[
     ("sled::", "cluster/src/raft/"),
     ("openraft::", "cluster/src/raft/"),
     ("rustls::", "crates/support/tls/src/ tests/authority/"),
+    ("x509_parser::", "crates/support/tls/src/certificate.rs crates/support/tls/src/pbx_verifier.rs"),
+    ("multer::", "crates/roles/web/src/pages/admin/upload.rs"),
+    ("rpassword::", "crates/roles/ctl/src/secret.rs"),
     ("hyper_util::client", "crates/support/http-client/ crates/support/tls/src/stream.rs"),
     ("nix::sys::socket", "crates/roles/dispatcher/src/transport/datagrams.rs crates/roles/load/"),
     ("nix::sys::prctl", "crates/support/allocator/"),
@@ -239,7 +242,7 @@ fn each_external_library_is_used_in_one_place() {
     }
 }
 
-fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
         .expect("this crate is a folder of the workspace")
@@ -258,7 +261,7 @@ fn entries(folder: &str, table: &str) -> Vec<String> {
     entries.into_iter().flat_map(|table| table.keys().cloned()).collect()
 }
 
-fn sources(folder: &Path) -> Vec<PathBuf> {
+pub fn sources(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries
         .flat_map(|entry| {

@@ -38,6 +38,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Enough seeds for every line of the coverage table to be counted at least once.
 const SEEDS: u64 = 1_200;
+/// Without `SIM_SEEDS`. `.ci/full seeds` runs more than [`SEEDS`].
+const QUICK_SEEDS: u64 = 300;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
@@ -103,5 +105,5 @@ fn seeds() -> Range<u64> {
         return seed..seed + 1;
     }
     let from = number("SIM_FROM").unwrap_or(0);
-    from..from + number("SIM_SEEDS").unwrap_or(SEEDS)
+    from..from + number("SIM_SEEDS").unwrap_or(QUICK_SEEDS)
 }

@@ -10,41 +10,49 @@ use crate::world;
 const WITHIN: u64 = 1_000;
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn an_epoch_that_does_not_grow_with_a_new_owner_is_found() {
     is_found(Mutant::EpochStays, 0);
 }
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn an_accepted_end_of_subscription_from_an_older_epoch_is_found() {
     is_found(Mutant::LateEndCounts, 56);
 }
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn subscriptions_that_are_not_scanned_after_a_snapshot_are_found() {
     is_found(Mutant::SnapshotUnscanned, 105);
 }
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn a_removal_without_a_tombstone_is_found() {
     is_found(Mutant::NoTombstones, 17);
 }
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn a_notify_without_a_lease_is_found() {
     is_found(Mutant::NoLease, 0);
 }
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn a_pending_watcher_that_receives_the_state_is_found() {
     is_found(Mutant::PendingShown, 0);
 }
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn a_missed_change_of_a_billing_decision_is_found() {
     is_found(Mutant::ReportsIgnored, 65);
 }
 
 #[test]
+#[ignore = "long: .ci/full mutants"]
 fn a_log_that_does_not_wait_for_a_majority_is_found() {
     expect_violation("a log that commits without a majority", true, 0);
 }

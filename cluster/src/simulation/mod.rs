@@ -123,37 +123,44 @@ fn a_seed_plays_the_same_run_again() {
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
 fn a_commit_without_a_majority_is_found() {
     assert_found(Planted::CommitsWithoutMajority, 5, "differs");
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
 fn a_lease_without_a_majority_is_found() {
     assert_found(Planted::LeaseWithoutMajority, 5, "lease");
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
 fn a_lease_that_an_old_append_renews_is_found() {
     assert_found(Planted::LeaseFromArrival, 4, "lease");
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
 fn a_lease_that_outlasts_a_split_is_found() {
     assert_found(Planted::LeaseBeyondSplit, SPLITS_FROM + 1, "lease");
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
 fn an_election_before_every_member_has_split_is_found() {
     assert_found(Planted::ElectionBeforeSplit, SPLITS_FROM + 7, "outdated state");
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
 fn a_standby_that_lags_is_found() {
     assert_found(Planted::EarlyAppendsDropped, LAGS_FROM, "are lost");
     assert_found(Planted::StandbyGetsOldRecords, LAGS_FROM + 1, "are lost");
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
 fn a_failure_that_is_not_true_is_found() {
     assert_found(Planted::UnansweredFails, 5, "had failed");
 }

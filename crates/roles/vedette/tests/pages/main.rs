@@ -2,6 +2,7 @@
 //!
 //!     PICTURES=/tmp/pictures cargo test -p vedette --test pages      # also takes pictures of every page
 
+mod admin;
 // These tests do not use all of the PBX.
 #[allow(dead_code)]
 #[path = "../up/asterisk.rs"]

@@ -1,22 +1,10 @@
 //! The pages of administrators and operators in headless Chromium, with the real binary and its demo company.
-//!
-//!     PICTURES=/tmp/pictures cargo test -p vedette --test admin      # also takes pictures of the pages
 
-// These tests do not use all methods of the browser and the server.
-#[allow(dead_code)]
-#[path = "pages/browser.rs"]
-mod browser;
-#[path = "../../../../cluster/tests/it/ports.rs"]
-mod ports;
-#[allow(dead_code)]
-#[path = "up/server.rs"]
-mod server;
-
-use browser::Browser;
 use serde_json::json;
-use server::Server;
 
-const TOKEN: &str = "the-token-of-the-operator";
+use crate::TOKEN;
+use crate::browser::{self, Browser};
+use crate::server::Server;
 
 #[test]
 fn an_administrator_imports_invites_and_erases_a_person() {

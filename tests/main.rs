@@ -1,0 +1,6 @@
+//! The small tests that involve several crates, in one program. Message ladders, the rules of SIP and the simulations have folders of
+//! their own; the program `survive` is in `src/bin`.
+
+mod layers;
+mod mutations;
+mod suites;
