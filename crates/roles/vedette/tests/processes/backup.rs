@@ -1,7 +1,7 @@
 //! A new cluster from the backup of one that lost all its disks.
 
 use crate::cluster::{Cluster, until};
-use crate::kill::{number, until_granted};
+use crate::kill::number;
 use crate::phone::{Phone, pidf, tag};
 
 #[test]
@@ -18,7 +18,7 @@ fn after_a_restore_dialogs_continue_and_no_entity_tag_or_cseq_is_reused() {
         let owner = cluster.owner("alice@vedette.test", &dialog.call_id);
         cluster.kill(owner);
         let before = tags.last().expect("there is one").clone();
-        let without = until_granted(|| alice.publish(&before, 600, &pidf("alice", "open", "without it")));
+        let without = alice.publish(&before, 600, &pidf("alice", "open", "without it"));
         tags.push(tag(&without));
         bob.notified_of("without it");
         cluster.restart(owner);
@@ -34,9 +34,9 @@ fn after_a_restore_dialogs_continue_and_no_entity_tag_or_cseq_is_reused() {
     // The state of the backup is valid again, and watchers with a later state are notified of it.
     let restored = number(&bob.notified_of("before"));
     assert!(restored > last, "{restored} after {last}");
-    assert_eq!(until_granted(|| bob.refresh(&dialog, 600)).status(), Some(200));
+    assert_eq!(bob.refresh(&dialog, 600).status(), Some(200));
     let latest = tags.last().expect("there is one").clone();
-    assert_eq!(until_granted(|| alice.publish(&latest, 600, "")).status(), Some(412));
+    assert_eq!(alice.publish(&latest, 600, "").status(), Some(412));
     for note in ["later", "and again"] {
         let fresh = tag(&alice.publish("", 600, &pidf("alice", "open", note)));
         assert!(!tags.contains(&fresh), "{fresh} in {tags:?}");
@@ -49,7 +49,7 @@ fn after_a_restore_dialogs_continue_and_no_entity_tag_or_cseq_is_reused() {
     cluster.grow();
     cluster.kill(1);
     let latest = tags.last().expect("there is one").clone();
-    tag(&until_granted(|| alice.publish(&latest, 600, &pidf("alice", "open", "without the founder"))));
+    tag(&alice.publish(&latest, 600, &pidf("alice", "open", "without the founder")));
     bob.notified_of("without the founder");
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::{Cluster, Number, is_ready, until};
-use crate::kill::{number, until_granted};
+use crate::kill::number;
 use crate::office::Office;
 use crate::phone::{Dialog, Phone, pidf, tag};
 
@@ -25,7 +25,7 @@ impl Watched {
     fn begin(cluster: &Cluster, name: &'static str) -> Watched {
         let [mut phone, mut watcher, mut list] =
             [name, "bob", "bob"].map(|user| Phone::new(user, cluster.sip()));
-        let etag = tag(&until_granted(|| phone.publish("", 600, &pidf(name, "open", "before"))));
+        let etag = tag(&phone.publish("", 600, &pidf(name, "open", "before")));
         let (_, dialog) = watcher.subscribe(name);
         let cseq = number(&watcher.notified_of("before"));
         let address = format!("sip:with-{name}@vedette.test");
@@ -41,6 +41,8 @@ impl Watched {
                        Accept: application/pidf+xml, application/rlmi+xml, multipart/related\r\n";
         assert_eq!(list.subscribe_with(&new, headers, "").status(), Some(200));
         list.notified_of("before");
+        phone.stop_repeating();
+        watcher.stop_repeating();
         Watched { name, phone, etag, watcher, dialog, cseq, list }
     }
 
@@ -101,7 +103,7 @@ fn the_subscriptions_in_all_groups_follow_a_phone_that_registers_from_a_new_addr
     cluster.add_manager();
     until_spread(&cluster, 4);
     let mut before = Phone::new("bob", cluster.sip()).keeping_requests();
-    until_granted(|| before.register(600));
+    before.register(600);
     for name in USERS {
         assert_eq!(before.subscribe(name).0.status(), Some(200), "{name}");
         before.notified_of(name);

@@ -30,5 +30,7 @@ fn an_auth_adapter_authorises_while_it_drains() {
     cluster.terminate("auth-1");
     until("the auth-adapter to drain", || !is_ready(probes));
 
-    assert_eq!(Phone::new("bob", cluster.sip()).subscribe("alice").0.status(), Some(200));
+    let mut bob = Phone::new("bob", cluster.sip());
+    bob.stop_repeating();
+    assert_eq!(bob.subscribe("alice").0.status(), Some(200));
 }

@@ -16,16 +16,16 @@ fn entity_tags_and_dialogs_survive_a_killed_leader_which_votes_again_after_a_res
     let (mut bob, dialog, before) = watcher_of(leader, &cluster);
 
     cluster.kill(leader);
-    let second = tag(&until_granted(|| alice.publish(&first, 600, &pidf("alice", "open", "without it"))));
+    let second = tag(&alice.publish(&first, 600, &pidf("alice", "open", "without it")));
     cluster.restart(leader);
 
     let after = bob.notified_of("without it");
     assert!(number(&after) > number(&before));
-    assert_eq!(until_granted(|| bob.refresh(&dialog, 600)).status(), Some(200));
+    assert_eq!(bob.refresh(&dialog, 600).status(), Some(200));
     // With another manager killed, a majority needs the restarted one.
     let other = (1..=3).find(|manager| *manager != leader).expect("there are three");
     cluster.kill(other);
-    let third = tag(&until_granted(|| alice.publish(&second, 600, &pidf("alice", "open", "with it"))));
+    let third = tag(&alice.publish(&second, 600, &pidf("alice", "open", "with it")));
     assert!(third != second && second != first);
 }
 
@@ -40,13 +40,13 @@ fn a_killed_follower_does_not_delay_other_watchers_and_catches_up() {
     let follower = (1..=3).find(|manager| !spared.contains(manager)).expect("there are three");
 
     cluster.kill(follower);
-    let second = tag(&until_granted(|| alice.publish(&first, 600, &pidf("alice", "open", "without it"))));
+    let second = tag(&alice.publish(&first, 600, &pidf("alice", "open", "without it")));
     bob.notified_of("without it");
     cluster.restart(follower);
 
     // With the leader killed, a majority needs the restarted follower.
     cluster.kill(spared[0]);
-    let third = tag(&until_granted(|| alice.publish(&second, 600, &pidf("alice", "open", "with it"))));
+    let third = tag(&alice.publish(&second, 600, &pidf("alice", "open", "with it")));
     assert!(third != second && second != first);
 }
 
@@ -62,18 +62,6 @@ fn watcher_of(manager: Number, cluster: &Cluster) -> (Phone, Dialog, Message) {
         assert_eq!(bob.refresh(&dialog, 0).status(), Some(200));
     }
     panic!("manager {manager} gets no subscriptions");
-}
-
-/// Repeats a request after the Retry-After of a 503, as phones do.
-pub fn until_granted(mut ask: impl FnMut() -> Message) -> Message {
-    loop {
-        let answer = ask();
-        if answer.status() != Some(503) {
-            return answer;
-        }
-        let later = answer.text(sip::Name::RetryAfter).and_then(|seconds| seconds.parse().ok());
-        std::thread::sleep(std::time::Duration::from_secs(later.expect("every 503 has a Retry-After")));
-    }
 }
 
 pub fn number(notify: &Message) -> u32 {

@@ -17,6 +17,7 @@ fn a_removed_manager_exits_with_the_remedy_and_can_be_added_again() {
         said.contains("manager-3 was removed from the cluster; `vedette ctl member add manager-3`"),
         "{said}"
     );
+    alice.stop_repeating();
     let second = tag(&alice.publish(&first, 600, &pidf("alice", "open", "with two")));
 
     cluster.ctl(&["member", "add", "manager-3"]);

@@ -1,7 +1,7 @@
 //! State that must outlast the loss of a cluster.
 
 use crate::cluster::{Cluster, until};
-use crate::kill::{number, until_granted};
+use crate::kill::number;
 use crate::phone::{Dialog, Phone, pidf, tag};
 
 /// In several groups, if there are several.
@@ -24,7 +24,7 @@ impl Office {
     /// Kills manager 2 at the end, so manager 3 has stored the last change.
     pub fn fill(cluster: &mut Cluster) -> Office {
         let (mut alice, mut bob) = (Phone::new("alice", cluster.sip()), Phone::new("bob", cluster.sip()));
-        let first = tag(&until_granted(|| alice.publish("", 600, &pidf("alice", "open", "first"))));
+        let first = tag(&alice.publish("", 600, &pidf("alice", "open", "first")));
         let (_, dialog) = bob.subscribe("alice");
         bob.notified_of("first");
         for user in USERS.map(|user| format!("{user}@vedette.test")) {
@@ -37,7 +37,7 @@ impl Office {
         until("a deletion", || cluster.ctl(&["history", "dave@vedette.test", "--delete"])["deleted"] == true);
         cluster.until_all_have_the_log();
         cluster.kill(2);
-        let tag = tag(&until_granted(|| alice.publish(&first, 600, &pidf("alice", "open", "the last one"))));
+        let tag = tag(&alice.publish(&first, 600, &pidf("alice", "open", "the last one")));
         let cseq = number(&bob.notified_of("the last one"));
         let mut stored = Vec::new();
         until("the export", || {
@@ -68,8 +68,8 @@ impl Office {
     }
 
     pub fn assert_continues(&mut self, cluster: &Cluster, note: &str) {
-        assert_eq!(until_granted(|| self.bob.refresh(&self.dialog, 600)).status(), Some(200));
-        self.tag = tag(&until_granted(|| self.alice.publish(&self.tag, 600, &pidf("alice", "open", note))));
+        assert_eq!(self.bob.refresh(&self.dialog, 600).status(), Some(200));
+        self.tag = tag(&self.alice.publish(&self.tag, 600, &pidf("alice", "open", note)));
         assert!(number(&self.bob.notified_of(note)) > self.cseq);
         until("the export", || {
             let now = Office::read(cluster);

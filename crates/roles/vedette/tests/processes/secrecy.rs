@@ -1,7 +1,6 @@
 //! Mutual TLS between the processes.
 
 use crate::cluster::Cluster;
-use crate::kill::until_granted;
 use crate::phone::{Phone, pidf, tag};
 
 #[test]
@@ -14,12 +13,12 @@ fn over_tls_phones_are_served_also_after_a_restart_of_the_leader() {
     let leader = cluster.leader();
 
     cluster.kill(leader);
-    let second = tag(&until_granted(|| alice.publish(&first, 600, &pidf("alice", "open", "without it"))));
+    let second = tag(&alice.publish(&first, 600, &pidf("alice", "open", "without it")));
     bob.notified_of("without it");
     cluster.restart(leader);
 
     let other = (1..=3).find(|manager| *manager != leader).expect("there are three");
     cluster.kill(other);
-    tag(&until_granted(|| alice.publish(&second, 600, &pidf("alice", "open", "with it"))));
+    tag(&alice.publish(&second, 600, &pidf("alice", "open", "with it")));
     bob.notified_of("with it");
 }

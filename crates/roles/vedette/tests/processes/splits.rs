@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::cluster::{Cluster, until};
-use crate::kill::{number, until_granted};
+use crate::kill::number;
 use crate::office::Office;
 use crate::phone::{Phone, pidf, tag};
 
@@ -18,9 +18,11 @@ fn dialogs_and_entity_tags_continue_through_splits_without_a_refusal() {
         .map(|name| {
             let (mut phone, mut watcher) =
                 (Phone::new(name, cluster.sip()), Phone::new("bob", cluster.sip()));
-            let etag = tag(&until_granted(|| phone.publish("", 600, &pidf(name, "open", "before"))));
+            let etag = tag(&phone.publish("", 600, &pidf(name, "open", "before")));
             let (_, dialog) = watcher.subscribe(name);
             let cseq = number(&watcher.notified_of("before"));
+            phone.stop_repeating();
+            watcher.stop_repeating();
             (name, phone, etag, watcher, dialog, cseq)
         })
         .collect();
@@ -129,7 +131,9 @@ fn the_quota_of_an_account_counts_its_subscriptions_in_all_groups() {
     std::thread::scope(|scope| {
         let splits = scope.spawn(|| ["1", "2"].map(|group| cluster.ctl(&["group", "split", group])));
         for user in ["alice", "carol", "dave", "erin"].iter().cycle().take_while(|_| !splits.is_finished()) {
-            let (answer, _) = Phone::new("bob", cluster.sip()).subscribe(user);
+            let mut bob = Phone::new("bob", cluster.sip());
+            bob.stop_repeating();
+            let (answer, _) = bob.subscribe(user);
             assert_eq!(answer.status(), Some(480), "{user}, during a split");
         }
         assert!(!splits.join().unwrap().contains(&Value::Null));

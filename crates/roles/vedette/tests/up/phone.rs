@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use sip::digest::{Algorithm, ha1};
@@ -15,6 +15,8 @@ pub struct Phone {
     cseq: u32,
     /// See [`Phone::keeping_requests`].
     kept: Option<Mutex<Vec<Message>>>,
+    /// See [`Phone::stop_repeating`].
+    repeats_after_503: bool,
 }
 
 /// The watcher's side of a subscription.
@@ -28,7 +30,7 @@ pub struct Dialog {
 pub const PIDF: &str = "application/pidf+xml";
 
 /// The longest time for an answer on a busy machine; after it a test fails.
-const ANSWER_TIME: Duration = Duration::from_secs(20);
+const ANSWER_TIME: Duration = Duration::from_secs(60);
 
 impl Phone {
     pub fn new(name: &'static str, server: SocketAddr) -> Phone {
@@ -39,7 +41,7 @@ impl Phone {
     pub fn at(address: SocketAddr, name: &'static str, server: SocketAddr) -> Phone {
         let socket = UdpSocket::bind(address).expect("loopback has free ports");
         socket.set_read_timeout(Some(ANSWER_TIME)).expect("a socket has time-outs");
-        Phone { socket, server, name, cseq: 0, kept: None }
+        Phone { socket, server, name, cseq: 0, kept: None, repeats_after_503: true }
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -56,6 +58,12 @@ impl Phone {
     pub fn keeping_requests(mut self) -> Phone {
         self.kept = Some(Mutex::default());
         self
+    }
+
+    /// Makes later requests return a 503, for a test whose rule is that there is none. Otherwise the phone repeats the request after
+    /// Retry-After, as real phones do: on a busy machine a lease can lapse at any time.
+    pub fn stop_repeating(&mut self) {
+        self.repeats_after_503 = false;
     }
 
     pub fn cseq(&self) -> u32 {
@@ -193,8 +201,20 @@ impl Phone {
         self.ask(head, &authorization, body)
     }
 
-    /// Sends a request and returns its final answer.
+    /// Sends a request, and repeats it after a 503 for at most [`ANSWER_TIME`]. Returns the last answer.
     fn ask(&mut self, head: &Head, headers: &str, body: &str) -> Message {
+        let deadline = Instant::now() + ANSWER_TIME;
+        loop {
+            let answer = self.ask_once(head, headers, body);
+            if answer.status() != Some(503) || !self.repeats_after_503 || Instant::now() > deadline {
+                return answer;
+            }
+            let seconds = answer.text(Name::RetryAfter).and_then(|seconds| seconds.parse().ok());
+            std::thread::sleep(Duration::from_secs(seconds.expect("every 503 has a Retry-After")));
+        }
+    }
+
+    fn ask_once(&mut self, head: &Head, headers: &str, body: &str) -> Message {
         self.cseq += 1;
         let (cseq, me) = (self.cseq, self.address());
         let request = format!(

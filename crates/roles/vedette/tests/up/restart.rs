@@ -22,6 +22,8 @@ fn entity_tags_dialogs_and_bindings_survive_kill_9() {
     let _server = Server::up_at(sip, http, &["--data", data.path().to_str().expect("a plain path")]);
 
     let mut bob = Phone::at(address, "bob", sip).with_cseq(cseq);
+    // A server that reports to be ready serves at once.
+    alice.stop_repeating();
     let second = tag(&alice.publish(&first, 600, &pidf("alice", "open", "after")));
     let notify = bob.notified_of("after");
     assert_ne!(first, second);
