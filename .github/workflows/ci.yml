@@ -15,7 +15,6 @@ jobs:
     timeout-minutes: 60
     env:
       RUSTUP_TOOLCHAIN: "1.95"
-      CARGO_BUILD_JOBS: "4"
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,4 +25,12 @@ jobs:
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/vedette-ci
+            ~/.cargo/registry
+          key: run-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/install', '.ci/build.sh') }}
       - run: .ci/run
+      - name: Keep only the dependencies for the cache
+        run: for folder in ~/.cache/vedette-ci/builds/*; do cargo clean --workspace --target-dir "$folder"; done
