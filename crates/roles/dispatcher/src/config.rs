@@ -147,7 +147,7 @@ pub struct Timings {
     pub idle: Duration,
     /// Time for the handshakes (TLS, WebSocket) of a new connection; then it is closed.
     pub handshake: Duration,
-    /// Time for which a draining dispatcher continues to serve, while it closes its connections one after the other. Load balancers
+    /// Time in which a draining dispatcher closes its connections one after the other. Load balancers
     /// need some seconds to detect that it is not ready.
     pub drain: Duration,
     /// Time for which a stopping dispatcher waits for pending requests.

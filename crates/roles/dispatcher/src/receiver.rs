@@ -267,7 +267,7 @@ impl Receiver {
     /// fifth of `Settings::keep_alive`.
     pub fn keep_flows_open(&self) {
         // Load balancers have moved its phones to other dispatchers, which learn the flows from their NOTIFYs.
-        if self.is_leaving() {
+        if self.is_leaving() && !self.config.timings.drain.is_zero() {
             return;
         }
         let _batch = self.batch();

@@ -9,6 +9,7 @@ use cluster::Members;
 use dispatcher::{Dispatcher, Listener, directory};
 use proxy::upstream::locate::Destination;
 use subscription_manager::Manager;
+use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use web::health::{Metrics, Ready};
@@ -23,28 +24,24 @@ const LOG: &str = "info,openraft=off,sled=warn,h2=error";
 pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
     let (mut settings, metrics, shutdown) = start(&args)?;
     let config = settings.connect_dispatcher().await?;
+    cluster::check_releases(&settings.dispatcher.directory, &settings.internal_tls).await?;
     warn_if_exposed("dispatcher.inner", config.inner.bind, &settings);
     warn_of_own_upstreams(&settings, &config.listeners);
     let cluster = config.cluster.clone();
     let refused =
         directory::secrets::refused(cluster.clone(), config.secret.ids(), config.internal_tls.clone());
+    let drained = shutdown::after_drain(&shutdown, config.timings.drain.max(settings.http.drain_time()));
     let dispatcher = Dispatcher::bind(config).await?;
-    // The HTTP server runs until the drain has ended, so that /readyz answers "not ready" during it.
-    let ended = CancellationToken::new();
-    let api_drained = shutdown::after_drain(&shutdown, settings.http.drain_time());
     let ready = dispatcher_ready(&dispatcher);
-    let http = serve_http(&settings, Api::Beside, ready, metrics, &shutdown, &ended).await?;
+    let http = serve_http(&settings, Api::Beside, ready, metrics, &shutdown, &drained).await?;
+    let (http, stop) = stop_after(http, drained);
     info!(listen = ?dispatcher.listeners(), "The dispatcher is serving");
     tokio::select! {
-        () = dispatcher.serve_until(shutdown.clone(), shutdown::interrupted()) => {}
+        () = dispatcher.serve_until(shutdown, stop) => {}
         replaced = cluster.replaced() => return Err(replaced.into()),
         objection = refused => bail!("{objection}"),
     }
-    if shutdown.is_cancelled() {
-        api_drained.cancelled().await;
-    }
-    ended.cancel();
-    http.await.context("HTTP")
+    http.await.flatten().context("HTTP")
 }
 
 pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
@@ -124,8 +121,9 @@ pub async fn auth(args: RoleArgs) -> anyhow::Result<()> {
     let ready = without_warning(adapter.ready());
     let http = serve_http(&settings, Api::Needed, ready, metrics, &shutdown, &drained).await?;
     info!(%listen, "The auth-adapter is serving");
-    adapter.serve(drained).await?;
-    http.await.context("HTTP")
+    let (http, stop) = stop_after(http, drained);
+    adapter.serve(stop).await?;
+    http.await.flatten().context("HTTP")
 }
 
 /// Runs only the API, which is ready while a manager answers.
@@ -135,6 +133,7 @@ pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
         .http
         .listen
         .context("`http.listen` is missing: set it to the address of the API, such as 127.0.0.1:8080")?;
+    cluster::check_releases(&settings.http.managers, &settings.internal_tls).await?;
     let ready = shutdown::ready_until(&shutdown, without_warning(|| Ok(())));
     let config = web::Config { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
     let web = web::Web::bind(config).await?;
@@ -222,7 +221,7 @@ async fn serve_http(
     metrics: Metrics,
     signal: &CancellationToken,
     stop: &CancellationToken,
-) -> anyhow::Result<tokio::task::JoinHandle<()>> {
+) -> anyhow::Result<JoinHandle<()>> {
     let Some(listen) = settings.http.listen else { return Ok(tokio::spawn(async {})) };
     let (ready, stop) = (shutdown::ready_until(signal, ready), stop.clone());
     if settings.http.managers.is_empty() {
@@ -234,6 +233,23 @@ async fn serve_http(
     let config = web::Config { ready, metrics, needs_manager, draining, ..settings.web_config(listen)? };
     let web = web::Web::bind(config).await?;
     Ok(tokio::spawn(web.serve(stop)))
+}
+
+/// Returns the result of the HTTP server, and a token that is cancelled when the drain and the server have ended. A download may keep the
+/// process for a minute after the drain, and the role serves meanwhile.
+fn stop_after(
+    http: JoinHandle<()>,
+    drained: CancellationToken,
+) -> (JoinHandle<Result<(), JoinError>>, CancellationToken) {
+    let stop = CancellationToken::new();
+    let token = stop.clone();
+    let http = tokio::spawn(async move {
+        drained.cancelled().await;
+        let result = http.await;
+        token.cancel();
+        result
+    });
+    (http, stop)
 }
 
 fn without_warning(ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Ready {
@@ -257,6 +273,23 @@ mod tests {
     use dispatcher::{Endpoint, ListenerProtocol};
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_role_stops_only_when_both_the_drain_and_the_last_download_have_ended() {
+        for first in 0..2 {
+            let ends = [CancellationToken::new(), CancellationToken::new()];
+            let [download, drained] = ends.clone();
+            let (http, stop) = stop_after(tokio::spawn(download.cancelled_owned()), drained);
+
+            ends[first].cancel();
+            tokio::task::yield_now().await;
+            assert!(!stop.is_cancelled());
+
+            ends[1 - first].cancel();
+            http.await.unwrap().unwrap();
+            assert!(stop.is_cancelled());
+        }
+    }
 
     #[tokio::test]
     async fn an_upstream_at_a_bound_or_advertised_address_is_the_dispatcher_itself() {

@@ -1,7 +1,8 @@
 //! Ctrl-C and SIGTERM: the first signal stops the process cleanly, the second ends it at once.
 //!
 //! Load balancers and DNS caches send requests to a process for some seconds after its SIGTERM. So a process drains: it is not ready,
-//! and continues to serve.
+//! and continues to serve. It has one drain, the longest that any of its ports needs: a port that closed earlier would be out of service
+//! while the next process cannot start yet.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
@@ -15,12 +16,8 @@ use web::health::Ready;
 /// Longer than the 5 s between two DNS lookups of a manager, and shorter than the 10 s after which Docker kills a container.
 const DRAIN_SECONDS: u64 = 8;
 
-static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
-
 /// Cancelled if the first signal is Ctrl-C: at a terminal a process stops without draining.
-pub fn interrupted() -> CancellationToken {
-    INTERRUPTED.clone()
-}
+static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
 
 /// Cancelled by the first signal.
 pub fn on_signal() -> std::io::Result<CancellationToken> {

@@ -127,7 +127,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         tasks.spawn(manager.serve(stop));
     }
     let mut serving = tokio::spawn(dispatcher.serve_until(CancellationToken::new(), edge.clone()));
-    let web = tokio::spawn(web.serve(edge.clone()));
+    let api = CancellationToken::new();
+    let web = tokio::spawn(web.serve(api.clone()));
 
     let _token_file = token_file(http, &token);
     tokio::select! {
@@ -151,12 +152,14 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         () = shutdown.cancelled() => {}
     }
 
-    // The dispatcher and the API stop first, while the managers can still answer pending requests.
+    // The dispatcher and the API stop first, while the managers can still answer pending requests. A download may delay the end of
+    // the API, so phones are served until then.
+    api.cancel();
+    web.await.context("HTTP")?;
     edge.cancel();
     if !serving.is_finished() {
         serving.await.context("dispatcher")?;
     }
-    web.await.context("HTTP")?;
     managers.cancel();
     while let Some(ended) = tasks.join_next().await {
         ended??;

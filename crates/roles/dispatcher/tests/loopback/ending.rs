@@ -50,7 +50,22 @@ async fn a_draining_dispatcher_serves_and_closes_each_connection_between_two_req
     manager.answer(&in_flight, 200);
     assert_eq!(asking.receive().await.status(), Some(200));
     asking.closed().await;
+    server.shutdown.cancel();
     soon(server.task).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_dispatcher_without_a_drain_of_its_own_keeps_its_connections_until_the_shutdown() {
+    let mut manager = FakeManager::start().await;
+    let server = Running::serving(config(&[&manager])).await;
+    let mut phone = Stream::connect(server.public).await;
+
+    for call in ["before", "during", "later"] {
+        phone.write(request(Method::Publish, "TCP", phone.address(), call)).await;
+        manager.answer_next(200).await;
+        assert_eq!(phone.receive().await.status(), Some(200));
+        server.drain.cancel();
+    }
 }
 
 #[tokio::test]

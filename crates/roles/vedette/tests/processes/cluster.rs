@@ -412,6 +412,15 @@ impl Cluster {
         http
     }
 
+    /// Restarts the dispatcher with more keys of `[http]`. Returns the address of its API.
+    pub fn restart_dispatcher_with(&mut self, keys: &str) -> SocketAddr {
+        let config = self.dispatcher_config() + keys;
+        self.kill_role("dispatcher");
+        self.launch("dispatcher", "dispatcher", &config);
+        until("the cluster to serve", || self.serves());
+        self.ports.http
+    }
+
     /// Returns whether the dispatcher has a manager that accepts requests. Without such a manager it is ready too, with a warning.
     fn serves(&self) -> bool {
         readiness(self.ports.http).ends_with("\r\n\r\nready\n")
