@@ -2,5 +2,6 @@
 //! their own; the program `survive` is in `src/bin`.
 
 mod layers;
+mod manual;
 mod mutations;
 mod suites;
