@@ -8,8 +8,8 @@ use serde_json::json;
 use super::client::older_api;
 use super::table::{printable, printable_lines};
 
-/// The error for a path that the API lacks, at level 1 and later.
-pub const NO_SUCH_PATH: [&str; 2] = ["nothing lives at this path", "there is nothing at this path"];
+/// The error for a path that the API lacks.
+pub const NO_SUCH_PATH: &str = "there is nothing at this path";
 /// The beginnings of remedies that name requests of the API, and the remedies with commands.
 const REMEDIES: [(&str, &str); 2] = [
     ("`PUT /v1/calendars/", "`vedette ctl calendar set` sets one"),
@@ -78,7 +78,7 @@ impl Failure {
     }
 
     pub fn is_of_older_api(&self) -> bool {
-        matches!(self, Failure::Refused { status: 404, error, .. } if NO_SUCH_PATH.contains(&&**error))
+        matches!(self, Failure::Refused { status: 404, error, .. } if error == NO_SUCH_PATH)
     }
 
     /// Explains a refusal of a command whose 404 usually concerns a person or a name, and not the path.

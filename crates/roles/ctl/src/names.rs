@@ -77,13 +77,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_server_that_cannot_look_names_up_gets_the_text_as_it_was_typed() {
-        for (status, error) in [
-            (404, NO_SUCH_PATH[0]),
-            (404, NO_SUCH_PATH[1]),
-            (501, "finish the upgrade"),
-            (401, "no token"),
-            (403, "no right"),
-        ] {
+        for (status, error) in
+            [(404, NO_SUCH_PATH), (501, "finish the upgrade"), (401, "no token"), (403, "no right")]
+        {
             let client = refusing(status, error).await;
 
             assert_eq!(address(&client, "anna".into()).await.unwrap(), "anna");

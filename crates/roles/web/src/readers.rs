@@ -1,17 +1,12 @@
-//! The client of the managers' service `Readers`: the owners of addresses, sessions, and the views of users.
-//!
-//! A manager of level 2 answers UNIMPLEMENTED. While only such managers answer, an address is its own owner, a session
-//! lasts until its cookie expires, and a user sees the people whom a phone of the user watches.
+//! The client of the managers' service `Readers`: the owners of addresses, and sessions.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
 use limits::Cache;
 use parking_lot::Mutex;
 use placement::PresentityKey;
-use presence::document_summary::summarize;
 use proto::v1;
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -54,13 +49,6 @@ pub struct Owner {
     pub is_account: bool,
     /// Billing refuses the account.
     pub is_denied: bool,
-}
-
-/// What a subscription of a user to a person would be granted.
-pub enum View {
-    Active(Box<v1::PresentityState>),
-    Pending,
-    Rejected,
 }
 
 /// Answers of managers that are used for a limited time.
@@ -108,9 +96,7 @@ impl Readers {
                     })
                 }
                 // An address that is not served is refused by the call that follows, after the check of rights.
-                Err(status) if matches!(status.code(), Code::Unimplemented | Code::InvalidArgument) => {
-                    Ok(itself)
-                }
+                Err(status) if status.code() == Code::InvalidArgument => Ok(itself),
                 Err(status) => Err(status.into()),
             }
         };
@@ -133,7 +119,6 @@ impl Readers {
                 Ok(found) => found,
                 Err(status) => {
                     return match status.code() {
-                        Code::Unimplemented => Ok(SessionCheck::Lasts(None)),
                         Code::Unauthenticated | Code::PermissionDenied => Ok(SessionCheck::Ended),
                         _ => Err(status.into()),
                     };
@@ -167,57 +152,8 @@ impl Readers {
         let ended = self.managers.write(&actor, end).await;
         self.sessions.forget(&id);
         match ended {
-            Err(status) if status.code() != Code::Unimplemented && cause(&status) != LEVEL => Err(status),
+            Err(status) if cause(&status) != LEVEL => Err(status),
             _ => Ok(()),
-        }
-    }
-
-    /// Returns a view of each person, in their order.
-    pub async fn views(&self, user: &PresentityKey, people: Vec<PresentityKey>) -> Result<Vec<View>, Status> {
-        if people.is_empty() {
-            return Ok(Vec::new());
-        }
-        let request = v1::ViewRequest {
-            colleague_of: Vec::new(),
-            watcher: user.uri(),
-            presentities: people.iter().map(PresentityKey::uri).collect(),
-        };
-        match self.managers.authorize(async |manager| manager.readers().view(request.clone()).await).await {
-            Ok(found) if found.views.len() == people.len() => {
-                Ok(found.views.into_iter().map(View::from).collect())
-            }
-            Ok(_) => Err(Status::internal("the manager returned another number of views than requested")),
-            Err(status) if status.code() == Code::Unimplemented => {
-                let views = people.into_iter().map(|person| self.view_of_phones(user, person));
-                stream::iter(views).buffered(CONCURRENT).try_collect().await
-            }
-            Err(status) => Err(status),
-        }
-    }
-
-    /// Returns what the phones of `user` see of a person during an active subscription.
-    async fn view_of_phones(&self, user: &PresentityKey, person: PresentityKey) -> Result<View, Status> {
-        let request =
-            v1::ExplainRequest { watcher: user.uri(), presentity: person.uri(), event: String::new() };
-        match self.managers.read(async |manager| manager.presence().explain(request.clone()).await).await {
-            Ok(found) if found.subscriptions.iter().any(|subscription| subscription.state == "active") => {
-                let notes = summarize(&found.document).note.into_iter().collect();
-                Ok(View::Active(
-                    v1::PresentityState { status: found.status, notes, ..Default::default() }.into(),
-                ))
-            }
-            Err(status) if status.code() != Code::InvalidArgument => Err(status),
-            _ => Ok(View::Rejected),
-        }
-    }
-}
-
-impl From<v1::View> for View {
-    fn from(view: v1::View) -> View {
-        match &*view.subscription_state {
-            "active" => View::Active(view.state.unwrap_or_default().into()),
-            "pending" => View::Pending,
-            _ => View::Rejected,
         }
     }
 }

@@ -14,7 +14,7 @@ use utoipa::IntoParams;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
 use crate::caller::Caller;
-use crate::checks::{needs_level_3, with_plus};
+use crate::checks::with_plus;
 use crate::error::ApiError;
 use crate::json;
 use crate::service::Service;
@@ -56,13 +56,7 @@ pub async fn set_rules(
     sent: Sent,
 ) -> Reply<Value> {
     let rules = checked(&utf_8(sent)?, &owner)?;
-    let stored = service.overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into()).await;
-    let is_early = rules.has_caller_domains() && !service.managers.has_level_3();
-    let stored = stored.map_err(|error| match is_early && error.reason().contains("\"@") {
-        // A manager of level 2 takes the domain for a wrong address.
-        true => needs_level_3("a domain in `ring_through` needs"),
-        false => error,
-    })?;
+    let stored = service.overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into()).await?;
     let Json(mut shown) = written(&stored.document)?;
     let warning = warning(&service, &owner, &rules).await;
     if let Some(fields) = shown.as_object_mut().filter(|_| !warning.is_empty()) {

@@ -149,10 +149,8 @@ async fn page(
     to: u64,
     limit: u32,
 ) -> Result<Vec<v1::Change>, ApiError> {
-    let mut found =
+    let found =
         service.history(caller, presentity, v1::HistoryRequest { to, limit, ..since.request() }).await?;
-    // A manager of an older release ignores the range.
-    found.changes.retain(|change| since.admits(change) && (to == 0 || change.at < to));
     Ok(found.changes)
 }
 
@@ -346,16 +344,6 @@ impl Since {
             Since::Position(after) => v1::HistoryRequest { after: after.to_string(), ..request },
         }
     }
-
-    fn admits(&self, change: &v1::Change) -> bool {
-        match self {
-            Since::Ever => true,
-            Since::Time(time) => change.at >= *time,
-            Since::Position(seen) => {
-                Position::parse(&change.position).is_none_or(|position| position > *seen)
-            }
-        }
-    }
 }
 
 #[cfg(test)]
@@ -370,15 +358,6 @@ mod tests {
         for text in ["", "yesterday", "812", "1.2.3"] {
             assert_eq!(Since::parse(text).ok(), None, "{text}");
         }
-    }
-
-    #[test]
-    fn a_time_is_inclusive_and_a_position_exclusive() {
-        let change = v1::Change { position: "7.1".into(), at: 500, ..Default::default() };
-
-        assert!(Since::Time(500).admits(&change) && !Since::Time(501).admits(&change));
-        let after = |index, offset| Since::Position(Position::new(index, offset)).admits(&change);
-        assert!(after(7, 0) && !after(7, 1) && !after(8, 0));
     }
 
     #[tokio::test]

@@ -14,7 +14,7 @@ use utoipa::IntoParams;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, flag, parameters};
 use crate::caller::Caller;
-use crate::checks::{needs_level_3, with_plus};
+use crate::checks::with_plus;
 use crate::error::ApiError;
 use crate::gate::Operation;
 use crate::json;
@@ -125,14 +125,7 @@ pub async fn set_list(
         accounts::settle_entries(&service, address.domain(), doubts).await?;
     }
     let document = facts::lists::list(&entries, address.domain());
-    let is_early = document.starts_with('<') && !service.managers.has_level_3();
-    let stored = match service.overwrite_document(&caller, &address, Fact::List, document.into()).await {
-        // A manager of level 2 takes the XML for a wrong address.
-        Err(error) if is_early && error.reason().contains("<?xml") => {
-            return Err(needs_level_3("names, and more than 1,000 entries, need"));
-        }
-        stored => stored?,
-    };
+    let stored = service.overwrite_document(&caller, &address, Fact::List, document.into()).await?;
     let list = written(&address, &stored.document)?;
     // Older clients refuse a field that they do not know.
     let checked = list.entries.iter().filter(|_| warning).filter_map(|uri| PresentityKey::read(uri).ok());

@@ -21,7 +21,7 @@ use crate::writes::LogClock;
 
 /// The interval of status requests to every manager.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The first level with repeat keys and deadlines of writes, and at which every manager serves `Readers`.
+/// The first level with repeat keys and deadlines of writes.
 const LEVEL_3: u32 = 3;
 
 impl Managers {

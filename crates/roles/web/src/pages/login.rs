@@ -174,18 +174,14 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
         kind: PassKind::Session.into(),
         name: how.to_owned(),
         address: address.to_string(),
-        ends: (unix_now() + LIFETIME) * 1_000,
+        ends: pages.service.managers.calendar_now() + LIFETIME * 1_000,
         origin: visitor.caller.ip().to_string(),
         ..session.pass()
     };
     let caller = Caller::user(visitor.caller.peer, address.clone());
     match pages.service.store_pass(&caller, of_domain(address.domain()), pass).await {
         // The upgrade is not finished.
-        Err(error)
-            if has_proof && matches!(error.status(), StatusCode::NOT_IMPLEMENTED | StatusCode::CONFLICT) =>
-        {
-            Ok(false)
-        }
+        Err(error) if has_proof && error.status() == StatusCode::CONFLICT => Ok(false),
         stored => stored.map(|_| true),
     }
 }
@@ -236,9 +232,6 @@ fn session_form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<Fields,
 /// Returns the reason and the remedy of a refusal by the service `Logins`, whose texts are for people.
 fn problem(error: &ApiError) -> String {
     match error.status() {
-        StatusCode::NOT_IMPLEMENTED => {
-            "This works only after the operator has finished the upgrade.".to_owned()
-        }
         StatusCode::TOO_MANY_REQUESTS => explained(error).1,
         status if status.is_server_error() || error.reason().starts_with(NO_ANSWER) => explained(error).1,
         _ => sentence(&error.to_string()),

@@ -235,7 +235,7 @@ impl Pages {
         stream::iter(addresses.into_iter().map(read)).buffered(CONCURRENT).collect().await
     }
 
-    /// Returns the stored lists in the domains of these addresses; `None` if the call fails, as it does at managers of level 2.
+    /// Returns the stored lists in the domains of these addresses; `None` if the call fails.
     async fn stored_lists(&self, addresses: &[PresentityKey]) -> Option<HashSet<String>> {
         let domains: BTreeSet<_> = addresses.iter().map(PresentityKey::domain).collect();
         let rights = v1::ConnectorRights {

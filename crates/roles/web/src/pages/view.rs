@@ -45,7 +45,8 @@ impl Shown {
     pub fn of(state: &v1::PresentityState) -> Shown {
         let who = PresentityKey::of(&state.presentity);
         let who = who.map_or_else(|| state.presentity.clone(), |who| who.to_string());
-        Shown::new(who, status_of(state), state.notes.iter().map(String::as_str))
+        let status = Status::parse(&state.status).unwrap_or(Status::Unreachable);
+        Shown::new(who, status, state.notes.iter().map(String::as_str))
     }
 
     pub fn of_tile(who: &PresentityKey, tile: v1::Tile) -> Shown {
@@ -109,12 +110,6 @@ impl Shown {
 
 pub fn is_number(text: &str) -> bool {
     notation::normalise_number(text).is_some()
-}
-
-pub fn status_of(state: &v1::PresentityState) -> Status {
-    // A manager of level 1 sends no status.
-    let by_basic = if state.basic == "open" { Status::Available } else { Status::Unreachable };
-    Status::parse(&state.status).unwrap_or(by_basic)
 }
 
 pub fn label(status: Status) -> &'static str {

@@ -21,9 +21,10 @@ use sip::digest;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio_stream::wrappers::{TcpListenerStream, WatchStream};
+use tokio_stream::wrappers::{IntervalStream, TcpListenerStream, WatchStream};
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataMap;
+use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Response, Status};
 use web::{CallState, Config, Rates, Rights, Token, TokenSecret, Web};
 
@@ -42,9 +43,9 @@ pub const PREVENTED: u64 = 99;
 pub const INCOMPLETE: u64 = 96;
 /// This one is already taking a backup.
 pub const BUSY: u64 = 97;
-/// From this number on, the managers report level 3 and [`LOG_TIME`], and serve `Readers`.
+/// From this number on, the managers report level 3 and [`LOG_TIME`].
 pub const LEVEL_3: u64 = 100;
-/// From this number on, the managers serve `People` too.
+/// From this number on, the managers have the directory of people.
 pub const WITH_ROSTER: u64 = 200;
 pub const LOG_TIME: u64 = 1_000_000;
 const PROOF: &str = "the password of alice was right";
@@ -88,8 +89,8 @@ impl FakeManager {
             .add_service(PresenceServer::new(fake.clone()))
             .add_service(RecordServer::new(fake.clone()))
             .add_service(ConnectorsServer::new(fake.clone()))
-            .add_optional_service((node >= LEVEL_3).then(|| ReadersServer::new(fake.clone())))
-            .add_optional_service((node >= WITH_ROSTER).then_some(people))
+            .add_service(ReadersServer::new(fake.clone()))
+            .add_service(InterceptedService::new(people, move |request| check_roster(node, request)))
             .add_service(AdminServer::new(fake.clone()))
             .serve_with_incoming_shutdown(
                 TcpListenerStream::new(listener),
@@ -246,7 +247,8 @@ impl Presence for Fake {
     }
 
     async fn history(&self, request: Request<HistoryRequest>) -> Result<Response<HistoryResponse>, Status> {
-        if request.into_inner().presentity != "sip:alice@vedette.test" {
+        let HistoryRequest { presentity, from, after, .. } = request.into_inner();
+        if presentity != "sip:alice@vedette.test" {
             return Err(Status::not_found("the domain is not served here"));
         }
         let said = |position: &str, at, status: &str, note: &str| Change {
@@ -259,7 +261,9 @@ impl Presence for Fake {
             activities: vec![],
             note: note.into(),
         };
-        let changes = vec![said("5.0", 0, "away", "=1+1, lunch"), said("7.2", 86_400_000, "available", "")];
+        let mut changes =
+            vec![said("5.0", 0, "away", "=1+1, lunch"), said("7.2", 86_400_000, "available", "")];
+        changes.retain(|change| change.at >= from && change.position > after);
         Ok(Response::new(HistoryResponse { changes, incomplete: false }))
     }
 
@@ -410,6 +414,17 @@ impl Fake {
         self.refusal.lock().unwrap().clone().map_or(Ok(()), Err)
     }
 
+    fn tile(&self, reader: Option<&BoardReader>, uri: &str) -> Tile {
+        let whole = self.state.borrow().clone();
+        let is_whole = reader.is_none_or(|reader| reader.user == uri);
+        let (state, status, notes) = match self.people.lock().unwrap().views.get(uri) {
+            _ if is_whole && uri == whole.presentity => ("active", whole.status, whole.notes),
+            Some(&(state, note)) if !is_whole => (state, "available".to_owned(), vec![note.to_owned()]),
+            _ => ("rejected", String::new(), Vec::new()),
+        };
+        Tile { subscription_state: state.into(), owner: uri.into(), status, notes, ..Tile::default() }
+    }
+
     fn wrote(&self, what: String) {
         self.writes.lock().unwrap().push(what);
     }
@@ -428,13 +443,23 @@ impl Fake {
 
 #[tonic::async_trait]
 impl Readers for Fake {
-    type FollowBoardStream = futures_util::stream::Empty<Result<proto::v1::BoardChanges, Status>>;
+    type FollowBoardStream = Pin<Box<dyn Stream<Item = Result<BoardChanges, Status>> + Send>>;
 
+    /// Sends all tiles at each look, also unchanged ones.
     async fn follow_board(
         &self,
-        _: Request<proto::v1::FollowBoardRequest>,
+        request: Request<FollowBoardRequest>,
     ) -> Result<Response<Self::FollowBoardStream>, Status> {
-        Err(Status::unimplemented(""))
+        let FollowBoardRequest { reader, presentities } = request.into_inner();
+        let fake = self.clone();
+        let looks = IntervalStream::new(tokio::time::interval(Duration::from_millis(250)));
+        let changes = looks.map(move |_| {
+            let tiles = (0..)
+                .zip(&presentities)
+                .map(|(place, uri)| Tile { place, ..fake.tile(reader.as_ref(), uri) });
+            Ok(BoardChanges { tiles: tiles.collect() })
+        });
+        Ok(Response::new(Box::pin(changes.take_until(self.stop.clone().cancelled_owned()))))
     }
 
     async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveResponse>, Status> {
@@ -643,6 +668,13 @@ impl Admin for Fake {
         }
     }
 
+    async fn confirm_time(
+        &self,
+        _: Request<proto::v1::ConfirmTimeRequest>,
+    ) -> Result<Response<proto::v1::TimeConfirmed>, Status> {
+        Ok(Response::new(proto::v1::TimeConfirmed { groups: vec![0, 1], group_count: 2 }))
+    }
+
     async fn finish_upgrade(
         &self,
         _: Request<FinishUpgradeRequest>,
@@ -653,6 +685,16 @@ impl Admin for Fake {
             _ => Ok(Response::new(UpgradeStatus { level: 2, ..UpgradeStatus::default() })),
         }
     }
+}
+
+/// Refuses a call of `People` as a manager does before the upgrade to level 3 is finished.
+fn check_roster(node: u64, request: Request<()>) -> Result<Request<()>, Status> {
+    if node >= WITH_ROSTER {
+        return Ok(request);
+    }
+    let mut refusal = Status::failed_precondition("the directory of people needs level 3");
+    refusal.metadata_mut().insert("vedette-cause", "level".parse().unwrap());
+    Err(refusal)
 }
 
 /// A running HTTP role.

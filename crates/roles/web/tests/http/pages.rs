@@ -369,8 +369,9 @@ async fn a_session_is_valid_at_every_instance_with_the_same_token_of_the_operato
 }
 
 #[tokio::test]
-async fn with_managers_of_level_2_a_user_sees_only_those_whom_the_own_phone_may_watch() {
+async fn a_user_sees_only_those_whom_a_subscription_would_show() {
     let manager = FakeManager::start(1).await;
+    manager.people().views.insert("sip:bob@vedette.test", ("active", ""));
     let closed = web::Config { open_reads: Some(false), ..config(&[&manager.address]) };
     let api = Api::start_with(closed).await;
     let mut browser = Browser::new(&api);

@@ -99,14 +99,13 @@ async fn a_server_without_configured_tokens_checks_stored_tokens() {
 }
 
 #[tokio::test]
-async fn older_managers_know_no_stored_token_and_new_routes_name_the_upgrade() {
+async fn below_level_3_the_routes_of_people_name_the_upgrade() {
     let (_manager, api) = Api::with_manager().await;
 
     let (refused, body) = api.ask(Method::GET, "/v1/people", TOKEN, &Value::Null).await;
 
-    assert_eq!(refused, StatusCode::NOT_IMPLEMENTED);
+    assert_eq!(refused, StatusCode::CONFLICT);
     assert!(body["hint"].as_str().unwrap().contains("upgrade finish"), "{body}");
-    assert_eq!(status(&api, Method::GET, PRESENCE, "vdt_unknown").await, 401);
 }
 
 #[tokio::test]

@@ -87,13 +87,10 @@ pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
 
 async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, Refusal> {
     let (service, caller, address) = (&pages.service, &visitor.caller, own_address(visitor)?);
-    let (person, sessions) =
-        match tokio::try_join!(service.person(caller, address), service.sessions(caller, address)) {
-            Ok((details, sessions)) => (Some(details.person.unwrap_or_default()), sessions),
-            Err(error) if error.status() == StatusCode::NOT_IMPLEMENTED => (None, Vec::new()),
-            Err(error) => return Err(error.into()),
-        };
-    let record = person.as_ref().and_then(|shown| shown.person.as_ref());
+    let (details, sessions) =
+        tokio::try_join!(service.person(caller, address), service.sessions(caller, address))?;
+    let person = details.person.unwrap_or_default();
+    let record = person.person.as_ref();
     let row = |pass: v1::Pass| SessionRow {
         id: people::pass_id(&pass),
         is_current: pass.key == visitor.session.pass().key,
@@ -105,7 +102,7 @@ async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, R
         frame: visitor.frame(),
         address: address.to_string(),
         role: people::role_name(record.map_or(v1::Role::User, v1::Person::role)),
-        person: person.filter(|_| service.managers.has_level_3()),
+        person: service.managers.has_level_3().then_some(person),
         sessions: sessions.into_iter().rev().map(row).collect(),
         notice: "",
         problem: String::new(),

@@ -45,7 +45,7 @@ struct OverviewPage {
     events: Vec<Event>,
 }
 
-/// Empty for a manager that does not answer, or whose release has no vitals.
+/// Empty for a manager that does not answer.
 #[derive(Default)]
 struct Machine {
     version: String,
@@ -103,7 +103,7 @@ async fn vitals(pages: &Pages, addresses: impl Iterator<Item = &str>) -> Vec<v1:
     let managers = &pages.service.managers;
     let calls = addresses.map(|address| managers.operate_preferring(move |known| known == address, ask));
     let mut all: Vec<_> = join_all(calls.collect::<Vec<_>>()).await.into_iter().flatten().collect();
-    // Another manager answers in place of a manager of an older release.
+    // Another manager answers in place of a manager that is down.
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all.dedup_by(|one, other| one.name == other.name);
     all
