@@ -51,8 +51,7 @@ impl Deliverer {
         }
     }
 
-    /// `manager` is the address of the manager if the phone must not see it. Otherwise the manager's Via stays in the request, so
-    /// that a dispatcher of level 1 can return the response too.
+    /// `manager` is the address of the manager if the phone must not see it. Otherwise the manager's Via stays in the request.
     pub fn request(
         &self,
         request: &Message,

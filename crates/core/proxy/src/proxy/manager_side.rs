@@ -16,9 +16,6 @@ use crate::refusal::Refusal;
 use crate::throttle::Source;
 use crate::{forward, local_addresses};
 
-/// From this level of the cluster on, all dispatchers can return a phone's response without the manager's Via.
-const HIDES_MANAGERS: u32 = 2;
-
 impl Proxy {
     /// Replaces the managers of the cluster. Managers that stay keep their health.
     pub fn set_managers<'a>(&mut self, managers: impl IntoIterator<Item = (&'a str, ManagerId)>) {
@@ -86,7 +83,7 @@ impl Proxy {
         if matches!(request.method(), Method::Subscribe | Method::Options) {
             return self.request_remote(request, source, network);
         }
-        let manager = self.hidden_manager(request, source);
+        let manager = Self::hidden_manager(request, source);
         let delivery = self.deliverer.request(request, manager, &self.local)?;
         self.note_subscription(request, &delivery.to, now);
         self.deliver(request, delivery, now, network)
@@ -138,15 +135,11 @@ impl Proxy {
         }
     }
 
-    /// Returns the address of the manager if it must be hidden from the phone. The response may arrive at another dispatcher with
-    /// the same listener, and a dispatcher of level 1 finds the manager only by its Via. So the address is hidden only when the whole
-    /// cluster has level 2, or if the Via has a host name, which level 1 cannot use anyway.
-    fn hidden_manager(&self, request: &Message, source: IpAddr) -> Option<SocketAddr> {
+    /// Returns the address of the manager, which is hidden from the phone; `None` if the request has further Vias.
+    fn hidden_manager(request: &Message, source: IpAddr) -> Option<SocketAddr> {
         let mut vias = request.vias();
         let via = vias.next()?.ok().filter(|_| vias.next().is_none())?;
-        let is_named = local_addresses::address(via.host, via.port).is_none();
-        let is_hidden = is_named || self.level >= HIDES_MANAGERS;
-        is_hidden.then(|| local_addresses::address_at(&via, source))
+        Some(local_addresses::address_at(&via, source))
     }
 
     /// Sends waiting requests to managers that have begun to serve.

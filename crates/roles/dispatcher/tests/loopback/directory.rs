@@ -159,9 +159,9 @@ async fn a_manager_with_a_host_name_gets_requests_and_responses() {
 }
 
 #[tokio::test]
-async fn from_level_2_on_the_managers_address_is_hidden_from_phones() {
+async fn the_managers_address_is_hidden_from_phones() {
     let mut manager = FakeManager::start().await;
-    let place = FakeDirectory::start(DirectoryState { level: 2, ..state(1, &["a"]) }).await;
+    let place = FakeDirectory::start(state(1, &["a"])).await;
     let mut followed = directory::follow_cluster(&[place.address()], hasty(), InternalTls::plain()).unwrap();
     named(&mut followed.managers, &["a"]).await;
     let mut config = following(watch::Sender::new(vec![manager.named("a")]).subscribe());
