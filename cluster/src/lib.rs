@@ -12,6 +12,7 @@
 mod atomic_file;
 mod backup;
 mod calls;
+mod clocks;
 mod config;
 mod directory;
 mod disk_space;
@@ -42,6 +43,7 @@ pub use backup::contents::RecordFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
 pub use backup::restore::{Founded, Founder, GroupStart, LostGroup, NotRestored, restore, restore_folder};
 pub use backup::take::{BackupInProgress, BackupOrder, Backups};
+pub use clocks::{ClockReport, Clocks, NotConfirmed, Stamp};
 pub use config::{
     BadConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, Limits, NodeConfig, Spread, Timings,
 };
@@ -54,6 +56,7 @@ pub use membership::data_folder::{BACKUP_HEALTH, RECORD, empty_folder, holds_a_m
 pub use membership::member_changes::{MemberAction, NotChanged};
 pub use membership::members::{MemberState, MemberStatus, Members, MembersStatus};
 pub use membership::promotion::NotPromoted;
+pub use membership::releases::{ReleaseTooOld, check_releases};
 pub use membership::secrets::Keys;
 pub use membership::startup::Startup;
 pub use membership::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};

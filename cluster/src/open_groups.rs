@@ -10,11 +10,11 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::calls::Calls;
+use crate::clocks::SharedClock;
 use crate::config::NodeConfig;
 use crate::events::{self, GroupEvents, SnapshotChunks};
 use crate::groups::Group;
 use crate::leadership::leader_state::LeaderState;
-use crate::leadership::log_clock::SharedClock;
 use crate::membership::data_folder;
 use crate::membership::local_node::LocalNode;
 use crate::membership::reconfiguration::GroupMembers;
@@ -26,7 +26,6 @@ use crate::propose::leader_queue::{LeaderQueue, Proposer};
 use crate::raft::applier::{Applier, NewChild, SplitLink};
 use crate::raft::group::RaftGroup;
 use crate::raft::group_log::GroupLog;
-use crate::raft::log_files::NextStart;
 use crate::raft::network::Network;
 use crate::snapshots::{self, Snapshots};
 use crate::store::Store;
@@ -164,9 +163,10 @@ impl GroupStarter {
     ) -> Result<(Group, GroupEvents), StartError> {
         let NodeConfig { limits, timings, .. } = &self.config;
         let header = self.local.header();
-        let clock = SharedClock::default();
-        let log_now = parent.as_ref().and_then(|parent| parent.clock().synced());
-        log_now.into_iter().for_each(|now| clock.follow_leader(now));
+        let clock = SharedClock::new(self.local.wall_clocks().clone());
+        if let Some(now) = parent.as_ref().and_then(|parent| parent.clock().synced()) {
+            clock.follow_leader(now);
+        }
         if self.removed.contains(&id) {
             self.counted_start = self.count_start().await?;
         }
@@ -253,7 +253,7 @@ impl GroupStarter {
         for tasks in self.tasks.values_mut() {
             tasks.shutdown().await;
         }
-        self.store.close(next_start(&self.local)).await;
+        self.store.close().await;
     }
 
     /// Returns a number that no start of this node has had or will have. A group that returns needs one, because its log has the tickets of the
@@ -313,14 +313,3 @@ pub fn presence_groups(directory: &Directory) -> BTreeSet<GroupId> {
 fn common_groups(directory: &Directory) -> impl Iterator<Item = GroupId> {
     presence_groups(directory).into_iter().filter(|group| directory.holders_of(*group).is_none())
 }
-
-/// Until an upgrade from level 1 is finished, the cluster can go back to it.
-fn next_start(local: &LocalNode) -> NextStart {
-    match local.directory().level {
-        ..FINISHED => NextStart::MayBeLevel1,
-        _ => NextStart::AtLeastLevel2,
-    }
-}
-
-/// The level from which the entries stay in segments.
-const FINISHED: u32 = 2;

@@ -10,7 +10,7 @@ use placement::GroupId;
 use crate::machine;
 use crate::node::StartError;
 use crate::raft::disk::Disk;
-use crate::raft::log_files::{LogFiles, NextStart};
+use crate::raft::log_files::LogFiles;
 use crate::raft::log_writer::{Job, LogWriter};
 use crate::raft::removal;
 use crate::raft::watermark::{Mark, Watermark};
@@ -62,14 +62,14 @@ impl Store {
         removed.map_err(|error| StartError::Storage { path: self.folder.clone(), error })
     }
 
-    pub async fn close(self, next: NextStart) {
+    pub async fn close(self) {
         // It fails only if the thread has already ended.
         let _ = self.writer.send(Job::Stop).await;
         let Some((disk, thread)) = self.files else { return };
         let close = move || {
             // A writer that panicked has logged it and has nothing left to write.
             let _ = thread.join();
-            disk.close(next);
+            disk.close();
         };
         // It fails only by a panic, and the node is stopping.
         let _ = machine::blocking(close).await;

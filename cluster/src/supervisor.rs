@@ -1,5 +1,5 @@
 //! Ends this node, with a reason, when it must not continue: its directory cannot be kept, one of its tasks ended, or
-//! the other members report that it was removed or is an old copy.
+//! the other members report that it was removed or is an old copy, or a member runs a release that is too old.
 //!
 //! The other members are asked when the directory changes and when one of them rejects a message of this node.
 //!
@@ -21,6 +21,7 @@ use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::members::Members;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
+use crate::membership::releases;
 use crate::open_groups::{GroupStarter, OpenGroups};
 use crate::opener::Opener;
 use crate::peers::Peers;
@@ -28,8 +29,8 @@ use crate::raft::group::RaftGroup;
 
 /// Minimum interval between two checks with the other members.
 const PAUSE: Duration = Duration::from_secs(1);
-/// With a second site: the longest time between two checks.
-const ASK_OTHER_SITE: Duration = Duration::from_secs(3);
+/// The longest time between two checks, where no rejected message would cause one.
+const ASK_UNPROMPTED: Duration = Duration::from_secs(3);
 /// Interval at which the leases of all groups are checked.
 const LOOK: Duration = Duration::from_millis(250);
 
@@ -109,10 +110,13 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
                  otherwise a new manager does not find this cluster, and the listed ones may found an empty one"
             );
         }
+        // A promoted site may have new addresses, so that no message is rejected.
+        let has_other_site = !local.directory().standby.is_empty();
+        // At this level a member can return with a build that is too old.
+        let admits_old_builds = releases::is_too_old(local.directory().level, local.info().supports);
         tokio::select! {
             () = local.recheck_requested() => {}
-            // A promoted site may have new addresses, so that no message is rejected.
-            () = tokio::time::sleep(ASK_OTHER_SITE), if !local.directory().standby.is_empty() => {}
+            () = tokio::time::sleep(ASK_UNPROMPTED), if has_other_site || admits_old_builds => {}
             changed = changes.changed() => if changed.is_err() { return },
         }
         let answers = discovery.ask_known_nodes(&local, &declared).await;

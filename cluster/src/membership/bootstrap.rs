@@ -19,13 +19,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use placement::directory::{MEMBER_CHANGE_LEVEL, Member, SITE_LEVEL};
+use placement::directory::{Member, SITE_LEVEL};
 use placement::secrets::SecretConflict;
 use placement::{ClusterId, Directory, NodeId};
 
 use crate::config::Declared;
 use crate::membership::member_changes::NotAdmitted;
 use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_directory};
+use crate::membership::releases::{self, ReleaseTooOld};
 use crate::membership::succession::without_lost;
 
 /// What a node without a cluster does next.
@@ -117,6 +118,8 @@ pub enum StartRefusal {
          start the newer release"
     )]
     OldBuild { needed: u32, ours: u32 },
+    #[error(transparent)]
+    OldMember(ReleaseTooOld),
     #[error("{0}")]
     OtherSecret(SecretConflict),
 }
@@ -127,10 +130,16 @@ pub fn decide(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Bootstr
     if let Some(refusal) = conflict(me, answers) {
         return BootstrapAction::Refuse(refusal);
     }
-    match clusters(answers) {
-        Ok(None) => found_cluster(me, declared, answers),
-        Ok(Some(directory)) => join_existing(me, declared, directory, answers),
-        Err(refusal) => BootstrapAction::Refuse(refusal),
+    let directory = match clusters(answers) {
+        Ok(directory) => directory,
+        Err(refusal) => return BootstrapAction::Refuse(refusal),
+    };
+    if let Err(old) = releases::check(me.supports, directory, answers.iter().filter_map(Answer::expected)) {
+        return BootstrapAction::Refuse(StartRefusal::OldMember(old));
+    }
+    match directory {
+        None => found_cluster(me, declared, answers),
+        Some(directory) => join_existing(me, declared, directory, answers),
     }
 }
 
@@ -203,12 +212,6 @@ fn join_existing(
     if directory.level < SITE_LEVEL && me.site != declared.first_site() {
         return BootstrapAction::Wait(WaitReason::Admission(NotAdmitted::Site(directory.level).to_string()));
     }
-    // A build of level 1 would only answer that it knows no such member.
-    if directory.level < MEMBER_CHANGE_LEVEL
-        && directory.members.values().all(|member| member.name != me.name)
-    {
-        return BootstrapAction::Wait(WaitReason::Admission(NotAdmitted::Level(directory.level).to_string()));
-    }
     let at =
         answers.iter().filter(|answer| answer.expected().is_some_and(|info| info.cluster() == Some(cluster)));
     let at = at.map(|answer| answer.address.clone()).collect();
@@ -230,8 +233,7 @@ fn found_cluster(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Boot
             }
             Some(info) => {
                 set_aside.extend(info.set_aside.then(|| info.name.clone()));
-                // Each member adds its advertised address and its secrets later: founders of level 1 cannot
-                // store them.
+                // Each member adds its advertised address and its secrets later, when its start is committed.
                 let (advertise, secrets) = (String::new(), Vec::new());
                 let record = Member { advertise, secrets, ..info.member(&member.grpc) };
                 founders.extend((member.site == declared.first_site()).then_some((info.id, record)));

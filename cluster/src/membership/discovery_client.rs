@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use placement::{Directory, NodeId};
 use proto::v1::membership_client::MembershipClient;
 use proto::v1::{self, HelloRequest, JoinRequest};
+use tokio::time::Instant;
 use tonic::Request;
 use tonic::transport::Channel;
 
@@ -128,10 +129,17 @@ impl DiscoveryClient {
             member,
             proof: self.proof(local, address),
             nonce: Bytes::copy_from_slice(local.nonce()),
+            wall_ms: Some(machine::wall()),
         };
+        let asked = Instant::now();
         let answer = tokio::time::timeout(wait, client.hello(hello)).await;
         let answer = answer.map_err(|_| "no answer".to_owned())?;
-        answer.map(tonic::Response::into_inner).map_err(|status| proto::reason(&status))
+        let answer = answer.map_err(|status| proto::reason(&status))?.into_inner();
+        // After a pause of this process the answer may be older than the time-out.
+        if let Some(time) = answer.wall_ms.filter(|_| asked.elapsed() <= wait) {
+            local.record_clock(NodeId(answer.node), time);
+        }
+        Ok(answer)
     }
 
     /// Stores the nonce. Returns whether it differs from the previous one.
@@ -195,6 +203,15 @@ impl DiscoveryClient {
         };
         Ok(MembershipClient::new(channel).max_decoding_message_size(MESSAGE_LIMIT))
     }
+}
+
+/// Asks the node at this address who it is, for a process that is no node. Returns `None` if the node does not answer.
+pub async fn ask_anonymously(address: &str, internal_tls: &tls::InternalTls) -> Option<NodeInfo> {
+    let endpoint = network::endpoint(address).ok()?;
+    let channel = machine::channel(&endpoint, internal_tls.connector());
+    let mut client = MembershipClient::new(channel).max_decoding_message_size(MESSAGE_LIMIT);
+    let answer = tokio::time::timeout(ANSWER_WAIT, client.hello(HelloRequest::default())).await.ok()?;
+    node_info::read(answer.ok()?.into_inner()).ok()
 }
 
 /// Returns the names and addresses to ask, without this node's own. The size limit of answers bounds what unknown

@@ -11,7 +11,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use placement::directory::{DirectoryChange, MEMBER_CHANGE_LEVEL, Member, MembersVersion};
+use placement::directory::{DirectoryChange, Member, MembersVersion};
 use placement::{ClusterId, Directory, NodeId, host_port};
 use proto::v1::membership_server::{Membership, MembershipServer};
 use proto::v1::{self, DirectoryRecord, HelloRequest, JoinRequest};
@@ -57,19 +57,20 @@ impl DiscoveryService {
 #[tonic::async_trait]
 impl Membership for DiscoveryService {
     async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<v1::Introduction>, Status> {
-        let HelloRequest { cluster, member, proof, nonce } = request.into_inner();
+        let HelloRequest { cluster, member, proof, nonce, wall_ms } = request.into_inner();
         let member = member.map(wire::read_member);
         let proven = member.as_ref().is_some_and(|(node, _)| self.local.verify_proof(&proof) == Some(*node));
         if let (Some((node, _)), true, Ok(nonce)) = (&member, proven, Nonce::try_from(&nonce[..])) {
             self.local.record_nonce(*node, nonce);
+            // The age of a request is unknown, so its time counts only until this node has asked. The first election may come before that.
+            if let Some(time) = wall_ms.filter(|_| !self.local.wall_clocks().borrow().has_read(*node)) {
+                self.local.record_clock(*node, time);
+            }
         }
         if let Some((node, member)) = member
             && host_port::is_valid(&member.grpc)
-            && (proven || self.local.directory().level < MEMBER_CHANGE_LEVEL)
+            && proven
         {
-            // Builds without proofs do not advertise an address either.
-            let advertise = if proven { member.advertise } else { String::new() };
-            let member = Member { advertise, ..member };
             self.local.record_member(ClusterId(cluster), node, member);
         }
         Ok(Response::new(introduce(self.local.info(), self.local.nonce())))
@@ -96,8 +97,7 @@ impl Membership for DiscoveryService {
         {
             return Err(Status::invalid_argument("a member needs an id, a name and valid addresses"));
         }
-        let level = self.local.directory().level;
-        if level >= MEMBER_CHANGE_LEVEL && self.local.verify_proof(&proof) != Some(node) {
+        if self.local.verify_proof(&proof) != Some(node) {
             let text = format!(
                 "{} has another `secret` than the cluster: give it the one that the other managers have",
                 member.name

@@ -1,15 +1,13 @@
 //! Decides which messages of other nodes are accepted: from the same cluster, for this node, from a sender that is
 //! neither removed nor an old copy.
 //!
-//! A cluster's id is no secret, so from level 2 on a sender must also prove that it knows the cluster's secret;
-//! managers of level 1 cannot. An unknown sender with a valid proof is accepted, since the directory may be
-//! behind.
+//! A cluster's id is no secret, so a sender must also prove that it knows the cluster's secret. An unknown sender
+//! with a valid proof is accepted, since the directory may be behind.
 //!
 //! A value: the directory is an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use placement::directory::MEMBER_CHANGE_LEVEL;
 use placement::{ClusterId, Directory, NodeId};
 use proto::v1::Envelope;
 
@@ -115,7 +113,7 @@ impl MessageFilter {
         if envelope.incarnation < seen.max(member.map_or(0, |member| member.incarnation)) {
             return Err(Rejection::OldCopy);
         }
-        if directory.level >= MEMBER_CHANGE_LEVEL && proven != Some(source) {
+        if proven != Some(source) {
             if member.is_some() {
                 *self.unproven.entry(source).or_default() += 1;
             }
@@ -141,20 +139,20 @@ mod tests {
     fn only_messages_of_this_cluster_for_this_node_are_accepted() {
         let mut filter = filter();
 
-        assert_eq!(filter.check(&OURS, None, &directory()), Ok(()));
+        assert_eq!(check_proven(&mut filter, OURS), Ok(()));
         assert_eq!(reason_for(&mut filter, Envelope { cluster: 8, ..OURS }), Rejection::Cluster);
         assert_eq!(reason_for(&mut filter, Envelope { cluster: 0, ..OURS }), Rejection::Cluster);
         assert_eq!(reason_for(&mut filter, Envelope { target: 5, ..OURS }), Rejection::Target);
-        assert_eq!(filter.check(&Envelope { group: 9, ..OURS }, None, &directory()), Ok(()));
+        assert_eq!(check_proven(&mut filter, Envelope { group: 9, ..OURS }), Ok(()));
     }
 
     #[test]
     fn a_start_earlier_than_the_latest_seen_is_rejected() {
         let mut filter = filter();
-        filter.check(&Envelope { incarnation: 6, ..OURS }, None, &directory()).unwrap();
+        check_proven(&mut filter, Envelope { incarnation: 6, ..OURS }).unwrap();
 
         assert_eq!(reason_for(&mut filter, Envelope { incarnation: 5, ..OURS }), Rejection::OldCopy);
-        assert_eq!(filter.check(&Envelope { incarnation: 6, ..OURS }, None, &directory()), Ok(()));
+        assert_eq!(check_proven(&mut filter, Envelope { incarnation: 6, ..OURS }), Ok(()));
     }
 
     #[test]
@@ -167,13 +165,13 @@ mod tests {
         let mut filter = filter();
 
         assert_eq!(reason_for(&mut filter, Envelope { source: 4, ..OURS }), Rejection::Gone);
-        assert_eq!(filter.check(&Envelope { source: 9, ..OURS }, None, &directory()), Ok(()));
+        assert_eq!(check_proven(&mut filter, Envelope { source: 9, ..OURS }), Ok(()));
     }
 
     #[test]
     fn each_reason_is_reported_once_per_source() {
         let mut filter = filter();
-        let mut first = |envelope| filter.check(&envelope, None, &directory()).unwrap_err().is_first;
+        let mut first = |envelope| check_proven(&mut filter, envelope).unwrap_err().is_first;
 
         let stray = Envelope { cluster: 8, ..OURS };
         assert!(first(stray) && !first(stray));
@@ -185,19 +183,19 @@ mod tests {
     fn unknown_sources_cannot_exhaust_memory() {
         let mut filter = filter();
         for source in 10..2_000 {
-            let _ = filter.check(&Envelope { source, ..OURS }, None, &directory());
-            let _ = filter.check(&Envelope { source, cluster: 8, ..OURS }, None, &directory());
+            let _ = check_proven(&mut filter, Envelope { source, ..OURS });
+            let _ = check_proven(&mut filter, Envelope { source, cluster: 8, ..OURS });
         }
 
         assert_eq!((filter.starts.len(), filter.reported.len()), (REMEMBERED, REMEMBERED));
-        filter.check(&Envelope { incarnation: 6, ..OURS }, None, &directory()).unwrap();
+        check_proven(&mut filter, Envelope { incarnation: 6, ..OURS }).unwrap();
         assert_eq!(reason_for(&mut filter, Envelope { incarnation: 5, ..OURS }), Rejection::OldCopy);
     }
 
     #[test]
-    fn from_level_2_on_a_sender_has_proven_who_it_is() {
-        let (mut filter, raised) = (filter(), Directory { level: 2, ..directory() });
-        let mut check = |proven| filter.check(&OURS, proven, &raised).map_err(|refused| refused.reason);
+    fn a_sender_has_proven_who_it_is() {
+        let mut filter = filter();
+        let mut check = |proven| filter.check(&OURS, proven, &directory()).map_err(|refused| refused.reason);
 
         assert_eq!(check(Some(NodeId(2))), Ok(()));
         assert_eq!([check(None), check(Some(NodeId(3)))], [Err(Rejection::Unproven); 2]);
@@ -205,17 +203,21 @@ mod tests {
 
     #[test]
     fn a_member_that_continues_without_a_proof_is_reported_once() {
-        let (mut filter, raised) = (filter(), Directory { level: 2, ..directory() });
+        let mut filter = filter();
         let mut reports = |messages| {
-            filter.check(&OURS, Some(NodeId(2)), &raised).unwrap();
-            (0..messages).filter(|_| filter.check(&OURS, None, &raised).unwrap_err().is_lasting).count()
+            filter.check(&OURS, Some(NodeId(2)), &directory()).unwrap();
+            (0..messages).filter(|_| filter.check(&OURS, None, &directory()).unwrap_err().is_lasting).count()
         };
 
         assert_eq!([reports(UNPROVEN_IN_A_ROW - 1), reports(1), reports(3 * UNPROVEN_IN_A_ROW)], [0, 0, 1]);
     }
 
     fn reason_for(filter: &mut MessageFilter, envelope: Envelope) -> Rejection {
-        filter.check(&envelope, None, &directory()).unwrap_err().reason
+        check_proven(filter, envelope).unwrap_err().reason
+    }
+
+    fn check_proven(filter: &mut MessageFilter, envelope: Envelope) -> Result<(), Rejected> {
+        filter.check(&envelope, Some(NodeId(envelope.source)), &directory())
     }
 
     fn filter() -> MessageFilter {

@@ -13,6 +13,7 @@
 //! | `reconfiguration` | changes the voters of each Raft group to match the directory |
 //! | `promotion` | whether a standby may found the next cluster |
 //! | `succession` | relates a restored or promoted cluster to the lost one |
+//! | `releases` | refuses to run beside a release before the previous one |
 //! | `upgrade` | raises the cluster's level when every member supports more |
 
 pub mod bootstrap;
@@ -27,6 +28,7 @@ pub mod node_info;
 pub mod promotion;
 pub mod reconfiguration;
 pub mod rejoin_check;
+pub mod releases;
 pub mod secrets;
 pub mod startup;
 pub mod succession;

@@ -20,6 +20,7 @@ use placement::{ClusterId, Directory};
 use crate::config::Declared;
 use crate::membership::bootstrap::{StartRefusal, WaitReason, conflict, missing, removal};
 use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_directory};
+use crate::membership::releases;
 use crate::membership::succession::{has_majority, successor, without_lost};
 
 /// Four attempts to reach another site. A promoted site is busy, and its managers restart.
@@ -70,6 +71,10 @@ pub fn decide(
     }
     if let Some(refusal) = outdated(me, newest, phase) {
         return RejoinAction::Refuse(refusal);
+    }
+    if let Err(old) = releases::check(me.supports, Some(newest), answers.iter().filter_map(Answer::expected))
+    {
+        return RejoinAction::Refuse(StartRefusal::OldMember(old));
     }
     if let Some(refusal) = other_site(me, newest, declared).filter(|_| phase == Phase::Start) {
         return RejoinAction::Refuse(refusal);

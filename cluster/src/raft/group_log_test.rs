@@ -9,14 +9,13 @@ use placement::GroupId;
 
 use super::disk::{Disk, Key, Write};
 use super::group_log::GroupLog;
-use super::log_files::{LogFiles, NextStart};
+use super::log_files::LogFiles;
 use super::log_writer::{Job, LogWriter};
 use super::recovery::BadLog;
 use super::watermark::{Mark, Watermark};
 use super::{LogId, Payload, RaftEntry, Vote, record, removal, wire};
-use crate::config::MAX_ENTRY_BYTES;
+use crate::clocks::SharedClock;
 use crate::entry;
-use crate::leadership::log_clock::SharedClock;
 
 const GROUP: GroupId = GroupId(1);
 
@@ -149,7 +148,7 @@ async fn a_removed_log_keeps_its_vote_and_its_end_also_if_the_mark_was_behind() 
 
     writer.send(Job::Stop).await.unwrap();
     thread.join().unwrap();
-    files.close(NextStart::AtLeastLevel2);
+    files.close();
     drop((files, writer));
     let (mut log, disk) = open(folder.path(), Mark::default()).unwrap();
     assert!(!removal::has_begun(&*disk, GROUP).unwrap());
@@ -160,22 +159,12 @@ async fn a_removed_log_keeps_its_vote_and_its_end_also_if_the_mark_was_behind() 
     );
 }
 
-#[tokio::test]
-async fn the_first_release_finds_the_largest_values_in_the_synced_file() {
-    let folder = tempfile::tempdir().unwrap();
-    fill(folder.path(), 0..=300, MAX_ENTRY_BYTES + 128).await;
-
-    LogFiles::open(&folder.path().join("log")).unwrap().close(NextStart::MayBeLevel1);
-
-    assert_eq!(std::fs::read_dir(folder.path().join("log/blobs")).unwrap().count(), 0);
-}
-
 fn open(folder: &Path, mark: Mark) -> Result<(GroupLog, Arc<LogFiles>), BadLog> {
     let disk = Arc::new(LogFiles::open(&folder.join("log")).unwrap());
     let (writer, _thread) = LogWriter::start(disk.clone(), Watermark::open(folder).unwrap()).unwrap();
     let opened = GroupLog::open(GROUP, disk.clone(), writer, SharedClock::default(), mark);
     if opened.is_err() {
-        disk.close(NextStart::AtLeastLevel2);
+        disk.close();
     }
     opened.map(|log| (log, disk))
 }
@@ -187,20 +176,22 @@ async fn fill(folder: &Path, indices: std::ops::RangeInclusive<u64>, size: usize
     let mut log =
         GroupLog::open(GROUP, disk.clone(), writer.clone(), SharedClock::default(), Mark::default()).unwrap();
     log.save_vote(&Vote::new(3, 1)).await.unwrap();
-    let payload = Payload(entry::encode(7, Vec::new()).into_iter().chain(vec![0; size]).collect());
+    let payload = Payload(
+        entry::encode(crate::Stamp::new(7, None), Vec::new()).into_iter().chain(vec![0; size]).collect(),
+    );
     for index in indices {
         let entry = RaftEntry { log_id: id(index), payload: EntryPayload::Normal(payload.clone()) };
         log.blocking_append([entry]).await.unwrap();
     }
     writer.send(Job::Stop).await.unwrap();
     thread.join().unwrap();
-    disk.close(NextStart::AtLeastLevel2);
+    disk.close();
 }
 
 fn change(folder: &Path, write: impl FnOnce(&LogFiles) -> Write) {
     let disk = LogFiles::open(&folder.join("log")).unwrap();
     disk.write(vec![write(&disk)]).unwrap();
-    disk.close(NextStart::AtLeastLevel2);
+    disk.close();
 }
 
 /// Replaces the last records by those of another leader.
@@ -211,7 +202,7 @@ async fn overwrite(folder: &Path, indices: std::ops::RangeInclusive<u64>) {
         let log_id = LogId::new(CommittedLeaderId::new(4, 2), index);
         log.blocking_append([RaftEntry { log_id, payload: EntryPayload::Blank }]).await.unwrap();
     }
-    disk.close(NextStart::AtLeastLevel2);
+    disk.close();
 }
 
 fn value(disk: &LogFiles, key: Key) -> Vec<u8> {

@@ -1,16 +1,15 @@
 //! The log's storage: entries in segments, votes and purge marks in sled. The only file that uses sled.
 //!
-//! A build of level 1 had entries in sled too, behind a journal. They are moved at the first start; and moved back at a stop while
-//! the upgrade is not finished, so that the older release can be started again.
+//! A build of level 1 had entries in sled too, behind a journal. They are moved at the first start.
 //!
 //! On Linux sled's `flush` ends with `sync_file_range`, which neither reaches the disk's own cache nor writes the file's length; so
 //! each flush ends with fdatasync on sled's file. sled opens most damaged files without an error, as if the unreadable part had never
 //! been written; `recovery` detects that. It refuses some, and panics on others: panics are caught in this file.
 
 use std::fs::{self, File};
-use std::ops::{Bound, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::panic::{self, AssertUnwindSafe};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -25,8 +24,7 @@ use super::segments::Segments;
 use crate::atomic_file::existing;
 use crate::metrics::SYNC_SECONDS;
 
-/// Large enough for a leaf full of the largest entries, which a build of level 1 may find here again: sled moves a larger page to a
-/// file that it never syncs.
+/// The value of all releases: sled refuses to open a file with another one.
 const SLED_SEGMENT: usize = 4 * 1024 * 1024;
 const LOCK_PATIENCE: Duration = Duration::from_secs(3);
 const LOCK_POLL: Duration = Duration::from_millis(20);
@@ -34,7 +32,6 @@ const LOCK_POLL: Duration = Duration::from_millis(20);
 const MOVED: usize = 1024 * 1024;
 
 pub struct LogFiles {
-    folder: PathBuf,
     open: RwLock<Option<Files>>,
     sync_seconds: Histogram,
 }
@@ -42,14 +39,6 @@ pub struct LogFiles {
 struct Files {
     marks: Marks,
     entries: Segments,
-}
-
-/// Which release may open the files next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NextStart {
-    /// The cluster can still go back to level 1.
-    MayBeLevel1,
-    AtLeastLevel2,
 }
 
 /// Votes and purge marks, in sled.
@@ -85,7 +74,7 @@ impl LogFiles {
         // The directory entries must survive a power cut as well.
         File::open(folder)?.sync_all()?;
         let (open, sync_seconds) = (RwLock::new(Some(files)), metrics::histogram!(SYNC_SECONDS));
-        Ok(LogFiles { folder: folder.to_owned(), open, sync_seconds })
+        Ok(LogFiles { open, sync_seconds })
     }
 
     /// Copies the entries of a log to the new folder `copy`, and opens that. The votes may be missing there.
@@ -99,20 +88,20 @@ impl LogFiles {
     }
 
     /// Closes the files. Later calls fail.
-    pub fn close(&self, next: NextStart) {
+    pub fn close(&self) {
         let files = self.open.write().take();
-        // All acknowledged writes are on the disk by now. What fails here is done by the next start.
-        let _ = catch_panics(|| match files {
-            Some(files) if next == NextStart::MayBeLevel1 => files.move_back(&self.folder),
-            _ => Ok(()),
+        // All acknowledged writes are on the disk by now.
+        let _ = catch_panics(|| {
+            drop(files);
+            Ok(())
         });
     }
 }
 
 const ENTRIES: &str = "entries";
 const UNFINISHED: &str = "entries.unfinished";
-/// An empty file that says that sled's files have no bytes of entries. It is in the folder of the entries, which every release
-/// removes when it moves them to sled.
+/// An empty file that says that sled's files have no bytes of entries. It is in the folder of the entries, which releases up to
+/// 0.3.0 remove when they move the entries back to sled.
 const MARKS_ONLY: &str = "marks-only";
 
 impl Disk for LogFiles {
@@ -148,22 +137,6 @@ impl Disk for LogFiles {
             true => files.entries.first(keys),
             false => catch_panics(|| files.marks.first(keys)),
         }
-    }
-}
-
-impl Files {
-    /// Moves the entries to where a build of level 1 expects them.
-    fn move_back(&self, folder: &Path) -> io::Result<()> {
-        let mut next = Bound::Unbounded;
-        while let Some((key, value)) = self.entries.first((next, Bound::Unbounded))? {
-            self.marks.tree.insert(key.0, value).map_err(failed)?;
-            next = Bound::Excluded(key);
-        }
-        self.marks.flush()?;
-        // Until then the entries in sled do not count.
-        fs::rename(folder.join(ENTRIES), folder.join(UNFINISHED))?;
-        File::open(folder)?.sync_all()?;
-        fs::remove_dir_all(folder.join(UNFINISHED))
     }
 }
 
@@ -368,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_of_level_1_is_taken_over_and_given_back_unless_the_upgrade_is_finished() {
+    fn a_log_of_level_1_is_taken_over_with_its_journal() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         write_level_1(folder);
@@ -376,16 +349,8 @@ mod tests {
 
         let log = LogFiles::open(folder).unwrap();
         assert_eq!(indices(&log), expected);
-        log.close(NextStart::MayBeLevel1);
-        let marks = Marks::open(folder).unwrap();
-        let kept = marks.tree.scan_prefix(Key::ENTRY).count();
-        drop(marks);
-
-        assert_eq!((kept, folder.join(ENTRIES).exists()), (3, false));
-        let log = LogFiles::open(folder).unwrap();
-        assert_eq!(indices(&log), expected);
         log.write(vec![put(5, b"five")]).unwrap();
-        log.close(NextStart::AtLeastLevel2);
+        log.close();
         assert!(folder.join(ENTRIES).exists());
         assert_eq!(indices(&LogFiles::open(folder).unwrap()).len(), 4);
     }
@@ -409,7 +374,7 @@ mod tests {
             }
             assert!(has_secret());
 
-            LogFiles::open(folder).unwrap().close(NextStart::AtLeastLevel2);
+            LogFiles::open(folder).unwrap().close();
 
             assert!(!has_secret());
             let log = LogFiles::open(folder).unwrap();

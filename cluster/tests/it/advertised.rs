@@ -53,7 +53,7 @@ fn moved_members_find_each_other_before_their_names_lead_to_the_new_addresses() 
 #[test]
 fn at_level_1_a_member_is_reached_at_the_address_in_its_answers() {
     let mut cluster = Cluster::prepare(1, patient());
-    cluster.nodes[0].levels.supports = 1;
+    cluster.nodes.iter_mut().for_each(|place| place.levels.supports = 1);
     cluster.be_born();
 
     cluster.stop(1);

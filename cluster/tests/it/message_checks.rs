@@ -1,10 +1,14 @@
 //! Messages of other nodes are checked before they are used.
 
-use cluster::LEVEL;
+use placement::NodeId;
+use proto::v1::membership_client::MembershipClient;
 use proto::v1::raft_client::RaftClient;
-use proto::v1::{AppendReply, AppendRequest, Ballot, Envelope, LogId, LogRecord, VoteRequest};
+use proto::v1::{AppendReply, AppendRequest, Ballot, Envelope, HelloRequest, LogId, LogRecord, VoteRequest};
+use tonic::metadata::BinaryMetadataValue;
+use tonic::service::Interceptor;
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Status};
+use tonic::{Code, Request, Status};
 
 use crate::harness::{Cluster, GROUP, patient};
 
@@ -28,8 +32,9 @@ fn a_message_for_another_cluster_node_or_group_is_refused() {
 }
 
 #[test]
-fn from_level_2_on_a_sender_must_prove_the_secret() {
-    let (cluster, mut client, right) = one_node_of(LEVEL);
+fn a_sender_must_prove_the_secret_also_at_level_1() {
+    let (cluster, _, right) = one_node();
+    let mut client = RaftClient::with_interceptor(connect(&cluster), Proof(None));
     let vote = Some(Ballot { term: 9, node: 2, committed: false });
 
     let refused = block_on(client.vote(VoteRequest { to: Some(right), vote, last: None })).unwrap_err();
@@ -43,12 +48,13 @@ fn from_level_2_on_a_sender_must_prove_the_secret() {
 
 #[test]
 fn a_start_of_a_member_before_the_latest_known_one_is_refused() {
-    let (cluster, mut client, right) = one_node();
+    let (cluster, _, right) = one_node();
     let (member, known) = {
         let directory = cluster.directory(0);
         let (id, member) = directory.members.iter().find(|(id, _)| id.0 != right.target).unwrap();
         (id.0, member.incarnation)
     };
+    let mut client = client_of(&cluster, member);
     let vote = |incarnation| VoteRequest {
         to: Some(Envelope { source: member, incarnation, ..right }),
         vote: Some(Ballot { term: 9, node: member, committed: false }),
@@ -131,28 +137,49 @@ fn an_append_without_a_number_is_applied_and_not_answered() {
 }
 
 /// One running member of three, and a sender that addresses it correctly.
-fn one_node() -> (Cluster, RaftClient<Channel>, Envelope) {
-    one_node_of(1)
-}
-
-/// At level 1 a sender needs no proof.
-fn one_node_of(level: u32) -> (Cluster, RaftClient<Channel>, Envelope) {
+fn one_node() -> (Cluster, Client, Envelope) {
     let mut cluster = Cluster::prepare(1, patient());
-    cluster.nodes.iter_mut().for_each(|place| place.levels.supports = level);
+    cluster.nodes.iter_mut().for_each(|place| place.levels.supports = 1);
     cluster.be_born();
     for at in 0..3 {
         cluster.stop(at);
     }
     cluster.run(0);
-    let endpoint = Endpoint::from_shared(format!("http://{}", cluster.nodes[0].address)).unwrap();
-    let channel = block_on(endpoint.connect()).unwrap();
     let (target, of) = (cluster.id(0).0, cluster.directory(0).cluster.0);
     let right = Envelope { group: GROUP.0, source: 2, target, cluster: of, incarnation: 1 };
-    (cluster, RaftClient::new(channel), right)
+    let client = client_of(&cluster, right.source);
+    (cluster, client, right)
+}
+
+type Client = RaftClient<InterceptedService<Channel, Proof>>;
+
+/// Adds the proof of the cluster's secret to each call.
+struct Proof(Option<BinaryMetadataValue>);
+
+impl Interceptor for Proof {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        if let Some(proof) = &self.0 {
+            request.metadata_mut().insert_bin("vedette-proof-bin", proof.clone());
+        }
+        Ok(request)
+    }
+}
+
+fn client_of(cluster: &Cluster, sender: u64) -> Client {
+    let channel = connect(cluster);
+    let hello = block_on(MembershipClient::new(channel.clone()).hello(HelloRequest::default())).unwrap();
+    let nonce: [u8; 16] = hello.get_ref().nonce[..].try_into().unwrap();
+    let proof = cluster.config(0).keys.prove(NodeId(sender), &nonce);
+    RaftClient::with_interceptor(channel, Proof(Some(BinaryMetadataValue::from_bytes(&proof))))
+}
+
+fn connect(cluster: &Cluster) -> Channel {
+    let endpoint = Endpoint::from_shared(format!("http://{}", cluster.nodes[0].address)).unwrap();
+    block_on(endpoint.connect()).unwrap()
 }
 
 /// Sends an append on a new stream.
-async fn append(client: &mut RaftClient<Channel>, request: AppendRequest) -> Result<AppendReply, Status> {
+async fn append(client: &mut Client, request: AppendRequest) -> Result<AppendReply, Status> {
     let request = AppendRequest { call: 1, ..request };
     let mut answers = client.append(tokio_stream::once(request)).await?.into_inner();
     answers.message().await.map(|answer| answer.expect("an append with a number is answered"))

@@ -39,7 +39,7 @@ fn a_secret_is_replaced_in_three_steps_and_not_in_fewer() {
 #[test]
 fn at_level_1_no_directory_entry_names_secrets() {
     let mut cluster = Cluster::prepare(1, Limits::default());
-    cluster.nodes[2].levels.supports = 1;
+    cluster.nodes.iter_mut().for_each(|place| place.levels.supports = 1);
     cluster.be_born();
 
     until("all have started", || (0..3).all(|at| (0..3).all(|of| cluster.knows_start_of(at, of))));

@@ -8,7 +8,7 @@ use crate::harness::{Cluster, until};
 
 #[test]
 fn the_level_rises_after_the_last_upgrade_and_excludes_the_older_release() {
-    let mut cluster = older_cluster(3);
+    let mut cluster = cluster_of(3, LEVEL - 1);
     cluster.be_born();
     assert_eq!(cluster.directory(0).level, LEVEL - 1);
 
@@ -43,7 +43,7 @@ fn the_level_rises_after_the_last_upgrade_and_excludes_the_older_release() {
 
 #[test]
 fn the_level_rises_after_the_trial_period() {
-    let mut cluster = older_cluster(1);
+    let mut cluster = cluster_of(1, LEVEL - 1);
     cluster.be_born();
 
     cluster.nodes[0].levels.raise_after = Some(Duration::from_millis(50));
@@ -52,8 +52,52 @@ fn the_level_rises_after_the_trial_period() {
     until("it is raised", || cluster.directory(0).level == LEVEL);
 }
 
-fn older_cluster(count: usize) -> Cluster {
+#[test]
+fn no_role_starts_beside_a_release_before_the_previous_one_and_the_member_can_go_back() {
+    let mut cluster = cluster_of(3, LEVEL - 2);
+    cluster.be_born();
+    let id = cluster.id(0);
+    let other = cluster.config(1);
+
+    let of_manager = cluster.change_release(0, LEVEL).unwrap_err();
+    let of_role = cluster.runtime(1).block_on(cluster::check_releases(&[other.grpc], &other.internal_tls));
+
+    let refusal = of_manager.to_string();
+    assert!(refusal.contains("manager-2 runs") && refusal.contains("one release at a time"), "{refusal}");
+    assert_eq!(of_role.unwrap_err().to_string(), refusal);
+    cluster.change_release(0, LEVEL - 2).unwrap();
+    assert_eq!(cluster.id(0), id);
+}
+
+#[test]
+fn a_manager_ends_when_a_member_returns_with_a_release_before_the_previous_one() {
+    let mut cluster = cluster_of(3, LEVEL - 2);
+    cluster.be_born();
+    until("the starts are known", || (0..3).all(|at| (0..3).all(|of| cluster.knows_start_of(at, of))));
+    cluster.stop(2);
+    cluster.change_release(1, LEVEL - 1).unwrap();
+    cluster.change_release(0, LEVEL).unwrap();
+
+    cluster.run(2);
+
+    let reason = cluster.ended(0);
+    assert!(reason.contains("manager-3 runs a release"), "{reason}");
+}
+
+#[test]
+fn at_level_1_a_new_manager_waits_for_the_end_of_the_upgrade() {
+    let mut cluster = cluster_of(1, 1);
+    cluster.be_born();
+    cluster.change_release(0, LEVEL).unwrap();
+    let new = cluster.newcomer();
+
+    cluster.begin(new).unwrap();
+
+    until("it names the remedy", || cluster.waiting(new).contains("`vedette ctl upgrade finish`"));
+}
+
+fn cluster_of(count: usize, level: u32) -> Cluster {
     let mut cluster = Cluster::prepare_many(count, 1, Limits::default());
-    cluster.nodes.iter_mut().for_each(|place| place.levels.supports = LEVEL - 1);
+    cluster.nodes.iter_mut().for_each(|place| place.levels.supports = level);
     cluster
 }

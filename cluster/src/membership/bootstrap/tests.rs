@@ -63,24 +63,6 @@ fn a_node_with_quarantined_data_joins_an_existing_cluster() {
 }
 
 #[test]
-fn a_new_manager_waits_while_the_cluster_has_members_of_the_first_release() {
-    let (a, b) = (node("a", 7), node("b", 3));
-    let living = with(&a, &bootstrapped(&initial(1, &[&a, &b])));
-    let upgraded = with(&a, &Directory { level: 2, ..bootstrapped(&initial(1, &[&a, &b])) });
-    let new = NodeInfo { supports: 2, ..node("d", 11) };
-
-    let BootstrapAction::Wait(waiting) = decide(&new, &declared(), &[answer_of(&living)]) else {
-        panic!("the node does not wait")
-    };
-
-    assert!(waiting.to_string().contains("`vedette ctl upgrade finish`"), "{waiting}");
-    assert!(matches!(
-        decide(&new, &declared(), &[answer_of(&upgraded)]),
-        BootstrapAction::Join { level: 2, .. }
-    ));
-}
-
-#[test]
 fn the_wait_for_quarantined_data_names_the_members_and_the_remedy() {
     let text = WaitReason::DataSetAside(vec!["b".into(), "c".into()]).to_string();
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use tempfile::TempDir;
 
-use super::super::log_files::{LogFiles, NextStart};
+use super::super::log_files::LogFiles;
 use super::crash_disk::{CrashDisk, Fault};
 use super::folder_for_marks;
 use super::ledger::Ledger;
@@ -155,7 +155,7 @@ fn begin(folder: &Path, ledgers: Vec<Ledger>) -> Result<NodeRun, NotBegun> {
     let disk = Arc::new(LogFiles::open(&folder.join("log")).map_err(NotBegun::Store)?);
     let run = NodeRun::start(disk.clone(), folder, ledgers, Marks::Used);
     if run.is_err() {
-        disk.close(NextStart::AtLeastLevel2);
+        disk.close();
     }
     Ok(run?)
 }

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use cluster::{LEVEL, ReleaseTooOld};
 use web::json::{ClusterStatus, Diverged, MemberState, Members, UpgradeStatus};
 
 use super::client::Client;
@@ -63,6 +64,7 @@ impl State {
     /// finished.
     fn obstacles(&self) -> Vec<String> {
         let mut found = self.absent();
+        found.extend(self.too_old().map(|refusal| refusal.to_string()));
         found.extend(view::leaderless(&self.status));
         for MemberState { name, state, .. } in self.members.iter().flat_map(|members| &members.members) {
             match &**state {
@@ -94,28 +96,46 @@ impl State {
         found
     }
 
+    /// Returns why this build would refuse to run beside a manager.
+    fn too_old(&self) -> Option<ReleaseTooOld> {
+        // Only a build of level 1 cannot report what it supports.
+        let Some(upgrade) = &self.upgrade else { return ReleaseTooOld::of("the cluster", 1, LEVEL) };
+        let mut answering = upgrade.members.iter().filter(|member| member.error.is_empty());
+        answering.find_map(|member| ReleaseTooOld::of(&member.name, member.supports, LEVEL))
+    }
+
     fn absent(&self) -> Vec<String> {
-        if let Some(Members { members, .. }) = &self.members {
-            let silent = members.iter().filter(|member| !member.error.is_empty());
-            return silent.map(|member| format!("{} {}", member.name, member.error)).collect();
-        }
-        let absent = self.status.managers.iter().filter_map(|manager| {
-            let error = manager.error.as_ref()?;
-            Some(format!("{} does not answer: {error}", manager.address))
-        });
-        absent.collect()
+        let members = self.members.iter().flat_map(|members| &members.members);
+        let silent = members.filter(|member| !member.error.is_empty());
+        silent.map(|member| format!("{} {}", member.name, member.error)).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use web::json::MemberSupport;
+
     use super::*;
-    use crate::view::tests::{away, up};
+    use crate::view::tests::up;
 
     #[test]
     fn an_upgrade_can_begin_if_all_members_vote() {
         assert_eq!(healthy().obstacles(), [""; 0]);
-        assert_eq!(State { upgrade: None, members: None, ..healthy() }.obstacles(), [""; 0], "level 1");
+    }
+
+    #[test]
+    fn no_upgrade_begins_from_a_release_before_the_previous_one() {
+        let supporting = |supports| {
+            let mut state = healthy();
+            let member = MemberSupport { node: 2, name: "m2".into(), supports, error: String::new() };
+            state.upgrade.as_mut().unwrap().members.push(member);
+            state.obstacles()
+        };
+        let first_release = State { upgrade: None, members: None, ..healthy() };
+
+        assert_eq!(supporting(LEVEL - 1), [""; 0]);
+        assert!(supporting(LEVEL - 2).concat().starts_with("m2 runs a release"));
+        assert!(first_release.obstacles().concat().contains("one release at a time"));
     }
 
     #[test]
@@ -135,10 +155,6 @@ mod tests {
         );
         has(member(|member| member.state = "learner".into()), "m3 is joining");
         has(member(|member| member.state = "leaving".into()), "m3 is leaving");
-
-        let mut state = State { members: None, ..healthy() };
-        state.status.managers[2] = away(3);
-        has(state, "127.0.0.1:7103 does not answer");
 
         let mut state = healthy();
         state.upgrade.as_mut().unwrap().next = 2;

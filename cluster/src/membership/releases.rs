@@ -1,0 +1,114 @@
+//! Refuses to run beside a manager of a release before the previous one.
+//!
+//! A build has the code to work with its neighbouring releases only. The level of the cluster does not show which builds run: old data
+//! opens at its level in every later release. So the level that a manager supports decides. The newer process refuses, because the older
+//! build does not know this rule. A manager that starts does so before it opens its log, so the older release can still open its folder.
+
+use futures_util::future::join_all;
+use placement::Directory;
+
+use crate::config::LEVEL;
+use crate::membership::discovery_client::ask_anonymously;
+use crate::membership::node_info::NodeInfo;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{name} runs a release that supports level {supports} at most, and this release runs only beside one that supports level {needed}: \
+     upgrade one release at a time, with `vedette ctl upgrade finish` after each; or stop all processes, and start all with this release"
+)]
+pub struct ReleaseTooOld {
+    name: String,
+    supports: u32,
+    needed: u32,
+}
+
+impl ReleaseTooOld {
+    /// Returns the refusal if the manager `name`, which supports the level `supports`, is too old for a build that supports `ours`.
+    pub fn of(name: &str, supports: u32, ours: u32) -> Option<ReleaseTooOld> {
+        is_too_old(supports, ours).then(|| ReleaseTooOld {
+            name: name.to_owned(),
+            supports,
+            needed: ours - 1,
+        })
+    }
+}
+
+/// Checks the managers that answer at these addresses, for a role that is no manager.
+pub async fn check_releases(
+    addresses: &[String],
+    internal_tls: &tls::InternalTls,
+) -> Result<(), ReleaseTooOld> {
+    let answers = join_all(addresses.iter().map(|address| ask_anonymously(address, internal_tls))).await;
+    let nodes = answers.iter().flatten();
+    let directories = nodes.clone().filter_map(|node| node.directory.as_ref());
+    let newest = directories.max_by_key(|directory| (directory.level, directory.version));
+    check(LEVEL, newest, nodes)
+}
+
+/// Checks the nodes that can take part in the cluster of `directory`; without a directory, all nodes.
+///
+/// A removed node, and a build below the cluster's level, answer until they refuse their own start. They must not stop the cluster.
+pub fn check<'a>(
+    ours: u32,
+    directory: Option<&Directory>,
+    nodes: impl Iterator<Item = &'a NodeInfo>,
+) -> Result<(), ReleaseTooOld> {
+    let takes_part = |node: &&NodeInfo| {
+        directory.is_none_or(|directory| {
+            directory.members.contains_key(&node.id) && node.supports >= directory.level
+        })
+    };
+    let refusal =
+        nodes.filter(takes_part).find_map(|node| ReleaseTooOld::of(&node.name, node.supports, ours));
+    refusal.map_or(Ok(()), Err)
+}
+
+/// Returns whether `level` belongs to a release before the one that precedes the level `ours`.
+pub fn is_too_old(level: u32, ours: u32) -> bool {
+    level < ours.saturating_sub(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::bootstrap::tests::{answer_of, declared, initial, node, with};
+    use crate::membership::bootstrap::{self, BootstrapAction, StartRefusal};
+
+    #[test]
+    fn the_build_of_a_member_decides_and_not_the_level_of_the_cluster() {
+        let accepted = [1, 2, 3, 4].map(|supports| is_accepted(&member(supports), 1));
+
+        assert_eq!(accepted, [false, false, true, true]);
+    }
+
+    #[test]
+    fn an_old_build_that_cannot_take_part_stops_no_other_process() {
+        let removed = NodeInfo { supports: 2, ..node("c", 9) };
+
+        assert!(is_accepted(&removed, 2));
+        assert!(is_accepted(&member(2), 3));
+    }
+
+    #[test]
+    fn an_empty_node_neither_founds_nor_joins_a_cluster_with_an_old_build() {
+        let me = NodeInfo { level: 4, supports: 4, ..node("a", 7) };
+
+        for other in [member(2), with(&member(2), &cluster_at(2))] {
+            let action = bootstrap::decide(&me, &declared(), &[answer_of(&other)]);
+
+            assert!(matches!(action, BootstrapAction::Refuse(StartRefusal::OldMember(_))), "{action:?}");
+        }
+    }
+
+    fn is_accepted(node: &NodeInfo, cluster_level: u32) -> bool {
+        check(4, Some(&cluster_at(cluster_level)), [node].into_iter()).is_ok()
+    }
+
+    fn member(supports: u32) -> NodeInfo {
+        NodeInfo { supports, ..node("b", 3) }
+    }
+
+    fn cluster_at(level: u32) -> Directory {
+        Directory { level, ..initial(1, &[&member(level)]) }
+    }
+}
