@@ -44,6 +44,12 @@ pub fn duration(text: &str, unit: TimeUnit) -> Result<u64, BadInput> {
         milliseconds(&text.to_lowercase()).map_err(|reason| BadInput::new(text, reason, EXAMPLE))?;
     match milliseconds.is_multiple_of(length) {
         true => Ok(milliseconds / length),
+        // Rounding would give 0, which as a time to keep data deletes the data. The writer of `12m` meant months.
+        false if unit == TimeUnit::Days && milliseconds < DAY => Err(BadInput::new(
+            text,
+            "is less than a day",
+            "write days or weeks, such as 365d; m means minutes",
+        )),
         false => Err(BadInput::new(text, format!("is not a whole number of {name}"), "round it")),
     }
 }

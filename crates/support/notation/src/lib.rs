@@ -1,4 +1,4 @@
-//! Reads parties and times as people write them, for `vedette ctl`, JSON, queries, forms and settings.
+//! Reads parties, times and sizes as people write them, for `vedette ctl`, JSON, queries, forms and settings.
 //!
 //! | file | what |
 //! |---|---|
@@ -8,6 +8,7 @@
 //! | `hours` | recurring times: `Mon-Fri 08:00-18:00` |
 //! | `moment` | a date, or a date with a time |
 //! | `duration` | `90`, `1h 30min`, `PT1H` |
+//! | `size` | `4096`, `20GB`, `512Mi` |
 //! | `tokens` | the dates and times of day that `hours` and `moment` consist of |
 //!
 //! A reader returns what the text means, or a [`BadInput`]. It does not guess: a text with two usual meanings is refused, with a
@@ -23,6 +24,7 @@ mod number;
 mod party;
 mod pattern;
 mod range;
+mod size;
 mod tokens;
 
 pub use bad_input::{BadInput, quoted};
@@ -35,6 +37,7 @@ pub use number::{is_dash, is_separator, normalise_number, number};
 pub use party::Party;
 pub use pattern::Pattern;
 pub use range::NumberRange;
+pub use size::size;
 
 #[cfg(test)]
 mod properties;

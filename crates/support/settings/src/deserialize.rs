@@ -7,11 +7,12 @@
 //! `flatten` cannot be used: it reads values before their types are known, and loses their lines.
 //!
 //! A field whose name, or the name of whose struct, has an ending in [`UNITS`] is a duration. It gets `"1h"` as a number in that unit.
+//! Likewise a field or a newtype whose name ends in [`BYTES`] is a size, and gets `"20GB"` as a number of bytes.
 
 use std::num::IntErrorKind;
 use std::time::Duration;
 
-use notation::TimeUnit;
+use notation::{BadInput, TimeUnit};
 use serde::de::value::StringDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
@@ -20,6 +21,7 @@ use crate::problem::{Problem, REST, Step, quotable};
 use crate::unquoted;
 use crate::value::{Kind, Origin, Table, Value};
 
+const BYTES: &str = "_bytes";
 const UNITS: [(&str, TimeUnit); 4] = [
     ("_ms", TimeUnit::Milliseconds),
     ("_seconds", TimeUnit::Seconds),
@@ -125,10 +127,13 @@ impl<'de> Deserializer<'de> for Value {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
+        mut self,
+        name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Problem> {
+        if name.ends_with(BYTES) {
+            convert_units(&mut self, notation::size)?;
+        }
         visitor.visit_newtype_struct(self)
     }
 
@@ -158,9 +163,12 @@ impl<'de> Deserializer<'de> for Value {
             entries.insert(REST.to_owned(), Value::new(rest, &origin));
         }
         for (key, value) in entries.iter_mut().filter(|(key, _)| fields.contains(&key.as_str())) {
+            let under_key = |problem: Problem| problem.under(Step::Key(key.clone()));
             if let Some((_, unit)) = UNITS.iter().find(|(ending, _)| key.ends_with(ending) || name == *ending)
             {
-                convert_duration(value, *unit).map_err(|problem| problem.under(Step::Key(key.clone())))?;
+                convert_units(value, |text| notation::duration(text, *unit)).map_err(under_key)?;
+            } else if key.ends_with(BYTES) {
+                convert_units(value, notation::size).map_err(under_key)?;
             }
         }
         // `Entries` skips null values, so serde does not check their keys.
@@ -301,12 +309,12 @@ fn has_zeros(text: &str) -> bool {
     text.len() > 1 && text.starts_with('0') && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Replaces a duration with units by its number of `unit`. A plain number stays, and is read as any other number.
-fn convert_duration(value: &mut Value, unit: TimeUnit) -> Result<(), Problem> {
+/// Replaces a text with units by the number that `read` returns. A whole number stays, and is read as any other number.
+fn convert_units(value: &mut Value, read: impl Fn(&str) -> Result<u64, BadInput>) -> Result<(), Problem> {
     let (Kind::Text(text) | Kind::Unquoted(text)) = &value.kind else { return Ok(()) };
     let text = unquoted::text(text);
-    if text.parse::<f64>().is_err() {
-        let number = notation::duration(&text, unit).map_err(|bad| {
+    if whole_number(&text).is_err() {
+        let number = read(&text).map_err(|bad| {
             let shown = quotable(&text).map_or("the text here".to_owned(), |text| format!("{text:?}"));
             Problem::new(format!("{shown} {}: {}", bad.reason, bad.remedy)).at(&value.origin)
         })?;

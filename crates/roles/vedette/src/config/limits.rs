@@ -24,11 +24,14 @@ pub struct Limits {
     pub traces: traces::TraceLimits,
     /// The keys that are 0 although no request would then be served.
     zeros: Vec<&'static str>,
+    /// About the sizes that are not used, because they are below their floors.
+    pub warnings: Vec<String>,
 }
 
-/// Declares each key with its type and the field of [`Limits`] that it sets.
+/// Declares each key with its type and the field of [`Limits`] that it sets. A size below its `floor` was meant in a larger unit,
+/// so the field keeps its default, or gets the value after `else`.
 macro_rules! keys {
-    ($($key:ident: $type:ty => $($field:ident).+ $(, $rule:ident)?;)*) => {
+    ($($key:ident: $type:ty $([floor $floor:expr $(, else $safe:expr)?])? => $($field:ident).+ $(, $rule:ident)?;)*) => {
         #[derive(Debug, Default, Deserialize)]
         #[serde(deny_unknown_fields, default)]
         struct Keys {
@@ -40,7 +43,12 @@ macro_rules! keys {
                 let mut limits = Limits::default();
                 $(if let Some(value) = keys.$key {
                     $(limits.$rule(stringify!($key), value);)?
-                    limits.$($field).+ = value.into();
+                    let field = &mut limits.$($field).+;
+                    $(
+                        $(*field = $safe;)?
+                        let value = value.checked(stringify!($key), $floor, Size(*field as u64), &mut limits.warnings);
+                    )?
+                    *field = value.into();
                 })*
                 limits
             }
@@ -49,19 +57,19 @@ macro_rules! keys {
 }
 
 keys! {
-    message: usize => dispatcher.message.message, not_zero;
-    start_line: usize => dispatcher.message.start_line, not_zero;
+    message: Size [floor 1 << 10] => dispatcher.message.message, not_zero;
+    start_line: Size [floor 128] => dispatcher.message.start_line, not_zero;
     headers: usize => dispatcher.message.headers, not_zero;
-    header: usize => dispatcher.message.header, not_zero;
+    header: Size [floor 256] => dispatcher.message.header, not_zero;
     connections: usize => dispatcher.connections, not_zero;
     connections_per_source: usize => dispatcher.connections_per_source, not_zero;
     reserved_descriptors: usize => dispatcher.reserved_descriptors;
-    connection_queue: usize => dispatcher.connection_queue, not_zero;
-    connection_queues: usize => dispatcher.connection_queues, not_zero;
-    partial_messages: usize => dispatcher.partial_messages, not_zero;
+    connection_queue: Size [floor 4 << 10] => dispatcher.connection_queue, not_zero;
+    connection_queues: Size [floor 64 << 10] => dispatcher.connection_queues, not_zero;
+    partial_messages: Size [floor 64 << 10] => dispatcher.partial_messages, not_zero;
     window: usize => proxy.window, not_zero;
-    window_bytes: usize => proxy.window_bytes, not_zero;
-    datagram: usize => proxy.datagram, not_zero;
+    window_bytes: Size [floor 64 << 10] => proxy.window_bytes, not_zero;
+    datagram: Size => proxy.datagram, not_zero;
     kept_flows: usize => proxy.kept_flows;
     observed_calls: usize => proxy.observed_calls;
     observed_phones: usize => proxy.observed_phones;
@@ -81,9 +89,9 @@ keys! {
     calls: usize => agent.calls;
     verdicts: usize => agent.verdicts;
     documents: usize => agent.documents;
-    document: usize => agent.document, not_zero;
+    document: Size [floor 256] => agent.document, not_zero;
     list_entries: usize => agent.list_entries;
-    calendar: usize => agent.calendar, not_zero;
+    calendar: Size [floor 4 << 10] => agent.calendar, not_zero;
     subscriptions_per_account: u32 => agent.subscriptions_per_account;
     subscriptions_per_source: u32 => agent.subscriptions_per_source;
     account_requests_per_second: u32 => agent.requests_per_account.per_second;
@@ -108,21 +116,22 @@ keys! {
     pbx_subscriptions: usize => pbx.subscriptions, not_zero;
     pbx_requests_per_second: u32 => pbx.requests_per_second, not_zero;
     pbx_calls_per_minute: u32 => pbx.calls_per_minute, not_zero;
-    ami_message: usize => pbx.ami_message, not_zero;
+    ami_message: Size [floor 256] => pbx.ami_message, not_zero;
     ami_messages_per_second: u32 => pbx.ami_messages_per_second, not_zero;
     proposals: usize => cluster.proposals, not_zero;
     message_wait_ms: Milliseconds => dispatcher.message_wait, not_zero;
     verdict_timeout_ms: Milliseconds => links.verdict_timeout, not_zero;
     snapshot_every: u64 => cluster.snapshot_every;
     log_kept: u64 => cluster.log_kept;
-    standby_bytes: usize => cluster.standby_bytes;
+    standby_bytes: Size [floor 4 << 10] => cluster.standby_bytes;
     history_changes: u32 => http.history_changes, not_zero;
     name_lookups: usize => http.name_lookups;
     spans: usize => traces.spans;
-    record_bytes: u64 => record.bytes;
+    // The default would delete days too, if more was meant. The share of the disk still limits the history.
+    record_bytes: Size [floor 1 << 20, else u64::MAX] => record.bytes;
     memory_percent: u8 => room.memory_percent;
     free_disk_percent: u8 => room.free_disk_percent;
-    memory: u64 => room.memory;
+    memory: Size [floor 32 << 20] => room.memory;
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
@@ -131,6 +140,41 @@ struct Milliseconds(u64);
 impl From<Milliseconds> for Duration {
     fn from(milliseconds: Milliseconds) -> Duration {
         Duration::from_millis(milliseconds.0)
+    }
+}
+
+/// Bytes. The name makes the crate `settings` accept units.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
+#[serde(rename = "_bytes")]
+struct Size(u64);
+
+impl Size {
+    /// Returns `safe` in place of a size below the floor, and adds a warning.
+    fn checked(self, key: &str, floor: u64, safe: Size, warnings: &mut Vec<String>) -> Size {
+        let Size(bytes) = self;
+        if self == safe || bytes >= floor {
+            return self;
+        }
+        let instead = match safe {
+            Size(0 | u64::MAX) => "it sets no limit".to_owned(),
+            Size(default) => format!("the default of {default} bytes applies"),
+        };
+        warnings.push(format!(
+            "`limits.{key}` is {bytes} bytes, which is too small to be meant, so {instead}: write the size with its unit (KiB, MiB or GiB)"
+));
+        safe
+    }
+}
+
+impl From<Size> for u64 {
+    fn from(size: Size) -> u64 {
+        size.0
+    }
+}
+
+impl From<Size> for usize {
+    fn from(size: Size) -> usize {
+        usize::try_from(size.0).unwrap_or(usize::MAX)
     }
 }
 
@@ -281,11 +325,58 @@ mod tests {
     fn each_key_sets_the_limit_of_its_row() {
         let defaults = bounds(&Limits::default());
         for (bound, row) in rows().into_iter().filter(|(_, row)| row.key.starts_with("`limits.")) {
-            let set = bounds(&limits(&[&format!("{}=7", row.key.trim_matches('`'))]));
+            let with = |value| config::with(&[&format!("{}={value}", row.key.trim_matches('`'))]);
+            let set = bounds(&with("7GB").or_else(|_| with("7")).unwrap().limits);
 
             let is_changed = set.iter().any(|limit| limit.0 == bound && !defaults.contains(limit));
 
             assert!(is_changed, "{} does not set {bound}", row.key);
+        }
+    }
+
+    #[test]
+    fn sizes_have_units() {
+        let set = limits(&["limits.record_bytes=20GB", "limits.memory=4Gi", "limits.message=2 KiB"]);
+
+        assert_eq!(set.record.bytes, 20_000_000_000);
+        assert_eq!(set.room.memory, 4 << 30);
+        assert_eq!(set.dispatcher.message.message, 2_048);
+        assert!(set.warnings.is_empty());
+    }
+
+    #[test]
+    fn a_size_of_the_history_below_its_floor_warns_and_deletes_nothing() {
+        for size in [0, 20, 20_480] {
+            let settings = config::with(&[&format!("limits.record_bytes={size}")]).unwrap();
+
+            assert_eq!(settings.limits.record.bytes, u64::MAX);
+            assert!(settings.warnings[0].starts_with(&format!("`limits.record_bytes` is {size} bytes")));
+            assert!(settings.limits.check_for_manager().is_ok());
+        }
+    }
+
+    #[test]
+    fn another_size_below_its_floor_warns_and_keeps_its_default() {
+        for (setting, warnings) in
+            [("memory=4096", 1), ("message=60", 1), ("calendar=64", 1), ("memory=0", 0)]
+        {
+            let set = limits(&[&format!("limits.{setting}")]);
+
+            assert_eq!(bounds(&set), bounds(&Limits::default()), "{setting}");
+            assert_eq!(set.warnings.len(), warnings, "{setting}");
+        }
+    }
+
+    #[test]
+    fn no_refusal_advises_a_value_that_deletes_the_history() {
+        for (setting, advice) in [
+            ("limits.record_bytes=20 gigs", "20GiB"),
+            ("limits.record_bytes=1.5", "20GiB"),
+            ("history.keep_days=12m", "365d"),
+        ] {
+            let Err(refusal) = config::with(&[setting]) else { panic!("{setting} is accepted") };
+
+            assert!(refusal.to_string().contains(advice), "{refusal}");
         }
     }
 
