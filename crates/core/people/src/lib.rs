@@ -13,10 +13,12 @@
 //! | `import`, `supply` | what an import or a list of accounts would change |
 //! | `holders` | whether an address has another holder than before |
 //! | `passes` | tokens, invitations and sessions, and the rights of their holders |
+//! | `makers` | who made a token or an invitation, and what ends with that maker |
 
 mod account;
 mod holders;
 mod import;
+mod makers;
 mod passes;
 mod person;
 mod roster;
@@ -27,8 +29,9 @@ mod supply;
 mod testing;
 mod words;
 
-pub use account::ha1s;
+pub use account::{ha1s, is_blocked};
 pub use import::ImportPlan;
+pub use makers::Maker;
 pub use passes::{pass_id, role_name, role_of};
 pub use person::{Editor, number, shown};
 use placement::PresentityKey;

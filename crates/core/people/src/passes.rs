@@ -6,7 +6,7 @@ use proto::v1::{ConnectorRights, Holder, Pass, PassKind, Person, Role};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
 use crate::account::is_blocked;
-use crate::{BadChange, Editor, Served, covers, domain_of};
+use crate::{BadChange, Editor, Maker, Served, covers, domain_of};
 
 const ROLES: [(Role, &str); 5] = [
     (Role::User, "user"),
@@ -43,11 +43,12 @@ impl Served {
         let holder = Holder { name: pass.name.clone(), role: pass.role, ..Holder::default() };
         match (kind, pass.role()) {
             (PassKind::Token, Role::Operator) => Some(holder),
-            (PassKind::Token, Role::User) => person
-                .filter(|person| !is_blocked(person))
-                .map(|person| Holder { address: person.address, ..holder }),
+            (PassKind::Token, Role::User) => person.filter(|person| !is_blocked(person)).map(|person| {
+                Holder { address: person.address, starts_no_calls: pass.starts_no_calls, ..holder }
+            }),
             (PassKind::Token, _) => Some(Holder { domains: self.domains_of(&pass.scope), ..holder })
                 .filter(|holder| !holder.domains.is_empty()),
+            (PassKind::Invitation, _) if !self.has_maker(pass, now) => None,
             _ => self.holder_of(&person?),
         }
     }
@@ -63,6 +64,7 @@ impl Served {
             address: person.address.clone(),
             has_issuer: self.options_of(domain).is_some_and(|tenant| tenant.issuer.is_some()),
             version: self.roster.version(),
+            starts_no_calls: false,
         })
     }
 
@@ -91,11 +93,18 @@ impl Served {
 }
 
 impl Editor<'_> {
-    /// Checks and completes a new pass. No pass has more rights than its maker.
+    /// Checks and completes a new pass. No pass has more rights or a later end than its maker.
     pub fn new_pass(&self, mut pass: Pass, now: u64) -> Result<Pass, BadChange> {
         pass.began = now;
         if pass.ends != 0 && pass.ends <= now {
             return Err(Invalid.because("the end is in the past", "write a later one, or none"));
+        }
+        if let Some(Maker::Token(key)) = Maker::of(&pass) {
+            let ended = || Forbidden.because("this token was revoked or has ended", "use another token");
+            let maker = self.served.roster.pass(key, now).ok_or_else(ended)?;
+            if maker.ends != 0 && (pass.ends == 0 || pass.ends > maker.ends) {
+                pass.ends = maker.ends;
+            }
         }
         if pass.kind() == PassKind::Token {
             self.check_token(&mut pass, now)?;
@@ -132,6 +141,10 @@ impl Editor<'_> {
                 }
             }
         }
+        let maker_starts_calls =
+            self.rights.is_operator || Maker::of(&pass) == Some(Maker::Person(&pass.address));
+        pass.starts_no_calls =
+            pass.kind() == PassKind::Token && pass.role() == Role::User && !maker_starts_calls;
         Ok(pass)
     }
 

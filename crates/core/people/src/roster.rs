@@ -3,6 +3,8 @@
 //! A clone shares the records, so every group and the API read a roster of their own without a lock. People are kept encoded: a decoded
 //! record takes three times the memory.
 
+mod dates;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
@@ -34,6 +36,7 @@ pub struct Roster {
     /// The people who are being erased, with the version in which that began.
     leaving: SharedMap<PresentityKey, u64>,
     passwords: usize,
+    supplied: usize,
     tenants: Arc<BTreeMap<String, Tenant>>,
     /// The name of the tenant of each domain.
     domains: Arc<BTreeMap<String, String>>,
@@ -76,11 +79,10 @@ impl Roster {
         self.version
     }
 
-    /// Applies all changes, or none. `now` is the log time in milliseconds.
+    /// Applies all changes, or none. `now` is the calendar time in milliseconds.
     pub fn apply(&mut self, changes: Vec<v1::RosterChange>, now: u64) -> Result<RosterNews, RosterRefusal> {
         let (mut next, mut news) =
             (Roster { version: self.version + 1, ..self.clone() }, RosterNews::default());
-        next.remove_ended(now);
         for change in changes {
             match change.kind.ok_or(RosterRefusal::Unknown)? {
                 Kind::SetPerson(person) => next.set_person(person, now, &mut news)?,
@@ -125,6 +127,11 @@ impl Roster {
     /// Returns whether any person has a password for the pages.
     pub fn has_passwords(&self) -> bool {
         self.passwords > 0
+    }
+
+    /// Returns whether billing or the accounts file has supplied any person.
+    pub fn has_supplied_people(&self) -> bool {
+        self.supplied > 0
     }
 
     /// Returns whether the holder of an address or a login is being erased.
@@ -301,6 +308,7 @@ impl Roster {
         if person.erasure > 0 {
             self.leaving.insert_cow(PresentityKey::restored(&person.address), person.erasure);
         }
+        self.supplied += usize::from(person.is_supplied);
         self.passwords += usize::from(!person.password_hash.is_empty());
     }
 
@@ -309,6 +317,7 @@ impl Roster {
         login_keys(person).for_each(|key| _ = self.logins.remove_cow(&key));
         self.sorted.remove_cow(&Arc::<str>::from(sort_key(person)));
         self.leaving.remove_cow(&PresentityKey::restored(&person.address));
+        self.supplied -= usize::from(person.is_supplied);
         self.passwords -= usize::from(!person.password_hash.is_empty());
     }
 
@@ -401,16 +410,10 @@ impl Roster {
         self.passes.insert_cow(key.clone(), Arc::new(Pass { key, ..pass }));
     }
 
-    fn remove_pass(&mut self, key: &Bytes) -> Option<()> {
+    pub(crate) fn remove_pass(&mut self, key: &Bytes) -> Option<()> {
         let pass = self.passes.remove_cow(key)?;
         self.ends.remove_cow(&(pass.ends, key.clone()));
         self.owners.remove_cow(&(Arc::<str>::from(owner(&pass)), key.clone()))
-    }
-
-    fn remove_ended(&mut self, now: u64) {
-        let ended = self.ends.into_iter().take_while(|((ends, _), ())| *ends <= now);
-        let ended: Vec<_> = ended.map(|((_, key), ())| key.clone()).collect();
-        ended.iter().for_each(|key| _ = self.remove_pass(key));
     }
 }
 
@@ -434,7 +437,7 @@ pub fn names(person: &Person) -> impl Iterator<Item = &str> {
     [&person.address].into_iter().chain(&person.addresses).chain(logins).map(String::as_str)
 }
 
-/// Returns the log time at which a tenant got a domain.
+/// Returns the calendar time at which a tenant got a domain.
 pub(crate) fn since(tenant: &Tenant, domain: &str) -> Option<u64> {
     tenant.domains.iter().zip(&tenant.domains_since).find(|(own, _)| *own == domain).map(|(_, since)| *since)
 }

@@ -28,7 +28,9 @@ pub enum LoginRefusal {
     WrongPassword,
     #[error("the new password {0}")]
     WeakPassword(String),
-    #[error("the invitation was used, was replaced by a newer one, or is older than 7 days")]
+    #[error(
+        "the invitation was used, was replaced by a newer one, is older than 7 days, or has ended with the rights of its maker"
+    )]
     InvitationGone,
     #[error("you are blocked, or your address has no account for phones")]
     Blocked,

@@ -73,6 +73,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             let token = client
                 .add_token(&NewToken { name, role, scope, ends, expires: expires.unwrap_or(0) })
                 .await?;
+crate::warn(&token.warning);
             if !as_json {
                 // Standard output has only the secret, for a file or a variable.
                 eprintln!("{}", printable(&made(&token)));
@@ -80,7 +81,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             answer(out, as_json, &token, |token| token.token.clone())
         }
         Step::Revoke { name } => match client.revoke_token(&name).await {
-            Ok(token) => answer(out, as_json, &token, |token| format!("revoked {}", printable(&token.name))),
+            Ok(token) => { crate::warn(&token.warning); answer(out, as_json, &token, |token| format!("revoked {}", printable(&token.name))) }
             Err(Failure::Refused { status: 404, error, hint }) => {
                 let all = client.tokens().await?.tokens;
                 let hint = names::did_you_mean(&name, all.iter().map(|token| &*token.name), &hint);

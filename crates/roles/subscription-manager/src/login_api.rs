@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use connectors::guard::Client;
 use logins::{LoginRefusal, Providers, Workers};
-use people::{Served, domain_of};
+use people::{Maker, Served, domain_of};
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::actor_of;
@@ -123,6 +123,7 @@ impl ApiLink {
         what: &str,
         client: String,
     ) -> Result<u64, Status> {
+        self.check_maker(&invitation).await?;
         let owner = self.resolve(PresentityKey::restored(&person.address)).await?;
         person.login_needs_account |= owner.is_account && !self.api()?.has_accounts;
         let entry = AuditEntry {
@@ -144,6 +145,18 @@ impl ApiLink {
             }
             stored => stored,
         }
+    }
+
+    /// Refuses an invitation whose maker billing blocks. The roster does not have such a block.
+    async fn check_maker(&self, invitation: &[u8]) -> Result<(), Status> {
+        let roster = self.api()?.roster()?.served.roster;
+        if let Some(Maker::Person(address)) = roster.pass(invitation, 0).and_then(Maker::of)
+            && let Some(maker) = roster.person(address)
+            && self.is_blocked(&maker).await?
+        {
+            return Err(status(LoginRefusal::InvitationGone));
+        }
+        Ok(())
     }
 }
 

@@ -39,6 +39,8 @@ pub struct Caller {
     /// The name in the audit log; empty for a guest.
     pub who: String,
     pub door: Door,
+    /// The token of a user whose maker could not start that user's calls.
+    pub starts_no_calls: bool,
 }
 
 /// The interface through which a request came, for the audit log. A client can choose between `Api` and `Ctl`.
@@ -210,7 +212,16 @@ impl Caller {
     /// Returns a guest of the pages.
     pub fn at(peer: SocketAddr) -> Caller {
         let (who, door) = (String::new(), Door::Page);
-        Caller { peer, rights: None, token: None, is_local: false, person: None, who, door }
+        Caller {
+            peer,
+            rights: None,
+            token: None,
+            is_local: false,
+            person: None,
+            who,
+            door,
+            starts_no_calls: false,
+        }
     }
 
     pub fn through(self, door: Door) -> Caller {
@@ -239,7 +250,14 @@ impl Caller {
             Role::Screen => Rights::Screen(domains?),
         };
         let who = person.as_ref().map_or_else(|| format!("token {}", holder.name), ToString::to_string);
-        Some(Caller { rights: Some(rights), token: None, person, who, ..*self })
+        Some(Caller {
+            rights: Some(rights),
+            token: None,
+            person,
+            who,
+            starts_no_calls: holder.starts_no_calls,
+            ..*self
+        })
     }
 
     /// Returns the address of the user or the person; `None` for a guest and for the token of several people.

@@ -5,7 +5,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
+use people::Maker;
 use placement::PresentityKey;
 use proto::v1::{self, PassKind};
 use tonic::Code;
@@ -19,6 +20,8 @@ use crate::tokens::{self, TokenId};
 
 /// The beginning of a stored token and of the code of an invitation, by which scanners of secrets recognise them.
 pub const TOKEN_PREFIX: &str = "vdt_";
+/// The tokens that a warning names.
+const MAX_NAMED: usize = 20;
 const INVITATION_TIME: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// A token or an invitation that was just stored.
@@ -47,12 +50,20 @@ impl Service {
         self.passes(among(self.administer(RequestKind::Read, "tokens", caller)?, PassKind::Token, "")).await
     }
 
-    /// Makes a token with the name, role, scope and end of `pass`.
-    pub async fn add_token(&self, caller: &Caller, pass: v1::Pass) -> Result<NewPass, ApiError> {
+    /// Makes a token with the name, role, scope and end of `pass`. Also returns a warning if the token got an earlier end.
+    pub async fn add_token(&self, caller: &Caller, pass: v1::Pass) -> Result<(NewPass, String), ApiError> {
         let rights = self.administer(RequestKind::Write, "tokens", caller)?;
         let v1::Pass { name, role, scope, ends, .. } = pass;
         let pass = v1::Pass { kind: PassKind::Token.into(), name, role, scope, ends, ..Default::default() };
-        self.store_with_secret(caller, rights, pass).await
+        let new = self.store_with_secret(caller, rights, pass).await?;
+        let mut warning = String::new();
+        if new.pass.ends != ends {
+            warning = format!(
+                "the token ends with the token that made it, at {}",
+                crate::json::date(new.pass.ends)
+            );
+        }
+        Ok((new, warning))
     }
 
     /// Revokes the token with this id or name.
@@ -61,10 +72,37 @@ impl Service {
         self.remove_pass(caller, among(rights, PassKind::Token, ""), id).await
     }
 
+    /// Returns a warning that names the tokens which outlast their maker; empty if there are none.
+    pub async fn tokens_left_by(&self, caller: &Caller, maker: Maker<'_>) -> String {
+        let who = match maker {
+            Maker::Person(address) => address,
+            Maker::Token(_) => "this token",
+        };
+        let listed = async {
+            let rights = self.access.rights_to("tokens", caller)?;
+            self.passes(among(rights, PassKind::Token, "")).await
+        };
+        // The change of the maker is stored, so the request must not fail.
+        let Ok(mut tokens) = listed.await else {
+            return format!("the tokens cannot be listed at present; check later whether {who} made any");
+        };
+        // The user's own tokens end with the user.
+        tokens.retain(|token| Maker::of(token) == Some(maker) && Maker::Person(&token.address) != maker);
+        if tokens.is_empty() {
+            return String::new();
+        }
+        let mut names: Vec<_> =
+            tokens.iter().take(MAX_NAMED).map(|token| format!("{:?}", token.name)).collect();
+        if tokens.len() > MAX_NAMED {
+            names.push(format!("and {} more", tokens.len() - MAX_NAMED));
+        }
+        format!("{who} made tokens that stay valid: {}; revoke or replace them", names.join(", "))
+    }
+
     /// Makes an invitation, with which a person sets a password or binds an identity.
     pub async fn invite(&self, caller: &Caller, address: &PresentityKey) -> Result<NewPass, ApiError> {
         let rights = self.administer(RequestKind::Write, "invitations", caller)?;
-        let ends = (Timestamp::now() + INVITATION_TIME).as_millisecond().unsigned_abs();
+        let ends = self.managers.calendar_now() + INVITATION_TIME.as_millis() as u64;
         let pass = v1::Pass {
             kind: PassKind::Invitation.into(),
             address: address.to_string(),
@@ -162,8 +200,16 @@ impl Service {
         pass: v1::Pass,
     ) -> Result<NewPass, ApiError> {
         let secret = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()));
-        let pass =
-            v1::Pass { key: tokens::hash(&secret).to_vec().into(), origin: caller.who.clone(), ..pass };
+        let maker_token = match caller.token {
+            Some(TokenId::Stored(key)) => key.to_vec().into(),
+            _ => Default::default(),
+        };
+        let pass = v1::Pass {
+            maker_token,
+            key: tokens::hash(&secret).to_vec().into(),
+            origin: caller.who.clone(),
+            ..pass
+        };
         Ok(NewPass { pass: self.store_pass(caller, rights, pass).await?, secret })
     }
 
@@ -171,8 +217,7 @@ impl Service {
         let request = v1::IdentifyRequest { kind: kind.into(), key: key.to_vec().into() };
         match self.managers.read(async |manager| manager.people().identify(request.clone()).await).await {
             Ok(holder) => Ok(Some(holder)),
-            // Managers of level 2 store no passes.
-            Err(status) if matches!(status.code(), Code::Unauthenticated | Code::Unimplemented) => Ok(None),
+            Err(status) if status.code() == Code::Unauthenticated => Ok(None),
             Err(status) => Err(status.into()),
         }
     }

@@ -11,7 +11,7 @@ use crate::gate::Operation;
 use crate::managers::ManagerClients;
 use crate::rights::Rights;
 use crate::service::Service;
-use crate::throttle::RequestKind;
+use crate::throttle::{RequestKind, refused};
 
 impl Service {
     /// Returns the PBXs that the client may manage, of one domain or of all. The states are those of all leaders.
@@ -77,6 +77,13 @@ impl Service {
             && caller.person.as_ref() != Some(&user)
         {
             return Err(outside(rights, "a call needs the token of this user or of the operator"));
+        }
+        if caller.starts_no_calls {
+            refused("rights");
+            return Err(ApiError::forbidden(
+                "an administrator made this token, and may not start the calls of this user",
+                "ask the operator for a token of this user",
+            ));
         }
         let request = v1::StartCallRequest { user: user.uri(), number, is_pickup };
         let started = self

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use people::Maker;
 use placement::PresentityKey;
 use proto::v1;
 use tokio::time::{sleep, timeout_at};
@@ -41,6 +42,8 @@ pub struct Erasure {
     /// Billing did not answer about the account.
     pub is_unchecked: bool,
     pub is_finished: bool,
+    /// The warning about the tokens that the person made; empty if there are none.
+    pub tokens_left: String,
 }
 
 impl Service {
@@ -155,10 +158,22 @@ impl Service {
         is_new: bool,
     ) -> Result<v1::PersonChanged, ApiError> {
         let rights = Some(self.administer(RequestKind::Write, "changes of people", caller)?);
+        let is_demoted = fields
+            .role
+            .as_deref()
+            .and_then(people::role_of)
+            .is_some_and(|role| role != v1::Role::Administrator);
+        let may_lose_rights = !is_new && (is_demoted || fields.is_blocked() || fields.resets_login);
         let request = v1::SetPersonRequest { rights, fields: Some(fields), is_new };
         let ask = async |manager: ManagerClients| manager.people().set_person(request.clone()).await;
-        let changed = self.managers.write(&caller.actor(), ask).await?;
+        let mut changed = self.managers.write(&caller.actor(), ask).await?;
         self.managers.reach(changed.version).await;
+        if may_lose_rights
+            && let Some(person) = changed.person.as_ref().and_then(|shown| shown.person.as_ref())
+        {
+            let tokens = self.tokens_left_by(caller, Maker::Person(&person.address)).await;
+            changed.warning = joined(&changed.warning, &tokens);
+        }
         Ok(changed)
     }
 
@@ -169,6 +184,7 @@ impl Service {
         let ask = async |manager: ManagerClients| manager.people().erase_person(request.clone()).await;
         let v1::PersonErased { version, address, has_account, has_pbx, is_unchecked } =
             self.managers.write(&caller.actor(), ask).await?;
+        let tokens_left = self.tokens_left_by(caller, Maker::Person(&address)).await;
         let request = v1::GetPersonRequest { address: address.clone(), ..request.clone() };
         let is_erasing =
             |details: &v1::PersonDetails| record(details).is_some_and(|person| person.erasure > 0);
@@ -187,7 +203,7 @@ impl Service {
             }
         };
         let is_finished = timeout_at(answer_by() - ANSWER_TIME, finished).await.is_ok();
-        Ok(Erasure { address, has_account, has_pbx, is_unchecked, is_finished })
+        Ok(Erasure { address, has_account, has_pbx, is_unchecked, is_finished, tokens_left })
     }
 
     pub async fn tenants(&self, caller: &Caller) -> Result<Vec<v1::ShownTenant>, ApiError> {
@@ -240,9 +256,7 @@ impl Service {
             .write(&caller.actor(), async |manager| manager.people().note(entry.clone()).await)
             .await
         {
-            Err(status) if status.code() != Code::Unimplemented && cause(&status) != LEVEL => {
-                Err(status.into())
-            }
+            Err(status) if cause(&status) != LEVEL => Err(status.into()),
             _ => Ok(()),
         }
     }
@@ -361,4 +375,10 @@ fn check_search(search: &str) -> Result<(), ApiError> {
             format!("at most {MAX_SEARCH} are allowed"),
         )),
     }
+}
+
+/// Joins two warnings, of which each may be empty.
+pub fn joined(first: &str, second: &str) -> String {
+    let separator = if first.is_empty() || second.is_empty() { "" } else { "; " };
+    [first, separator, second].concat()
 }

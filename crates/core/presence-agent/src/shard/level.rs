@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(u32);
 
-/// What a level adds. Level 1 is release f011ab3, level 2 is release ff99d2f.
+/// What a level adds. Level 1 is release f011ab3, level 2 is release ff99d2f, level 3 is version 0.3.0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Capability {
     // Level 2
@@ -70,14 +70,21 @@ pub enum Capability {
     LateRefreshes,
     /// The subscriptions of a phone in other groups follow its REGISTER to a new flow.
     MovedPhones,
+
+    // Level 4
+    /// An entry has a calendar time beside its log time.
+    TwoClocks,
+    /// A token or an invitation records the limits of its maker, and an invitation is removed with its maker.
+    Makers,
 }
 
 impl Level {
     pub const FIRST: Level = Level(1);
     pub const SECOND: Level = Level(2);
     pub const THIRD: Level = Level(3);
+    pub const FOURTH: Level = Level(4);
     /// The highest level that this build supports.
-    pub const HIGHEST: Level = Level::THIRD;
+    pub const HIGHEST: Level = Level::FOURTH;
 
     /// 0 is level 1, which writes no level.
     pub fn new(recorded: u32) -> Level {
@@ -132,6 +139,7 @@ impl Capability {
             | SharedQuotas
             | LateRefreshes
             | MovedPhones => Level::THIRD,
+            TwoClocks | Makers => Level::FOURTH,
         }
     }
 }

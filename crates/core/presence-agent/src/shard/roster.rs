@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use facts::Fact;
-use people::Roster;
+use people::{Roster, RosterNews, RosterRefusal};
 use placement::{PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::repeat::RequestId;
 use proto::v1;
 use proto::v1::roster_change::Kind;
 
-use super::{Applied, CommandRefusal, Effect, HistoryEntry, Moment, Outcome, Shard, SubscriptionId};
+use super::{
+    Applied, Capability, CommandRefusal, Effect, HistoryEntry, Moment, Outcome, Shard, SubscriptionId,
+};
 
 impl Shard {
     /// Empty in all groups but one. Agents read `Config::served`.
@@ -37,16 +39,37 @@ impl Shard {
         if !command.changes.is_empty() {
             let ends_erasures =
                 command.changes.iter().any(|change| matches!(change.kind, Some(Kind::FinishErasures(_))));
-            match self.roster.apply(command.changes, moment.now.0) {
+            let mut roster = self.roster.without_ended(self.deletion_time(moment.now).0);
+            match self.apply_to_roster(&mut roster, command.changes, moment.date.0) {
                 Ok(news) => effects.push(Effect::RosterChanged(news)),
                 Err(refusal) => return Applied::refused(refusal),
             }
+            self.roster = roster;
             // Earlier entries of the log have the records of the erased people.
             effects.extend(ends_erasures.then(|| self.delete_history(&key, moment)));
         }
         self.add_tombstone(Slot::of(&key), request, EntityTag::default(), moment);
         Applied { outcome: Outcome::RosterAt(self.roster.version()), effects }
             .with(audited(&command.audit, moment))
+    }
+
+    fn apply_to_roster(
+        &self,
+        roster: &mut Roster,
+        mut changes: Vec<v1::RosterChange>,
+        now: u64,
+    ) -> Result<RosterNews, RosterRefusal> {
+        if self.level.has(Capability::Makers) {
+            return roster.apply_with_makers(changes, now);
+        }
+        // A replica of level 3 drops these fields when it decodes the command.
+        for change in &mut changes {
+            if let Some(Kind::AddPass(pass)) = &mut change.kind {
+                pass.maker_token.clear();
+                pass.starts_no_calls = false;
+            }
+        }
+        roster.apply(changes, now)
     }
 
     /// The subscriptions to an address stay, because keys of phones watch the number and not its holder.

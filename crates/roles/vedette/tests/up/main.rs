@@ -7,6 +7,7 @@ mod command_line;
 mod connectors;
 mod documents;
 mod hard_state;
+mod leavers;
 mod listeners;
 mod pbx;
 mod people_ctl;

@@ -181,7 +181,7 @@ pub fn until(what: &str, is_true: impl Fn() -> bool) {
 }
 
 /// Returns the status and the body.
-fn send(server: &Server, token: &str, method: &str, path: &str, body: &str) -> (u16, String) {
+pub fn send(server: &Server, token: &str, method: &str, path: &str, body: &str) -> (u16, String) {
     let (mut stream, mut response) = (TcpStream::connect(server.http).unwrap(), String::new());
     let authorization =
         if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };

@@ -64,14 +64,14 @@ pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<jso
         )
     })?;
     let pass = v1::Pass {
-        ends: end_of(&new)?,
+        ends: end_of(&new, service.managers.calendar_now())?,
         name: new.name,
         role: role.into(),
         scope: new.scope,
         ..Default::default()
     };
-    let NewPass { pass, secret } = service.add_token(&caller, pass).await?;
-    Ok(Json(json::StoredToken { token: secret, ..pass.into() }))
+    let (NewPass { pass, secret }, warning) = service.add_token(&caller, pass).await?;
+    Ok(Json(json::StoredToken { token: secret, warning, ..pass.into() }))
 }
 
 pub async fn revoke_token(
@@ -79,7 +79,9 @@ pub async fn revoke_token(
     caller: Caller,
     Segments(id): Segments<String>,
 ) -> Reply<json::StoredToken> {
-    Ok(Json(service.revoke_token(&caller, &id).await?.into()))
+    let revoked = service.revoke_token(&caller, &id).await?;
+    let warning = service.tokens_left_by(&caller, people::Maker::Token(&revoked.key)).await;
+    Ok(Json(json::StoredToken { warning, ..revoked.into() }))
 }
 
 pub async fn invite(
@@ -170,8 +172,7 @@ fn entries(piece: v1::AuditPiece) -> impl Iterator<Item = AuditedChange> {
 }
 
 /// Returns the end of a token in milliseconds since 1970; 0 without an end.
-fn end_of(new: &json::NewToken) -> Result<u64, ApiError> {
-    let now = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+fn end_of(new: &json::NewToken, now: u64) -> Result<u64, ApiError> {
     let ends = match (&new.ends, new.expires) {
         (None, 0) => 0,
         (None, seconds) => now.saturating_add(seconds.saturating_mul(1_000)),

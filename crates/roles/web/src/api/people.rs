@@ -145,6 +145,7 @@ pub async fn erase_person(
         }
         false => String::new(),
     };
+    let warning = crate::people::joined(&warning, &erasure.tokens_left);
     let status = if erasure.is_finished { StatusCode::OK } else { StatusCode::ACCEPTED };
     Ok((status, Json(json::Erased { address: erasure.address, finished: erasure.is_finished, warning })))
 }

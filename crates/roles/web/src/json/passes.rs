@@ -31,6 +31,9 @@ pub struct StoredToken {
     /// The secret. Only the answer that makes the token has it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub token: String,
+    /// Of a new token: it ends earlier than requested. Of a revoked token: the tokens that it made.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub warning: String,
 }
 
 /// The body of `POST /v1/tokens`.
@@ -128,6 +131,7 @@ impl From<v1::Pass> for StoredToken {
             created_by: pass.origin,
             ends: (pass.ends > 0).then(|| date(pass.ends)),
             token: String::new(),
+            warning: String::new(),
         }
     }
 }

@@ -68,7 +68,7 @@ fn decisions_of_an_earlier_leader_are_refused() {
     };
     let expire = |term| Kind::Expire(v1::Expire { upto: 60_000, term });
 
-    shard.begin_entry(7);
+    shard.begin_entry(7, Default::default());
     shard.apply(take(6), at(4), Timestamp(60_000));
     shard.apply(expire(6), at(5), Timestamp(60_000));
     let outdated = (only_subscription(&shard).owner, alice(&shard).publications.len());
@@ -101,4 +101,23 @@ fn a_subscribe_repeated_through_another_dispatcher_is_notified_through_that() {
         (subscription.dialog.route_set().next(), subscription.epoch),
         (Some("<sip:two@10.0.0.2:7060;lr>"), epoch + 1)
     );
+}
+
+#[test]
+fn the_maker_of_a_token_is_stored_from_level_4_on() {
+    let plain = v1::Pass { key: "key".into(), ..v1::Pass::default() };
+    let token = v1::Pass { maker_token: "maker".into(), starts_no_calls: true, ..plain.clone() };
+    for (level, stored) in [(3, &plain), (4, &token)] {
+        let mut shard = Shard::default();
+        shard.apply(raise(level), at(1), Timestamp(0));
+        let changes = vec![people::change(v1::roster_change::Kind::AddPass(token.clone()))];
+
+        shard.apply(
+            Kind::ChangeRoster(v1::ChangeRoster { changes, ..Default::default() }),
+            at(2),
+            Timestamp(0),
+        );
+
+        assert_eq!(shard.roster().pass(b"key", 0), Some(stored));
+    }
 }

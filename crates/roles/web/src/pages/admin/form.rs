@@ -131,9 +131,17 @@ impl Outcome {
 
     /// Redirects after a stored change, unless there is a warning to show.
     pub fn saved(warning: &str, path: &str, parameters: &[(&str, &str)]) -> Outcome {
+        Outcome::warned(Done::Saved, warning, path, parameters)
+    }
+
+    /// Redirects as [`Self::done`] does, unless there is a warning to show.
+    pub fn warned(done: Done, warning: &str, path: &str, parameters: &[(&str, &str)]) -> Outcome {
         match warning {
-            "" => Outcome::done(Done::Saved, path, parameters),
-            _ => Outcome::Show(Box::new(Form { warning: sentence(warning), ..Form::noting("Saved.") })),
+            "" => Outcome::done(done, path, parameters),
+            _ => Outcome::Show(Box::new(Form {
+                warning: sentence(warning),
+                ..Form::noting(NOTICES[done as usize].1)
+            })),
         }
     }
 

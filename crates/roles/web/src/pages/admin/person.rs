@@ -44,6 +44,7 @@ struct ErasePage {
     frame: Frame,
     form: Form,
     person: json::Person,
+    tokens_left: String,
 }
 
 impl Editor for PersonEditor {
@@ -57,7 +58,9 @@ impl Editor for PersonEditor {
         if !of.is_empty() {
             person = details.person.take().ok_or_else(|| missing("person", of))?.into();
             if !visit.query.get("erase").is_empty() {
-                return answer(form, |form| ErasePage { frame, form, person });
+                let tokens_left =
+                    service.tokens_left_by(caller, people::Maker::Person(&person.address)).await;
+                return answer(form, |form| ErasePage { frame, form, person, tokens_left });
             }
             let passes = service.sessions(caller, &PresentityKey::restored(&person.address)).await?;
             let row = |pass: v1::Pass| (people::pass_id(&pass), pass.clone(), Moment::of(pass.began));

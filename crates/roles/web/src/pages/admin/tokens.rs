@@ -70,8 +70,9 @@ impl Editor for TokensEditor {
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller) = (visit.service(), visit.caller());
         if let Some(id) = fields.all("revoke").next() {
-            service.revoke_token(caller, id).await?;
-            return Ok(Outcome::done(Done::Revoked, "/admin/tokens", &[]));
+            let revoked = service.revoke_token(caller, id).await?;
+            let warning = service.tokens_left_by(caller, people::Maker::Token(&revoked.key)).await;
+            return Ok(Outcome::warned(Done::Revoked, &warning, "/admin/tokens", &[]));
         }
         let unknown = || ApiError::bad_request(format!("{:?} is no role", fields.get("role")), "choose one");
         let role = people::role_of(fields.get("role")).ok_or_else(unknown)?;
@@ -91,7 +92,8 @@ impl Editor for TokensEditor {
             ends,
             ..Default::default()
         };
-        let new = service.add_token(caller, pass).await?;
+        // The page shows the end of the token in its list.
+        let (new, _) = service.add_token(caller, pass).await?;
         let notice = format!("Copy the token “{}” now. It is not shown again.", new.pass.name);
         Ok(Outcome::secret(notice, new.secret))
     }

@@ -75,7 +75,7 @@ pub fn refused(
 }
 
 fn gone() -> Response {
-    let text = "It was used, was replaced by a newer one, or is older than 7 days; the link is not complete; or you are blocked. If you have used it, \
+    let text = "It was used, was replaced by a newer one, is older than 7 days, or has ended with the rights of its maker; the link is not complete; or you are blocked. If you have used it, \
                 log in. Otherwise ask your administrator for a new invitation.";
     (StatusCode::NOT_FOUND, refusal_page("This invitation is not valid", text)).into_response()
 }

@@ -1,0 +1,173 @@
+//! What ends when an account is blocked or removed, and when an administrator or a token loses its rights.
+
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
+
+use crate::pbx::{send, until};
+use crate::phone::Phone;
+use crate::server::Server;
+
+const OPERATOR: &str = "the-token-of-the-operator";
+const ALICE: &str = "/v1/people/alice@vedette.test";
+
+#[test]
+fn a_block_or_a_removal_ends_forwards_but_a_ring_group_keeps_its_forwards() {
+    let office = Office::start();
+    let action =
+        |user| office.get(&format!("/v1/call-decision?called={user}@vedette.test"))["action"].clone();
+    let is_available = || office.get("/v1/presence/alice@vedette.test")["status"] == "available";
+    for user in ["alice", "bob", "carol", "600"] {
+        let rules = json!({ "forward": { "default": { "always": "0088213000000" } } });
+        office.ask(OPERATOR, "PUT", &format!("/v1/call-rules/{user}@vedette.test"), &rules);
+        assert_eq!(action(user), "forward", "{user}");
+    }
+    Phone::new("alice", office.server.sip).register(600);
+    until("alice is available", is_available);
+
+    office.ask(OPERATOR, "PATCH", "/v1/people/bob@vedette.test", &json!({ "blocked": true }));
+    office.block_alice_and_remove_carol();
+
+    for user in ["alice", "bob", "carol"] {
+        until(user, || action(user) == "ring");
+    }
+    until("alice is offline", || !is_available());
+    assert_eq!(action("600"), "forward");
+}
+
+#[test]
+fn a_token_passes_on_its_end_and_no_right_to_start_calls() {
+    let office = Office::start();
+    let maker = json!({ "name": "contractor", "role": "administrator", "expires": "1h" });
+    let maker = office.ask(OPERATOR, "POST", "/v1/tokens", &maker);
+
+    let made = json!({ "name": "spare", "role": "user", "scope": "bob@vedette.test" });
+    let made = office.ask(maker["token"].as_str().unwrap(), "POST", "/v1/tokens", &made);
+
+    assert_eq!(made["ends"], maker["ends"]);
+    assert!(made["warning"].is_string());
+    let secret = made["token"].as_str().unwrap();
+    let (status, refusal) =
+        send(&office.server, secret, "POST", "/v1/calls/bob@vedette.test", r#"{"to": "102"}"#);
+    assert!(status == 403 && refusal.contains("an administrator made"), "{refusal}");
+    let revoked = office.ask(OPERATOR, "DELETE", "/v1/tokens/contractor", &Value::Null);
+    assert!(revoked["warning"].to_string().contains("spare"), "{revoked}");
+}
+
+#[test]
+fn the_invitations_of_a_leaver_end_and_the_tokens_are_named() {
+    let office = Office::start();
+    office.ask(OPERATOR, "PATCH", ALICE, &json!({ "role": "administrator" }));
+    let mut alice = Browser::of(&office);
+    alice.submit("/login", "account=alice@vedette.test&password=alicepw");
+    alice.submit("/admin/tokens", "name=spare&role=administrator");
+    let invited = alice.submit("/admin/person?of=bob@vedette.test", "do=invite");
+    let code = &invited[invited.find("vdt_").expect("a code")..][..47];
+
+    office.block_alice_and_remove_carol();
+    until("alice is logged out", || !alice.send("GET", "/admin", "").starts_with("HTTP/1.0 200"));
+
+    let fields = format!("code={code}&password=the+leaver+knows+this&again=the+leaver+knows+this");
+    let accepted = Browser::of(&office).submit(&format!("/invitation?code={code}"), &fields);
+    assert!(
+        accepted.starts_with("HTTP/1.0 403") && accepted.contains("invitation was used, was"),
+        "{accepted}"
+    );
+    for (method, body) in
+        [("PATCH", json!({ "role": "user" })), ("PATCH", json!({ "blocked": true })), ("DELETE", Value::Null)]
+    {
+        let answer = office.ask(OPERATOR, method, ALICE, &body);
+        assert!(answer["warning"].to_string().contains("spare"), "{answer}");
+    }
+    assert_eq!(office.get("/v1/tokens")["tokens"][0]["name"], "spare");
+}
+
+/// A server with an accounts file.
+struct Office {
+    server: Server,
+    accounts: tempfile::NamedTempFile,
+}
+
+impl Office {
+    fn start() -> Office {
+        let [accounts, config] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+        std::fs::write(&accounts, staff() + &account("alice") + &account("carol")).unwrap();
+        std::fs::write(&config, format!("http.token = '{OPERATOR}'\nauth.accounts = {:?}", accounts.path()))
+            .unwrap();
+        let server = Server::up(&["--managers", "1", "--config", config.path().to_str().unwrap()]);
+        until("the directory has the people", || {
+            send(&server, OPERATOR, "GET", "/v1/people", "").1.contains("carol")
+        });
+        Office { server, accounts }
+    }
+
+    fn block_alice_and_remove_carol(&self) {
+        std::fs::write(&self.accounts, staff() + &account("alice") + "blocked = true\n").unwrap();
+    }
+
+    fn get(&self, path: &str) -> Value {
+        self.ask(OPERATOR, "GET", path, &Value::Null)
+    }
+
+    fn ask(&self, token: &str, method: &str, path: &str, body: &Value) -> Value {
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let (status, answer) = send(&self.server, token, method, path, &body);
+        assert!(status < 300, "{method} {path}: {answer}");
+        serde_json::from_str(&answer).unwrap()
+    }
+}
+
+/// Enough accounts that the removal of one account takes effect at once.
+fn staff() -> String {
+    (101..120).map(|number| account(&number.to_string())).chain([account("bob")]).collect()
+}
+
+fn account(name: &str) -> String {
+    format!("[[account]]\nuri = 'sip:{name}@vedette.test'\npassword = '{name}pw'\n")
+}
+
+struct Browser<'a> {
+    server: &'a Server,
+    cookies: BTreeMap<String, String>,
+}
+
+impl Browser<'_> {
+    fn of(office: &Office) -> Browser<'_> {
+        Browser { server: &office.server, cookies: BTreeMap::new() }
+    }
+
+    /// Opens a page, and sends its form with these fields.
+    fn submit(&mut self, path: &str, fields: &str) -> String {
+        let page = self.send("GET", path, "");
+        self.keep_cookies(&page);
+        let hidden = |name: &str| {
+            let (_, rest) = page.split_once(&format!(r#"name="{name}" value=""#)).unwrap_or_default();
+            rest.split('"').next().unwrap_or_default()
+        };
+        let answer =
+            self.send("POST", path, &format!("{fields}&form={}&id={}", hidden("form"), hidden("id")));
+        self.keep_cookies(&answer);
+        answer
+    }
+
+    fn send(&self, method: &str, path: &str, body: &str) -> String {
+        let cookies: Vec<_> = self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let head = format!("Host: {}\r\nCookie: {}\r\n", self.server.http, cookies.join("; "));
+        let content =
+            format!("Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}", body.len());
+        let mut stream = TcpStream::connect(self.server.http).unwrap();
+        write!(stream, "{method} {path} HTTP/1.0\r\n{head}{content}\r\n\r\n{body}").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
+    }
+
+    fn keep_cookies(&mut self, response: &str) {
+        let cookies = response
+            .lines()
+            .filter_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next()?.split_once('='));
+        self.cookies.extend(cookies.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+}
