@@ -265,6 +265,56 @@ fn a_removed_account_loses_its_phones() {
 }
 
 #[test]
+fn a_blocked_account_is_not_available_by_its_publications() {
+    let mut server = Server::with_digest();
+    logged_in(&mut server, PHONE, "alice", &crate::phone::note("alice", 1, NOTE));
+    assert_eq!(status(&mut server), Status::Available);
+
+    server.billing = Box::new(|_, answer| answer.decision = Billing::Deny);
+    server.handle(Input::Invalidated(Invalidated::Accounts(vec![key("alice")])));
+    server.advance(100);
+
+    assert_eq!(status(&mut server), Status::Unreachable);
+}
+
+#[test]
+fn the_forwards_of_a_blocked_or_removed_account_do_not_apply_until_billing_allows_the_account() {
+    for is_unknown in [false, true] {
+        let mut server = Server::with_digest();
+        server.store("alice@lab.test", "call-rules", r#"{"forward":{"default":{"always":"0088213000000"}}}"#);
+
+        for (decision, forwards) in [
+            (Billing::Allow, true),
+            (Billing::Deny, false),
+            (Billing::Unavailable, false),
+            (Billing::Allow, true),
+            (Billing::Unavailable, true),
+        ] {
+            server.billing = Box::new(move |subject, answer| {
+                if subject.account == "alice@lab.test" {
+                    answer.decision = decision;
+                    answer.is_unknown = is_unknown && decision == Billing::Deny;
+                }
+            });
+            server.handle(Input::Invalidated(Invalidated::All));
+            server.advance(3_000);
+
+            let by_api = server.ask(ApiRequest::Decide { called: key("alice"), caller: "bob".into() });
+            assert_eq!(
+                matches!(by_api, Some(ApiReply::Decided(Decision::Forward(_)))),
+                forwards,
+                "{decision:?}"
+            );
+            assert_eq!(
+                asked(&mut server, "INVITE", "alice", "bob").contains(" 302 "),
+                forwards,
+                "{decision:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_caller_rings_through_under_each_of_its_addresses() {
     for (listed, caller) in [("202", "boss"), ("sip:boss@lab.test", "202")] {
         let mut server = Server::with_digest();

@@ -216,7 +216,7 @@ impl Committed {
     /// Applies one command of an entry. Returns whether the command came after its deadline.
     pub fn apply(&mut self, entry: &Entry, offset: usize) -> bool {
         if offset == 0 {
-            self.0.begin_entry(entry.term);
+            self.0.begin_entry(entry.term, Default::default());
         }
         let command = log::read(&entry.commands[offset].command);
         let applied = self.0.apply(command, Position::new(entry.index, offset), Timestamp(entry.stamp));
@@ -225,6 +225,10 @@ impl Committed {
 
     pub fn level(&self) -> u32 {
         self.0.level().number()
+    }
+
+    pub fn has_phones(&self, key: &PresentityKey) -> bool {
+        self.0.presentity(key).is_some_and(|state| state.is_reachable())
     }
 
     pub fn is_leaving(&self, key: &PresentityKey) -> bool {

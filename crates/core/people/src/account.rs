@@ -27,7 +27,7 @@ pub fn ha1s(account: &SipAccount, username: &str) -> [String; 3] {
     }
 }
 
-pub(crate) fn is_blocked(person: &Person) -> bool {
+pub fn is_blocked(person: &Person) -> bool {
     person.account.as_ref().is_some_and(|account| account.is_blocked)
 }
 

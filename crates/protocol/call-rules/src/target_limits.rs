@@ -110,6 +110,11 @@ impl CallRules {
             .then(|| format!("the tenant does not allow forwards to {targets}, so they have no effect"))
     }
 
+    pub fn without_forwards(mut self) -> CallRules {
+        self.document.forward = Default::default();
+        self
+    }
+
     /// Removes the forwards that were stored before their targets were forbidden.
     pub fn within(mut self, limits: &TargetLimits) -> CallRules {
         let forwards = &mut self.document.forward;

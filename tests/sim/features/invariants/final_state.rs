@@ -171,9 +171,13 @@ impl World {
             let Value::Message(to) = write.value else { continue };
             let waits_for = |user: User| {
                 let key = Address::Main(user).key();
-                let mut stored = self.groups[self.group_of(&key)].committed.stored(&key);
-                let cannot_take =
-                    !self.phones.is_registered[user] || states[user].status == Status::DoNotDisturb;
+                let committed = &self.groups[self.group_of(&key)].committed;
+                let mut stored = committed.stored(&key);
+                // A block ends the registration.
+                let has_lost_phones = self.was_refused(user, &[]) && !committed.has_phones(&key);
+                let cannot_take = has_lost_phones
+                    || !self.phones.is_registered[user]
+                    || states[user].status == Status::DoNotDisturb;
                 cannot_take && stored.any(|stored| Marker::all_in(stored.document).contains(&marker))
             };
             if write.answer == Some(Answer::Stored)

@@ -284,6 +284,9 @@ impl Agent {
         let authorisation = of_peer.as_ref().unwrap_or(authorisation);
         let denial = self.denial_of_outsider(question, authorisation);
         let authorisation = denial.as_ref().unwrap_or(authorisation);
+        if matches!(purpose, AuthorisationPurpose::Address(_) | AuthorisationPurpose::Call(_)) {
+            self.decisions.denials.note(&context!(self, now), question, authorisation);
+        }
         match purpose {
             AuthorisationPurpose::Request { client, intent } => {
                 self.outbox.trace_step(client.id.key, TraceStep::Authorised);

@@ -106,7 +106,9 @@ impl Agent {
         // Billing's answers do not depend on the people.
         if has_other_tenants || self.config.has_accounts && news.concerns_all {
             self.handle_invalidated(&Invalidated::All, now);
-        } else if self.config.has_accounts && !news.people.is_empty() {
+        }
+        // Only a report that names an account removes its phones.
+        if self.config.has_accounts && !news.people.is_empty() {
             self.handle_invalidated(&Invalidated::Accounts(news.people.iter().cloned().collect()), now);
         }
     }

@@ -9,8 +9,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
+use presence::package;
 use presence::policy::Ruleset;
 use presence::repeat::RequestId;
+use presence::status::PHONE;
 use proto::v1;
 use proto::v1::command::Kind;
 
@@ -18,14 +20,16 @@ use crate::agent::Output;
 use crate::agent::pending::{AuthorisationPurpose, Waiting};
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
 use crate::context::Context;
+use crate::features::calls::rules;
+use crate::features::new_repeat_key;
 use crate::shard::{Capability, Presentity};
 
 /// The addresses about which billing is still to be asked.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
     unverified: BTreeSet<PresentityKey>,
-    /// Those among them that billing reported as changed accounts, and that have phones.
-    registered: BTreeSet<PresentityKey>,
+    /// Those among them that billing reported as changed accounts, and that have phones, publications or call rules.
+    reported: BTreeSet<PresentityKey>,
 }
 
 /// Open questions. A start asks about all copies, and billing must keep room for the requests of phones.
@@ -72,8 +76,10 @@ impl Addresses {
             return self.verify(cx, cx.shard.all_further_addresses().cloned());
         };
         for account in accounts {
-            if cx.shard.presentity(account).is_some_and(Presentity::is_reachable) && !cx.config.open {
-                self.registered.insert(account.clone());
+            let state = cx.shard.presentity(account);
+            let has_phones = state.is_some_and(|state| state.is_reachable() || !publishers(state).is_empty());
+            if (has_phones || rules::exist(state)) && !cx.config.open {
+                self.reported.insert(account.clone());
                 self.unverified.insert(account.clone());
             }
             let copied = cx.shard.main_address(account.as_str()).map(|_| account);
@@ -94,28 +100,17 @@ impl Addresses {
         if answer.decision == Decision::Unavailable {
             return self.verify(cx, [address]);
         }
-        let is_gone = resolve(cx, &address, answer) != address || answer.is_unknown;
-        let is_blocked = answer.decision == Decision::Deny && cx.config.settings.voicemail_without_subscribe;
-        // The phones of a removed account would get the messages of the next holder, and those of a blocked one its voicemail counts.
-        if self.registered.remove(&address)
-            && (is_gone || is_blocked)
-            && cx.shard.level().has(Capability::RequestBranches)
-        {
-            let call_id = cx.outbox.next_branch().to_string();
-            let repeat_key = RequestId::new(cx.keys.tags.own_key(&call_id), 0).asking().into();
-            let remove = v1::Register {
-                repeat_key,
-                aor: address.to_string(),
-                call_id,
-                remove_all: true,
-                ..v1::Register::default()
-            };
-            cx.outbox.propose_write(
-                Waiting::Nothing,
-                Kind::Register(remove),
-                cx.now.write_deadline(),
-                cx.shard.level(),
-            );
+        let is_alias = resolve(cx, &address, answer) != address;
+        let is_denied = answer.decision == Decision::Deny || answer.is_unknown;
+        if !self.reported.remove(&address) {
+            return;
+        }
+        // The user would stay available, and the phones would get calls, voicemail counts, and the messages of the next holder.
+        if is_alias || is_denied {
+            remove_bindings(cx, &address);
+        }
+        if is_denied {
+            remove_publications(cx, &address);
         }
     }
 
@@ -187,4 +182,46 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
         ..v1::SetDocument::default()
     };
     cx.outbox.propose(Waiting::Nothing, Kind::SetDocument(set));
+}
+
+fn remove_bindings(cx: &mut Context<'_>, user: &PresentityKey) {
+    let level = cx.shard.level();
+    if !level.has(Capability::RequestBranches)
+        || !cx.shard.presentity(user).is_some_and(Presentity::is_reachable)
+    {
+        return;
+    }
+    let call_id = cx.outbox.next_branch().to_string();
+    let repeat_key = RequestId::new(cx.keys.tags.own_key(&call_id), 0).asking().into();
+    let remove = v1::Register {
+        repeat_key,
+        aor: user.to_string(),
+        call_id,
+        remove_all: true,
+        ..v1::Register::default()
+    };
+    cx.outbox.propose_write(Waiting::Nothing, Kind::Register(remove), cx.now.write_deadline(), level);
+}
+
+fn remove_publications(cx: &mut Context<'_>, user: &PresentityKey) {
+    let level = cx.shard.level();
+    if !level.has(Capability::RemovablePublications) {
+        return;
+    }
+    for publisher in cx.shard.presentity(user).map(publishers).unwrap_or_default() {
+        let remove = v1::SetSource {
+            presentity: user.to_string(),
+            source: [PHONE, publisher].concat(),
+            repeat_key: new_repeat_key(cx),
+            ..v1::SetSource::default()
+        };
+        cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(remove), cx.now.write_deadline(), level);
+    }
+}
+
+/// Returns the source addresses that have published the presence of a user.
+fn publishers(state: &Presentity) -> BTreeSet<&str> {
+    let publications = state.publications.iter().map(|(_, publication)| publication);
+    let of_presence = publications.filter(|publication| publication.event == package::PRESENCE);
+    of_presence.map(|publication| publication.source.as_str()).collect()
 }

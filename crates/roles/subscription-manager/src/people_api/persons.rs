@@ -183,7 +183,7 @@ pub async fn set(
             .present(address.as_str())
             .is_some_and(|before| before.is_supplied && texts(&before) != texts(&person));
     let warning = match api.auth.is_some() {
-        true if fields.is_blocked() => "the block closes the pages only; to refuse phones, block the account in billing or the accounts file".to_owned(),
+        true if fields.is_blocked() => "the block closes the pages and ends forwards only; to refuse phones, block the account in billing or the accounts file".to_owned(),
         true if !owner.is_account => {
             format!("billing or the accounts file has no account {address} or refuses it, so no phone can register for it")
         }

@@ -17,6 +17,7 @@ use proto::v1::SubscriptionState;
 use sip::control::{self, Answer, CallDecision, DiversionReason};
 use sip::{Instant, Message, Uri};
 
+use super::denials::Denials;
 use super::{onward, rules};
 use crate::agent::pending::AuthorisationPurpose;
 use crate::agent::{LinkId, Output};
@@ -30,8 +31,17 @@ use crate::shard::{CommandRefusal, Shard};
 /// The questions about calls that wait for billing, by their deadlines.
 #[derive(Debug, Default)]
 pub(crate) struct Decisions {
-    waiting: BTreeMap<QuestionId, Question>,
+    waiting: BTreeMap<QuestionId, (Question, Step)>,
     count: u64,
+    pub denials: Denials,
+}
+
+/// What billing is asked about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// The user of the called address, and whether that account is blocked.
+    Called,
+    Caller,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,14 +84,22 @@ impl Decisions {
         question.caller = notation::without_display_name(&question.caller).to_owned();
         let patience = if matches!(question.asker, Asker::Api(_)) { API_WAITS } else { DISPATCHER_WAITS };
         self.count += 1;
-        self.proceed(cx, QuestionId(cx.now.monotonic + patience, self.count), question);
+        let id = QuestionId(cx.now.monotonic + patience, self.count);
+        let may_forward =
+            question.topic != Topic::Phones && rules::exist(cx.shard.presentity(&question.called));
+        if question.is_resolved && !may_forward {
+            return self.proceed(cx, id, question);
+        }
+        let for_billing = AuthorisationRequest::of_address(&question.called);
+        self.waiting.insert(id, (question, Step::Called));
+        cx.outbox.authorise(AuthorisationPurpose::Call(id), for_billing);
     }
 
     /// Handles billing's answer about the called address or, once that is resolved, about the caller.
     pub fn handle_answer(&mut self, cx: &mut Context<'_>, id: QuestionId, answer: &Authorisation) {
-        let Some(mut question) = self.waiting.remove(&id) else { return };
-        let was_resolved = std::mem::replace(&mut question.is_resolved, true);
-        if !was_resolved {
+        let Some((mut question, step)) = self.waiting.remove(&id) else { return };
+        if !question.is_resolved {
+            question.is_resolved = true;
             question.called = addresses::resolve(cx, &question.called, answer);
         }
         match question.asker {
@@ -91,7 +109,7 @@ impl Decisions {
             Asker::Dispatcher { link, request, .. } if !cx.config.holds(&question.called) => {
                 cx.outbox.push(Output::Forward { link, request, main: question.called });
             }
-            _ if was_resolved => question.answer(cx, answer),
+            _ if step == Step::Caller => question.answer(cx, answer, &self.denials),
             _ => self.proceed(cx, id, question),
         }
     }
@@ -108,33 +126,31 @@ impl Decisions {
 
     fn proceed(&mut self, cx: &mut Context<'_>, id: QuestionId, question: Question) {
         let Question { called, caller, topic, .. } = &question;
-        if let (Topic::Phones, true, Asker::Dispatcher { link, request, to_tag }) =
-            (topic, question.is_resolved, &question.asker)
-        {
+        if let (Topic::Phones, Asker::Dispatcher { link, request, to_tag }) = (topic, &question.asker) {
             let bytes = onward::phones(cx, called).response(request, to_tag);
             return cx.outbox.push(Output::Respond { link: *link, bytes });
         }
         // Under another address the caller may ring through, or be the target of a forward.
-        let rings = |cx| {
-            decide(cx, called, (caller, &[]), &[], None)
+        let rings = |cx: &mut Context<'_>| {
+            let rules = permitted_rules(cx, called);
+            decide(cx, called, &rules, (caller, &[]), &[], None)
                 == Decision::Ring { if_busy: None, if_unanswered: None }
         };
         let for_billing = match user_of(caller, called) {
-            _ if !question.is_resolved => AuthorisationRequest::of_address(called),
             Some(user) if *topic == Topic::Message || !rings(cx) => {
                 let (watcher, realm) = (user.as_str(), called.domain());
                 AuthorisationRequest::of_subscription(watcher, package::PRESENCE, called.as_str(), realm)
             }
-            _ => return question.answer(cx, &Authorisation::allowed()),
+            _ => return question.answer(cx, &Authorisation::allowed(), &self.denials),
         };
-        self.waiting.insert(id, question);
+        self.waiting.insert(id, (question, Step::Caller));
         cx.outbox.authorise(AuthorisationPurpose::Call(id), for_billing);
     }
 }
 
 impl Question {
     /// `billing`: the answer about the caller as a watcher.
-    fn answer(self, cx: &mut Context<'_>, billing: &Authorisation) {
+    fn answer(self, cx: &mut Context<'_>, billing: &Authorisation, denials: &Denials) {
         let visited = self.visited();
         let Question { called, caller, topic, asker, .. } = self;
         let user = user_of(&caller, &called);
@@ -153,7 +169,11 @@ impl Question {
             .then_some((user, &billing.addresses[..]));
         let aliases = billing.identity.iter().chain(&billing.addresses).chain(account);
         let aliases: Vec<_> = aliases.map(PresentityKey::uri).collect();
-        let (decision, reason) = match decide(cx, &called, (&caller, &aliases), &visited, watcher) {
+        let mut rules = permitted_rules(cx, &called);
+        if denials.ends_forwards(cx, &called) {
+            rules = rules.without_forwards();
+        }
+        let (decision, reason) = match decide(cx, &called, &rules, (&caller, &aliases), &visited, watcher) {
             Decision::Ring { if_busy: Some(target), .. } if is_busy(cx, &called) => {
                 (Decision::Forward(target), DiversionReason::Busy)
             }
@@ -206,7 +226,8 @@ pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: 
     let main = sender.as_ref().map(|sender| cx.shard.main_address(sender.as_str()).unwrap_or(sender));
     let further = main.into_iter().flat_map(|main| cx.shard.further_addresses(main.as_str()));
     let aliases: Vec<_> = main.into_iter().chain(further).map(PresentityKey::uri).collect();
-    matches!(decide(cx, called, (caller, &aliases), &[], None), Decision::Refuse { .. })
+    let rules = permitted_rules(cx, called);
+    matches!(decide(cx, called, &rules, (caller, &aliases), &[], None), Decision::Refuse { .. })
 }
 
 /// Returns the reason with which the user refuses a message, if the user does and the sender may see that.
@@ -217,7 +238,8 @@ pub(crate) fn visible_refusal(
     addresses: &[PresentityKey],
 ) -> Option<String> {
     let aliases: Vec<_> = addresses.iter().map(PresentityKey::uri).collect();
-    match decide(cx, called, (sender, &aliases), &[], Some((sender, addresses))) {
+    let rules = permitted_rules(cx, called);
+    match decide(cx, called, &rules, (sender, &aliases), &[], Some((sender, addresses))) {
         Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
         _ => None,
     }
@@ -228,20 +250,25 @@ pub(crate) fn stored_rules(shard: &Shard, user: &PresentityKey) -> Option<(Bytes
     rules::document(user, shard.presentity(user))
 }
 
+/// Returns the rules of a user without the forwards that the tenant forbids.
+fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
+    let rules = rules::parsed(called, cx.shard.presentity(called)).unwrap_or_else(|_| {
+        cx.outbox.push(Output::Unreadable(called.clone(), Fact::CallRules));
+        CallRules::default()
+    });
+    cx.config.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
+}
+
 /// `watcher`: the main and the further addresses of the caller, if the caller may watch the called user. The reason of a refusal has
 /// no more than the view of that watcher.
 fn decide(
     cx: &mut Context<'_>,
     called: &PresentityKey,
+    rules: &CallRules,
     (caller, aliases): (&str, &[String]),
     visited: &[String],
     watcher: Option<(&str, &[PresentityKey])>,
 ) -> Decision {
-    let rules = rules::parsed(called, cx.shard.presentity(called)).unwrap_or_else(|_| {
-        cx.outbox.push(Output::Unreadable(called.clone(), Fact::CallRules));
-        CallRules::default()
-    });
-    let rules = cx.config.served.target_limits(called.domain()).iter().fold(rules, CallRules::within);
     let (user, presence) = (called.as_str(), package::presence());
     let status = cx.gate.show(Reader::Operator, user, presence).status_for_calls;
     let view = watcher.map(|(watcher, addresses)| cx.gate.show_with(watcher, addresses, user, presence));

@@ -1,6 +1,7 @@
 //! Calls: what happens to a call of a user, and the feature codes and keys with which phones set a status or a forward.
 
 pub(crate) mod decision;
+mod denials;
 pub(crate) mod dial;
 mod dialogs;
 pub mod feature_code;

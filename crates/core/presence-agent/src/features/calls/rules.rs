@@ -22,6 +22,11 @@ pub(crate) fn parsed(user: &PresentityKey, state: Option<&Presentity>) -> Result
     Ok(rules)
 }
 
+pub(crate) fn exist(state: Option<&Presentity>) -> bool {
+    state.is_some_and(|state| state.documents.get(Fact::CallRules).is_some())
+        || key_sources(state).next().is_some()
+}
+
 /// Returns the document as clients read it, and the position of the stored document.
 pub(crate) fn document(user: &PresentityKey, state: Option<&Presentity>) -> Option<(Bytes, Position)> {
     let stored = state?.documents.get(Fact::CallRules).map(|stored| stored.document.clone());
