@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Upgrades three managers and a dispatcher on this machine to another release, one process at a time, under the load of phones. One
-# manager is downgraded in between. If the newer release has a higher level, the older one must refuse to start after the upgrade is
-# finished, and a group is split. With equal levels there is nothing to finish, and all processes go back. After each step every manager
-# must accept every entity-tag, and every watcher must have the newest state.
+# Upgrades three managers and a dispatcher on this machine to the next release, one process at a time, under the load of phones. One
+# manager and the dispatcher are downgraded in between. If the newer release has a higher level, the older one must refuse to start after
+# the upgrade is finished, and a group is split. With equal levels there is nothing to finish, and all processes go back. After each step
+# every manager must accept every entity-tag, and every watcher must have the newest state.
 #
 # Then all managers of a second cluster crash before its upgrade is finished. The older release must have every acknowledged change.
 set -euo pipefail
@@ -32,12 +32,13 @@ main() {
   replace manager-2 "$old" "runs the older release again"
   replace manager-2 "$new"
   replace dispatcher "$new"
+  replace dispatcher "$old" "runs the older release again"
+  replace dispatcher "$new"
   if ((new_level > old_level)); then end_at_higher_level; else end_at_same_level; fi
 
   finish
   "$here/cluster/local.sh" stop
-  # f011ab3 needs a clean stop.
-  ((old_level < 2)) || crash_and_roll_back
+  crash_and_roll_back
 }
 
 end_at_higher_level() {
