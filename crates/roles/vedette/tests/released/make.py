@@ -3,11 +3,12 @@
 
 The folder is that of `vedette up --managers 1`. It holds a publication, a subscription, a registration, sources of the API
 (one of a presentity with a raw non-ASCII name, one without expiry), their history, snapshots of both groups and a tail of
-their logs. Everything else expires in some 88 years: log time steps forward to the wall clock when the data is opened.
+their logs, as a crash left them. Everything else expires in some 88 years: log time steps forward to the wall clock when the data is opened.
 `phones.toml` beside the data says what the phones know. f011ab3.tar.gz was made with the release of commit f011ab3.
 """
 
 import asyncio
+import atexit
 import json
 import os
 import re
@@ -48,6 +49,7 @@ class Server:
         command = [binary, "up", "--data", os.path.join(folder, "data"), *flags]
         environment = {**os.environ, "XDG_RUNTIME_DIR": folder}
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment)
+        atexit.register(self.process.kill)
         for line in self.process.stdout:
             if found := re.match(r" *Token +(\S+)", line):
                 self.token = found.group(1)
@@ -70,6 +72,10 @@ class Server:
         if self.process.wait() != 0:
             sys.exit("the binary did not stop in an orderly way")
 
+    def crash(self):
+        self.process.kill()
+        self.process.wait()
+
 
 def dialog(user, whom, name):
     """With the tags and Call-IDs that the phones of the tests use."""
@@ -88,7 +94,7 @@ async def act(server, sip):
     server.source("alice", "calendar", {"status": "busy", "expires": 600})
     for number in range(12):
         await alice.publish(f"At work {number}")
-    watch = phone.Watch(bob, alice.uri, "")
+    watch = phone.Watch(bob, alice.uri, "", "presence", "application/pidf+xml")
     watch.dialog = dialog("bob", "alice", "s")
     bob.watches[watch.dialog.call_id] = watch
     await watch.refresh()
@@ -140,7 +146,10 @@ def main():
             if start == STARTS - 1:
                 facts = asyncio.run(act(server, sip))
             groups = server.ask("GET", "/v1/status")["managers"][0]["status"]["groups"]
-            server.stop()
+            if start == STARTS - 1:
+                server.crash()
+            else:
+                server.stop()
         if not all(0 < group["snapshot"] < group["applied"] for group in groups):
             sys.exit(f"a snapshot or a tail of a log is missing: {groups}")
         print(*(f"group {group['group']}: snapshot at {group['snapshot']} of {group['applied']}" for group in groups))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes the data of a release of level 2, for `tests/up/released/level_2.rs`: make_level_2.py BINARY OUTPUT.tar.gz
 
-    data/           the folder of `vedette up --managers 1`
+    data/           the folder of `vedette up --managers 1` after a crash
     vedette.backup  a backup of the same state
     early-record/   the record of changes before histories were deleted
     known.json      the addresses, and what the clients know: dialogs and entity-tags
@@ -56,6 +56,8 @@ Json = dict[str, Any]
 class Release:
     """Starts the binary on one data folder, and sends requests to its API."""
 
+    MORE_SETTINGS = ""
+
     def __init__(self, binary: str, folder: Path) -> None:
         self.binary, self.folder = binary, folder
         self.faketime = subprocess.check_output(["faketime", "-f", "+0", "printenv", "LD_PRELOAD"], text=True).strip()
@@ -86,7 +88,7 @@ class Release:
             expires.publish.max = {LONG}
             expires.register.max = {LONG}
         """
-        self.server = Server(self.binary, self.folder, SIP, HTTP, settings)
+        self.server = Server(self.binary, self.folder, SIP, HTTP, settings + self.MORE_SETTINGS)
 
     def send(self, method: str, path: str, body: str = "", content_type: str = "application/json", token: str = "") -> tuple[bytes, str]:
         """Returns the body and the entity-tag of the response."""
@@ -102,6 +104,9 @@ class Release:
 
     def groups(self) -> list[Json]:
         return list(self.server.ask("GET", "/v1/status")["managers"][0]["status"]["groups"])
+
+    def prepare(self) -> None:
+        """Changes the cluster before the offices are written."""
 
     def take_snapshot(self) -> None:
         """Writes to the log until a snapshot has all earlier entries."""
@@ -133,7 +138,6 @@ class Office:
 
     async def write(self) -> None:
         await self.connect_phones()
-        self.write_history()
         self.write_rules()
         self.write_lists()
         self.write_calendars()
@@ -142,6 +146,8 @@ class Office:
         await self.write_feature_keys()
         await self.write_messages()
         await self.write_subscriptions()
+        # From level 3 on a snapshot follows a deletion after 2 s, so the crash must come first.
+        self.write_history()
 
     async def connect_phones(self) -> None:
         server = (HOST, int(SIP.split(":")[1]))
@@ -293,8 +299,8 @@ def contact(one: Phone) -> str:
     return f"Contact: <sip:{one.user}@{one.wire.me}>"
 
 
-async def write(release: Release, output: Path) -> None:
-    first, second = offices = Office(release, 1), Office(release, 2)
+async def write(release: Release, office_type: type[Office], output: Path) -> None:
+    first, second = offices = office_type(release, 1), office_type(release, 2)
     for start in range(STARTS):
         release.start(f"2025-01-06T09:{start:02}", OFTEN)
         if start == STARTS - 1:
@@ -304,17 +310,18 @@ async def write(release: Release, output: Path) -> None:
     shutil.copytree(release.folder / "data/manager-1/record", output / "early-record")
 
     release.start("2025-01-07T09:00", OFTEN)
+    release.prepare()
     await first.write()
     release.take_snapshot()
     release.server.stop()
 
     release.start("2025-01-08T09:00", NEVER)
-    before = release.groups()[1]["applied"]
+    before = [group["applied"] for group in release.groups()]
     await second.write()
     groups = release.groups()
-    release.server.stop()
+    release.server.crash()
     print(*(f"group {group['group']}: snapshot at {group['snapshot']} of {group['applied']}" for group in groups), sep="\n")
-    if not all(0 < group["snapshot"] < group["applied"] for group in groups) or groups[1]["snapshot"] > before:
+    if not all(0 < group["snapshot"] <= min(begin, group["applied"] - 1) for group, begin in zip(groups, before, strict=True)):
         sys.exit(f"a snapshot or a tail of a log is missing; office 2 begins at {before}")
 
     shutil.copytree(release.folder / "data", output / "data")
@@ -329,23 +336,19 @@ async def write(release: Release, output: Path) -> None:
     release.server.stop()
 
 
-def main() -> None:
+def main(usage: str, release_type: type[Release], office_type: type[Office]) -> None:
     if len(sys.argv) != 3:
-        sys.exit(__doc__)
+        sys.exit(usage)
     if not shutil.which("faketime"):
         sys.exit("faketime is missing: apt-get install faketime")
     phone.EXPIRES = LONG
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryDirectory() as output:
-        release = Release(os.path.abspath(sys.argv[1]), Path(folder))
-        try:
-            asyncio.run(write(release, Path(output)))
-        finally:
-            if hasattr(release, "server"):
-                release.server.process.kill()
+        release = release_type(os.path.abspath(sys.argv[1]), Path(folder))
+        asyncio.run(write(release, office_type, Path(output)))
         with tarfile.open(sys.argv[2], "w:gz", format=tarfile.PAX_FORMAT) as archive:
             archive.add(output, ".", filter=anonymous)
     print(f"{sys.argv[2]}: {os.path.getsize(sys.argv[2])} bytes")
 
 
 if __name__ == "__main__":
-    main()
+    main(__doc__, Release, Office)

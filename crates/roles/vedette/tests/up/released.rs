@@ -1,7 +1,11 @@
 //! Opens the data folders and backups of releases with this build. The archives and their scripts are in `tests/released`.
 
+mod fixture;
+mod http;
 mod level_1;
 mod level_2;
+mod level_3;
+mod office;
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The data folder of release f011ab3, which `tests/released/make.py` wrote. That release has no backups.
+//! The data folder of release f011ab3 after a crash, which `tests/released/make.py` wrote. That release has no backups.
 
 use std::path::Path;
 

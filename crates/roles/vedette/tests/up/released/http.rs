@@ -13,7 +13,7 @@ use crate::server::Server;
 
 pub const TOKEN: &str = "the-token-of-the-operator";
 /// The longest time for a request or a response on a busy machine; after it a test fails.
-const MAX_WAIT: Duration = Duration::from_secs(20);
+pub const MAX_WAIT: Duration = Duration::from_secs(20);
 const CALENDAR: &str = "BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART:20250201T090000Z\r\n\
     DTEND:21050201T090000Z\r\nSUMMARY:Workshop\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n";
 
@@ -36,9 +36,13 @@ pub struct WebServer {
 
 /// Sends a request with the operator's token.
 pub fn request(server: &Server, method: &str, path: &str, headers: &str, body: &str) -> HttpMessage {
+    send(server, method, path, &format!("Authorization: Bearer {TOKEN}\r\n{headers}"), body)
+}
+
+pub fn send(server: &Server, method: &str, path: &str, headers: &str, body: &str) -> HttpMessage {
     let mut stream = TcpStream::connect(server.http).expect("the API listens");
     // With HTTP/1.0 no response has chunks.
-    let head = format!("{method} {path} HTTP/1.0\r\nHost: api\r\nAuthorization: Bearer {TOKEN}\r\n{headers}");
+    let head = format!("{method} {path} HTTP/1.0\r\nHost: api\r\n{headers}");
     let request = format!("{head}Content-Length: {}\r\n\r\n{body}", body.len());
     stream.write_all(request.as_bytes()).expect("the API reads");
     HttpMessage::read(&stream).expect("the API responds")

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use sha2::Sha256;
 use sip::{Message, Name};
 
-use super::address;
+use super::fixture::address;
 use super::http::{self, WebServer};
 use crate::phone::{Dialog, Phone, pidf, tag};
 use crate::server::Server;
@@ -18,7 +18,7 @@ use crate::server::Server;
 pub struct Office {
     number: u8,
     /// This office's part of `known.json`.
-    known: Value,
+    pub known: Value,
     phones: BTreeMap<String, Phone>,
     /// By the user of the phone, with the CSeq of the last NOTIFY that the release sent.
     dialogs: BTreeMap<String, (Dialog, u64)>,
@@ -407,13 +407,13 @@ impl Office {
     }
 
     #[track_caller]
-    fn assert_has(&self, server: &Server, path: &str, fields: Value) {
+    pub fn assert_has(&self, server: &Server, path: &str, fields: Value) {
         self.assert_fields(&self.get(server, path), fields);
     }
 
     /// Later releases may add fields.
     #[track_caller]
-    fn assert_fields(&self, actual: &Value, fields: Value) {
+    pub fn assert_fields(&self, actual: &Value, fields: Value) {
         let fields: BTreeMap<String, Value> =
             serde_json::from_str(&self.fill(&fields.to_string())).expect("a map");
         for (name, expected) in fields {
@@ -429,7 +429,7 @@ impl Office {
         self.phones.get_mut(user).expect("the user has a phone")
     }
 
-    fn fill(&self, text: &str) -> String {
+    pub fn fill(&self, text: &str) -> String {
         text.replace('#', &self.number.to_string())
     }
 }
@@ -438,10 +438,10 @@ fn body(message: &Message) -> String {
     String::from_utf8_lossy(&message.body()).into_owned()
 }
 
-fn text(value: &Value) -> &str {
+pub fn text(value: &Value) -> &str {
     value.as_str().expect("a text")
 }
 
-fn list(value: &Value) -> &[Value] {
+pub fn list(value: &Value) -> &[Value] {
     value.as_array().expect("a list")
 }
