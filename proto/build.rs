@@ -1,6 +1,6 @@
 //! Compiles the .proto files with a compiler written in Rust, so that the build needs no protoc.
 
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "auth",
     "presence",
     "call_policy",
@@ -12,6 +12,7 @@ const FILES: [&str; 17] = [
     "people",
     "admin",
     "health",
+    "clock",
     "replica",
     "raft",
     "directory",

@@ -8,14 +8,15 @@ use lz4_flex::block;
 use placement::{NodeId, Split};
 use prost::Message;
 use proto::v1::log_entry::Content;
-use proto::v1::{GroupSplit, LogEntry, LogItem, LogItems, PackedItems};
+use proto::v1::{CalendarClock, GroupSplit, LogEntry, LogItem, LogItems, PackedItems};
 
+use crate::clocks::Stamp;
 use crate::config::MAX_UNPACKED_BYTES;
 use crate::directory::wire::{self, BadRecord};
 use crate::events::{Entry, Submitted};
 
 /// Maximum size of a command in an entry beyond its own bytes, including its share of the stamp.
-pub const ITEM_OVERHEAD: usize = 64;
+pub const ITEM_OVERHEAD: usize = 112;
 /// The origin of an item that splits the group. No node has this id.
 pub const SPLIT_ORIGIN: NodeId = NodeId(0);
 /// Shorter entries are not compressed.
@@ -43,9 +44,11 @@ enum Reason {
     TooLong(u32),
 }
 
-pub fn encode(stamp_ms: u64, items: Vec<LogItem>) -> Bytes {
+pub fn encode(stamp: Stamp, items: Vec<LogItem>) -> Bytes {
     let content = pack(LogItems { items });
-    LogEntry { stamp_ms, content: Some(content) }.encode_to_vec().into()
+    LogEntry { stamp_ms: stamp.log, calendar: stamp.calendar.recorded(), content: Some(content) }
+        .encode_to_vec()
+        .into()
 }
 
 fn pack(items: LogItems) -> Content {
@@ -72,7 +75,7 @@ pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<(Entry, Option<Spli
     let splits = splits.collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
     let newest = splits.into_iter().max_by_key(|split| split.child);
     let commands = items.into_iter().map(submitted).collect();
-    Ok((Entry { index, term, stamp: entry.stamp_ms, commands }, newest))
+    Ok((Entry { index, term, stamp: Stamp::new(entry.stamp_ms, entry.calendar), commands }, newest))
 }
 
 fn split(item: LogItem) -> Result<Split, Reason> {
@@ -92,9 +95,19 @@ fn unpack(content: Option<Content>) -> Result<LogItems, Reason> {
     }
 }
 
-/// Returns the stamp without decoding the entry; 0 if there is none.
-pub fn stamp(bytes: &[u8]) -> u64 {
-    // The stamp is the first field, and a fixed64 has nine bytes with its tag.
+/// Returns the stamp without decoding the commands. [`decode`] reports an entry that cannot be read.
+pub fn stamp(bytes: &[u8]) -> Stamp {
+    #[derive(Message)]
+    struct WithoutContent {
+        #[prost(message, optional, tag = "4")]
+        calendar: Option<CalendarClock>,
+    }
+    Stamp::new(log_time(bytes), WithoutContent::decode(bytes).ok().and_then(|entry| entry.calendar))
+}
+
+/// Returns the log time without decoding the entry; 0 if there is none.
+pub fn log_time(bytes: &[u8]) -> u64 {
+    // The log time is the first field, and a fixed64 has nine bytes with its tag.
     match bytes {
         [0x09, rest @ ..] => rest.first_chunk().map_or(0, |stamp| u64::from_le_bytes(*stamp)),
         _ => 0,
@@ -118,13 +131,14 @@ mod tests {
     fn an_entry_is_decoded_as_it_was_encoded() {
         let item =
             LogItem { origin: 3, incarnation: 7, ticket: u64::MAX, command: Bytes::from_static(b"boot") };
-        let bytes = encode(1_700_000_000_123, vec![item]);
+        let written = Stamp::new(1_700_000_000_123, Some(CalendarClock { offset: -5, ..Default::default() }));
+        let bytes = encode(written, vec![item]);
 
         let entry = decode(7, 42, bytes.clone()).unwrap().0;
 
-        assert_eq!((entry.term, entry.index, entry.stamp), (7, 42, 1_700_000_000_123));
+        assert_eq!((entry.term, entry.index, entry.stamp), (7, 42, written));
         assert_eq!(entry.commands[0].command, "boot");
-        assert_eq!(stamp(&bytes), 1_700_000_000_123);
+        assert_eq!(stamp(&bytes), written);
     }
 
     #[test]
@@ -132,7 +146,7 @@ mod tests {
         let item = |ticket| LogItem { origin: 3, incarnation: 7, ticket, command: vec![b'c'; 1000].into() };
         let items: Vec<_> = (0..100).map(item).collect();
 
-        let bytes = encode(1, items.clone());
+        let bytes = encode(Stamp::new(1, None), items.clone());
 
         assert!(bytes.len() < 10_000, "{}", bytes.len());
         let entry = decode(1, 42, bytes).unwrap().0;
@@ -144,7 +158,7 @@ mod tests {
     fn an_entry_that_claims_too_much_memory_is_refused() {
         let refused = |length| {
             let packed = PackedItems { length, block: block::compress(&[0; 4000]).into() };
-            let entry = LogEntry { stamp_ms: 1, content: Some(Content::Packed(packed)) };
+            let entry = LogEntry { stamp_ms: 1, calendar: None, content: Some(Content::Packed(packed)) };
             decode(1, 1, entry.encode_to_vec().into()).unwrap_err().reason
         };
 
@@ -157,12 +171,16 @@ mod tests {
         let command = Bytes::from(vec![0; 60_000]);
         let item = LogItem { origin: u64::MAX, incarnation: u64::MAX, ticket: u64::MAX, command };
 
-        assert!(encode(u64::MAX, vec![item]).len() <= 60_000 + ITEM_OVERHEAD);
+        let max = u64::MAX;
+        let calendar =
+            CalendarClock { offset: i64::MIN, caught_up_at: max, jumped: max, undoable_until: max };
+
+        assert!(encode(Stamp { log: max, calendar }, vec![item]).len() <= 60_000 + ITEM_OVERHEAD);
     }
 
     #[test]
     fn invalid_bytes_are_refused() {
         assert!(decode(1, 1, Bytes::from_static(&[0xff; 5])).is_err());
-        assert_eq!(stamp(&[0x09, 1, 2]), 0);
+        assert_eq!(stamp(&[0x09, 1, 2]), Stamp::default());
     }
 }

@@ -7,13 +7,15 @@ use bytes::Bytes;
 use placement::{NodeId, Split};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::clocks::Stamp;
+
 /// The consumer's end of a group. The channel is bounded: if the consumer stops reading, the group stops applying
 /// entries.
 pub struct GroupEvents(mpsc::Receiver<Event>);
 
 #[derive(Debug)]
 pub enum Event {
-    /// The next entry of the log; it has no commands if it is Raft's own. Every node receives every entry once, in
+    /// The next entry of the log; it has no commands if it is Raft's own or only records the time. Every node receives every entry once, in
     /// order, from the position of its last `Restore` on. The same ticket may come again, in this entry or a later
     /// one, because a command is proposed again after a leader fails: execute the first and ignore the others.
     Committed(Entry),
@@ -22,7 +24,7 @@ pub enum Event {
     /// The command's outcome is unknown; it may still be committed later.
     Lost { ticket: u64 },
     /// Replace the whole state by this snapshot, which was on the disk at the start or came from the leader.
-    Restore { index: u64, stamp: u64, chunks: Vec<Bytes> },
+    Restore { index: u64, chunks: Vec<Bytes> },
     /// Capture the state as of the last entry received, as a copy-on-write image, and reply at once.
     Capture(CaptureReply),
     /// The next entry, after which some slots belong to a new group. In one step, because the entry can renew the lease: apply it, remove the
@@ -38,8 +40,7 @@ pub struct Entry {
     pub index: u64,
     /// The Raft term of the leader that wrote the entry; never below that of an earlier entry.
     pub term: u64,
-    /// Log time in milliseconds since the Unix epoch; never below that of an earlier entry.
-    pub stamp: u64,
+    pub stamp: Stamp,
     pub commands: Vec<Submitted>,
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use placement::{GroupId, NodeId};
 
-use crate::leadership::log_clock::SharedClock;
+use crate::clocks::{SharedClock, Stamp};
 use crate::propose::Proposals;
 use crate::raft::group::RaftGroup;
 
@@ -122,14 +122,24 @@ impl Group {
         self.raft.members().voters.into_iter().flatten().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Estimates the log's time in milliseconds since the Unix epoch: the leader's last time plus the monotonic time
-    /// since, or this node's wall clock before the first message of a leader.
-    pub fn log_now(&self) -> u64 {
+    /// Estimates the group's time: the leader's last stamp plus the monotonic time since. Before the first message of a leader it comes
+    /// from the wall clocks.
+    pub fn now(&self) -> Stamp {
         self.clock.estimate()
     }
 
-    /// Returns the log time up to which this node has every entry, if it is a standby.
-    pub fn complete_until(&self) -> Option<u64> {
+    /// Returns the group's time if it comes from a leader.
+    pub fn leaders_time(&self) -> Option<Stamp> {
+        self.clock.synced()
+    }
+
+    /// Returns the time of a majority of the managers' wall clocks, in milliseconds since the Unix epoch.
+    pub fn wall_time(&self) -> u64 {
+        self.clock.wall_time()
+    }
+
+    /// Returns the time up to which this node has every entry, if it is a standby.
+    pub fn complete_until(&self) -> Option<Stamp> {
         self.raft.is_standby().then(|| self.clock.complete_until())
     }
 

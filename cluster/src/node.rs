@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tracing::info;
 
 use crate::backup::take::Backups;
+use crate::clocks::Clocks;
 use crate::directory::DirectoryKeeper;
 use crate::events::GroupEvents;
 use crate::groups::Group;
@@ -37,6 +38,7 @@ pub struct Node {
     /// The groups that were opened after the start.
     opened: Mutex<mpsc::UnboundedReceiver<(Group, GroupEvents)>>,
     upgrade: Upgrade,
+    clocks: Clocks,
     backups: Backups,
     members: Members,
     splits: Splits,
@@ -100,6 +102,9 @@ impl Node {
         ));
         let upgrade = Upgrade::new(local.clone(), requests.clone());
         tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()));
+        let clocks =
+            Clocks { local: local.clone(), groups: groups.clone(), system: directory_group.clock().clone() };
+        tasks.spawn(clocks.clone().compare());
         let splits = Splits { local: local.clone(), requests: requests.clone(), groups: groups.clone() };
         tasks.spawn(splits.clone().perform());
         let moves = Moves {
@@ -131,6 +136,7 @@ impl Node {
             groups,
             opened,
             upgrade,
+            clocks,
             backups,
             members,
             splits,
@@ -177,6 +183,11 @@ impl Node {
     /// Returns the handle that shows and raises the cluster's level.
     pub fn upgrade(&self) -> Upgrade {
         self.upgrade.clone()
+    }
+
+    /// Returns the handle that shows and confirms the time.
+    pub fn clocks(&self) -> Clocks {
+        self.clocks.clone()
     }
 
     /// Returns the handle that takes backups of the cluster.

@@ -3,6 +3,7 @@
 //! the .proto files.
 
 mod actor;
+mod calendar_clock;
 mod failure;
 mod health;
 mod pbx_link;

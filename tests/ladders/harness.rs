@@ -180,7 +180,10 @@ impl Harness {
             let mine =
                 |proposed: Proposed| ((proposed.by == at).then_some(proposed.ticket), proposed.command);
             let commands = proposed.into_iter().map(mine).collect();
-            manager.agent.handle_entry(LogEntry { index, term: 1, stamp, commands }, now);
+            manager.agent.handle_entry(
+                LogEntry { index, term: 1, stamp, calendar: Default::default(), commands },
+                now,
+            );
         }
     }
 

@@ -361,7 +361,13 @@ impl Server {
         let commands = std::mem::take(&mut self.lab.proposed);
         let commands = commands.into_iter().map(|(ticket, command)| (Some(ticket), command)).collect();
         self.agent.handle_entry(
-            LogEntry { index: self.lab.index, term: self.lab.term, stamp: self.lab.now.log, commands },
+            LogEntry {
+                index: self.lab.index,
+                term: self.lab.term,
+                stamp: self.lab.now.log,
+                calendar: Default::default(),
+                commands,
+            },
             self.lab.now,
         );
     }

@@ -105,9 +105,16 @@ impl World {
                     (mine.then_some(Ticket(submitted.ticket)), submitted.command.clone())
                 });
                 let (index, term, stamp) = (entry.index, entry.term, Timestamp(entry.stamp));
-                manager
-                    .agent
-                    .handle_entry(LogEntry { index, term, stamp, commands: commands.collect() }, now);
+                manager.agent.handle_entry(
+                    LogEntry {
+                        index,
+                        term,
+                        stamp,
+                        calendar: Default::default(),
+                        commands: commands.collect(),
+                    },
+                    now,
+                );
                 self.trace(|| format!("node {node} applied {index}"));
                 let agent = &self.nodes[node].agent;
                 self.invariants.applied(node, index, || hash(agent.snapshot()))?;

@@ -9,6 +9,7 @@ use placement::{Directory, GroupId};
 use proto::v1::{BackupEntry, BackupFilePiece, BackupGroup};
 
 use super::format::BackupPart;
+use crate::clocks::Stamp;
 use crate::snapshots::format::{Snapshot, SnapshotReader};
 
 /// Bytes of a file in one part.
@@ -57,10 +58,12 @@ impl Contents {
 }
 
 impl GroupContents {
-    /// Returns the log time of the last entry; 0 if there is none.
-    pub fn stamp(&self) -> u64 {
-        let of_snapshot = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.header.stamp_ms);
-        self.entries.last().map_or(of_snapshot, |entry| crate::entry::stamp(&entry.data))
+    /// Returns the calendar time of the last entry; 0 if there is none.
+    pub fn last_time(&self) -> u64 {
+        let header = self.snapshot.as_ref().map(|snapshot| &snapshot.header);
+        let of_snapshot =
+            header.map_or(Stamp::default(), |header| Stamp::new(header.stamp_ms, header.calendar));
+        self.entries.last().map_or(of_snapshot, |entry| crate::entry::stamp(&entry.data)).calendar_time()
     }
 
     fn parts(self, record: Vec<RecordFile>) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
@@ -69,6 +72,7 @@ impl GroupContents {
             group: self.id.0,
             index: header.last.map_or(0, |last| last.index),
             stamp_ms: header.stamp_ms,
+            calendar: header.calendar,
             chunks: header.chunks,
             file_pieces: record.iter().map(|file| file.bytes.div_ceil(PIECE)).sum(),
         };

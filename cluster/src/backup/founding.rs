@@ -26,7 +26,14 @@ impl Moments {
         (founded_at >= taken_at).then_some(Moments { taken_at, founded_at: founded_at.max(taken_at + skew) })
     }
 
-    /// Returns the times for a group that the others may have continued since the log time `stamp`, which is 0 without an entry.
+    /// Returns the times for a backup whose own time is wrong. Positions follow from `now` alone, and the epochs of a day are more than a
+    /// dialog uses in months.
+    pub fn of_unknown_age(now: u64) -> Moments {
+        const DAY: u64 = 86_400_000;
+        Moments { taken_at: now.saturating_sub(DAY), founded_at: now.saturating_add(SKEW.as_millis() as u64) }
+    }
+
+    /// Returns the times for a group that the others may have continued since the time `stamp`, which is 0 without an entry.
     pub fn since(self, stamp: u64) -> Moments {
         if stamp < CLOCK_BEGAN { self } else { Moments { taken_at: self.taken_at.min(stamp), ..self } }
     }

@@ -47,8 +47,7 @@ pub mod take;
 
 use std::time::Duration;
 
-/// Maximum difference between the clocks of two machines. A restore that is earlier than its backup by more is
-/// refused.
+/// Maximum difference between the clocks of two machines. A backup whose date is further ahead has an unknown age.
 const SKEW: Duration = Duration::from_secs(60);
 
 /// Returns what the data of one manager may lack, for an operator.

@@ -18,6 +18,7 @@ use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
 use super::founding::Moments;
 use super::survivor::{self, Survivor};
 use crate::atomic_file::{FileError, existing};
+use crate::clocks::Stamp;
 use crate::config::{LEVEL, is_name};
 use crate::directory::copy;
 use crate::disk_space::release_reserve;
@@ -101,11 +102,6 @@ pub enum NotRestored {
         if .release.is_empty() { "a later release".to_owned() } else { format!("release {}", .release) }
     )]
     Newer { release: String, level: u32 },
-    #[error(
-        "the clock of this machine is {behind:?} behind the time at which the backup was taken: set it right, for entity-tags \
-         and positions begin at the time of the restore"
-    )]
-    Clock { behind: Duration },
     #[error("{folder} is not empty, it holds {found}: name another folder, or add --replace to set its files aside", folder = .folder.display())]
     NotEmpty { folder: PathBuf, found: String },
     #[error("a manager runs on {}: stop that manager first", .0.display())]
@@ -238,9 +234,12 @@ fn undo_replacement(data: &Path) -> io::Result<()> {
     data_folder::take_back(data, &quarantine)
 }
 
+const DATED_AHEAD: &str = "its date is in the future, so either the clocks of its cluster were ahead, or the clock of this machine is \
+    behind. If this clock is wrong, set it and restore again: positions begin at the time of the restore";
+
 /// `parts` are those after `backup`, in a valid order.
 fn write_folder<E: Display>(
-    backup: BackupBegin,
+    mut backup: BackupBegin,
     parts: impl Iterator<Item = Result<BackupPart, NotRestored>>,
     founder: Founder<'_>,
     replaced: Option<ClusterId>,
@@ -253,9 +252,10 @@ fn write_folder<E: Display>(
     if directory.level > LEVEL {
         return Err(NotRestored::Newer { release: backup.release, level: directory.level });
     }
-    let moments = Moments::new(backup.taken_at, now).ok_or_else(|| NotRestored::Clock {
-        behind: Duration::from_secs(backup.taken_at.saturating_sub(now) / 1000),
-    })?;
+    let moments = Moments::new(backup.taken_at, now).unwrap_or_else(|| {
+        backup.lacks.push(DATED_AHEAD.to_owned());
+        Moments::of_unknown_age(now)
+    });
     let first = || directory.members.values().map(|member| member.name.as_str()).min();
     let name = name.or_else(first).unwrap_or_default().to_owned();
     if !is_name(&name) {
@@ -275,7 +275,8 @@ fn write_folder<E: Display>(
         let part = part?;
         watch(&part);
         if let Some(read) = group.take_if(|_| matches!(part, BackupPart::Group(_) | BackupPart::End)) {
-            let moments = if backup.without_majority { moments.since(read.stamp) } else { moments };
+            let moments =
+                if backup.without_majority { moments.since(read.stamp.calendar_time()) } else { moments };
             let last = read.lost.entries.last().map_or(read.lost.index, |(entry, _)| entry.index);
             let start = GroupStart {
                 lost: directory.cluster,
@@ -348,8 +349,8 @@ impl<R: Read> BackupReader<R> {
 /// A group whose parts are being read.
 struct ReadGroup {
     lost: LostGroup,
-    /// The log time of its last entry.
-    stamp: u64,
+    /// The stamp of its last entry.
+    stamp: Stamp,
 }
 
 impl ReadGroup {
@@ -361,7 +362,7 @@ impl ReadGroup {
             entries: Vec::new(),
             moved: directory.moved_from(GroupId(group.group)).collect(),
         };
-        ReadGroup { lost, stamp: group.stamp_ms }
+        ReadGroup { lost, stamp: Stamp::new(group.stamp_ms, group.calendar) }
     }
 
     fn write<E: Display>(
@@ -381,7 +382,8 @@ impl ReadGroup {
             group: group.0,
             last,
             members: Some(StoredMembers { id: last, members: Some(members) }),
-            stamp_ms: self.stamp,
+            stamp_ms: self.stamp.log,
+            calendar: self.stamp.calendar.recorded(),
             snapshot_id: "restored".to_owned(),
             ..SnapshotHeader::default()
         };

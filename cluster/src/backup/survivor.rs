@@ -81,7 +81,7 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
         groups.push(GroupContents { id, snapshot, entries: tail.entries });
     }
     let record = open_record(&folder.join(RECORD)).map_err(NotRestored::Unread)?;
-    let taken_at = groups.iter().map(GroupContents::stamp).max().filter(|stamp| *stamp > 0);
+    let taken_at = groups.iter().map(GroupContents::last_time).max().filter(|stamp| *stamp > 0);
     let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
     let begin = BackupBegin { directory, taken_at, release: String::new(), without_majority: true, lacks };
     let contents = Contents { record, groups };

@@ -130,7 +130,9 @@ impl Backups {
             None if known.holders.contains_key(&id) => true,
             None => self.groups.get(id).is_some_and(|group| group.snapshots().current().is_some()),
         };
-        let (directory, taken_at) = (Directory::clone(&known).with_states(has_state), machine::wall());
+        let directory = Directory::clone(&known).with_states(has_state);
+        let taken_at =
+            self.groups.get(GroupId::SYSTEM).map_or_else(machine::wall, |system| system.clock().wall_time());
         let ids = directory.slots.groups();
         let begin = BackupBegin { directory, taken_at, release, without_majority, lacks: lacks.clone() };
         output.part(BackupPart::Begin(begin)).await?;

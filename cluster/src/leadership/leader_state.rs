@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 use tokio::time::Instant;
 
+use crate::clocks::millis;
 use crate::config::Timings;
 use crate::groups::Leading;
 use crate::leadership::election_timer::{ElectionStep, ElectionTimer};
 use crate::leadership::last_heard::LastHeard;
 use crate::leadership::lease::Lease;
-use crate::leadership::log_clock::millis;
 use crate::leadership::raft_role::{LeaderId, RaftRole};
 use crate::machine;
 use crate::planted::Planted;

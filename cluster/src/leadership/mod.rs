@@ -1,4 +1,4 @@
-//! Leadership of a Raft group: elections, leases, leadership transfer and the time in the log.
+//! Leadership of a Raft group: elections, leases and leadership transfer.
 //!
 //! | file | job |
 //! |---|---|
@@ -8,15 +8,13 @@
 //! | `last_heard` | when each member last sent something |
 //! | `leader_state` | the four above behind one lock, with the machine's clock |
 //! | `leader_balancer`, `transfer_order` | which voter should lead a group, and how it gets the leadership |
-//! | `log_clock` | the time that a leader writes into log entries |
 //!
-//! All but `leader_state` and `SharedClock` are values that take the time as an argument.
+//! All but `leader_state` are values that take the time as an argument.
 
 pub mod election_timer;
 pub mod last_heard;
 pub mod leader_balancer;
 pub mod leader_state;
 pub mod lease;
-pub mod log_clock;
 pub mod raft_role;
 pub mod transfer_order;

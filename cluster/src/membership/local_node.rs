@@ -9,8 +9,11 @@ use placement::directory::Member;
 use placement::{ClusterId, Directory, GroupId, NodeId, host_port};
 use proto::v1::Envelope;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
+use crate::clocks::SharedWallClocks;
 use crate::config::{DeclaredMember, NodeConfig};
+use crate::machine;
 use crate::membership::data_folder::Identity;
 use crate::membership::node_info::NodeInfo;
 use crate::membership::secrets::{Keys, Nonce, PROOF};
@@ -47,6 +50,7 @@ struct Shared {
     moved: RwLock<BTreeMap<NodeId, Member>>,
     /// Starts of members whose advertised address another node answered at.
     distrusted: Mutex<BTreeSet<(NodeId, u64)>>,
+    wall_clocks: SharedWallClocks,
     recheck: Notify,
     /// This node leaves the cluster on its own request.
     leaving: AtomicBool,
@@ -96,11 +100,12 @@ impl LocalNode {
             directory: watch::Sender::new(Arc::new(directory.unwrap_or_default())),
             moved: RwLock::default(),
             distrusted: Mutex::default(),
+            wall_clocks: SharedWallClocks::default(),
             recheck: Notify::new(),
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
         }));
-        local.update_dial_addresses();
+        local.follow_directory();
         local
     }
 
@@ -112,7 +117,7 @@ impl LocalNode {
     pub fn set_identity(&self, identity: Identity, directory: Option<Directory>) {
         *self.0.identity.write() = identity;
         self.0.directory.send_replace(Arc::new(directory.unwrap_or_default()));
-        self.update_dial_addresses();
+        self.follow_directory();
     }
 
     pub fn info(&self) -> NodeInfo {
@@ -185,7 +190,28 @@ impl LocalNode {
             }
             newer
         });
+        self.follow_directory();
+    }
+
+    fn follow_directory(&self) {
+        let me = self.header().node;
+        let directory = self.directory();
+        self.0.wall_clocks.send_modify(|clocks| clocks.set_members(me, &directory, Instant::now()));
+        self.read_own_clock();
         self.update_dial_addresses();
+    }
+
+    pub fn wall_clocks(&self) -> &SharedWallClocks {
+        &self.0.wall_clocks
+    }
+
+    pub fn read_own_clock(&self) {
+        self.record_clock(self.header().node, machine::wall());
+    }
+
+    /// Stores the time that the wall clock of a node has just shown.
+    pub fn record_clock(&self, node: NodeId, time: u64) {
+        self.0.wall_clocks.send_modify(|clocks| clocks.record(node, time, Instant::now()));
     }
 
     /// Stores the address that a node reported. All members may have moved while they were stopped, and the directory

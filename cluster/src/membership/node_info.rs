@@ -6,6 +6,7 @@ use placement::{ClusterId, Directory, NodeId};
 use proto::v1;
 
 use crate::directory::wire;
+use crate::machine;
 use crate::membership::secrets::Nonce;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,6 +119,7 @@ pub fn introduce(info: NodeInfo, nonce: &Nonce) -> v1::Introduction {
         site: info.site,
         heard: info.moved.iter().map(|(node, member)| wire::member(*node, member)).collect(),
         nonce: Bytes::copy_from_slice(nonce),
+        wall_ms: Some(machine::wall()),
     }
 }
 

@@ -29,10 +29,10 @@ use tokio::time::Instant;
 use tokio::time::timeout;
 use tracing::debug;
 
+use crate::clocks::{SharedClock, Stamp};
 use crate::config::{Limits, MAX_UNPACKED_BYTES};
 use crate::directory::wire;
 use crate::entry::{self, ITEM_OVERHEAD};
-use crate::leadership::log_clock::SharedClock;
 use crate::propose::Proposals;
 use crate::raft::group::{InFlight, Leadership, LeadershipWatch, RaftGroup};
 
@@ -115,13 +115,16 @@ impl Proposer {
         let mut in_flight: VecDeque<Flight> = VecDeque::new();
         let mut gather = Batcher::new(self.limits.gather);
         let mut leadership = Leadership::default();
+        let mut readings = self.clock.readings();
+        let mut records_time = false;
         loop {
             let is_idle = gathered.is_empty() && in_flight.is_empty() && self.items.is_empty();
             self.proposals.is_writing.store(!is_idle, Ordering::Relaxed);
             let room = in_flight.len() < self.limits.entries_in_flight.max(1);
             let full = gathered.len() >= self.limits.entry_commands;
             let until = gather.until(gathered.len(), Instant::now()).filter(|_| !full);
-            if room && !gathered.is_empty() && until.is_none() {
+            let is_ready = !gathered.is_empty() && until.is_none();
+            if room && (std::mem::take(&mut records_time) || is_ready) {
                 let (entry, commands) = self.next_entry(&mut gathered);
                 let since = Instant::now();
                 match self.raft.submit(entry).await {
@@ -152,6 +155,7 @@ impl Proposer {
                     }
                 }
                 more = receive(&mut self.items, &mut gathered), if gathered.is_empty() || room => if !more { return },
+                Ok(()) = readings.changed(), if leadership.mine => records_time = self.clock.needs_entry(),
                 () = sleep_until(until), if room && !gathered.is_empty() => {}
             }
             self.top_up(&mut gathered);
@@ -180,7 +184,7 @@ impl Proposer {
 }
 
 /// Makes an entry of the first commands: as many as fit after compression, but at least one.
-fn fill(stamp: u64, gathered: &VecDeque<LogItem>, limits: &Limits) -> (Bytes, usize) {
+fn fill(stamp: Stamp, gathered: &VecDeque<LogItem>, limits: &Limits) -> (Bytes, usize) {
     let mut bytes = 0;
     let fits = |item: &&LogItem| {
         bytes += item.command.len() + ITEM_OVERHEAD;
@@ -274,7 +278,7 @@ mod tests {
     }
 
     fn commands_in(gathered: &VecDeque<LogItem>, limits: &Limits) -> usize {
-        let (entry, count) = fill(1, gathered, limits);
+        let (entry, count) = fill(Stamp::new(1, None), gathered, limits);
         assert!(count == 1 || entry.len() <= limits.entry_bytes);
         assert_eq!(entry::decode(1, 1, entry).unwrap().0.commands.len(), count);
         count

@@ -27,10 +27,10 @@ use super::wire::{self, Malformed};
 use super::{
     LogId, Membership, Payload, RaftEntry, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
 };
+use crate::clocks::{SharedClock, Stamp};
 use crate::config::Limits;
 use crate::entry;
 use crate::events::{self, Entry, Event, SnapshotChunks};
-use crate::leadership::log_clock::SharedClock;
 use crate::machine;
 use crate::propose::Proposals;
 use crate::snapshots::format::{Snapshot, SnapshotError};
@@ -100,7 +100,7 @@ pub struct Progress {
 struct Position {
     last: Option<LogId>,
     members: StoredMembership,
-    stamp: u64,
+    stamp: Stamp,
     /// The newest group that was split from this one, and the entry of that split; 0 before the first.
     last_child: u32,
     split_index: u64,
@@ -223,12 +223,12 @@ impl Applier {
 
     async fn restore(&mut self, position: Position, chunks: Vec<Bytes>) -> Result<(), StorageError> {
         let index = position.last.map_or(0, |id| id.index);
-        self.clock.raise_floor(position.stamp);
+        self.clock.note_applied(position.stamp);
         self.progress.set_members(&position.members);
         self.progress.set_last_split(&position);
         self.progress.advance(index);
         self.since_snapshot = Tail::default();
-        let restore = Event::Restore { index, stamp: position.stamp, chunks };
+        let restore = Event::Restore { index, chunks };
         self.position = position;
         self.send(restore).await
     }
@@ -239,6 +239,7 @@ impl Applier {
         let bytes = entry.commands.iter().map(|submitted| submitted.command.len() as u64);
         self.since_snapshot.bytes += bytes.sum::<u64>();
         self.position.stamp = entry.stamp;
+        self.clock.note_applied(entry.stamp);
         self.proposals.committed(&entry);
         self.proposals.metrics.entries_applied.increment(1);
         // A leader repeats a split until it has applied it.
@@ -430,7 +431,7 @@ impl Position {
         Ok(Position {
             last: header.last.map(wire::read_log_id),
             members: wire::read_stored_members(header.members.clone())?,
-            stamp: header.stamp_ms,
+            stamp: Stamp::new(header.stamp_ms, header.calendar),
             last_child: header.last_child,
             split_index: header.split_index,
         })
@@ -441,7 +442,8 @@ impl Position {
             group,
             last: self.last.as_ref().map(wire::log_id),
             members: Some(wire::stored_members(&self.members)),
-            stamp_ms: self.stamp,
+            stamp_ms: self.stamp.log,
+            calendar: self.stamp.calendar.recorded(),
             chunks: 0,
             snapshot_id: self.last.map_or_else(String::new, |id| id.to_string()),
             last_child: self.last_child,

@@ -25,10 +25,10 @@ use super::group_log::GroupLog;
 use super::network::Network;
 use super::watermark::Mark;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
+use crate::clocks::{SharedClock, Stamp, millis};
 use crate::config::{FAR_WAIT, Limits, Timings};
 use crate::groups::{GroupStatus, Role};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
-use crate::leadership::log_clock::{SharedClock, millis};
 use crate::metrics::ElectionMetrics;
 use crate::raft::tail::{self, LogTail};
 use crate::snapshots::format::{Snapshot, SnapshotError};
@@ -229,19 +229,19 @@ impl RaftGroup {
         let (status, members) = (self.status(), self.members());
         let voters: BTreeSet<_> = members.voters.iter().flatten().collect();
         self.0.elections.show(status.role == Role::Leader, status.term, voters.len());
-        self.0.elections.show_lag(|| match self.0.clock.complete_until() {
+        self.0.elections.show_lag(|| match self.0.clock.complete_until().calendar_time() {
             0 => millis(self.0.started.elapsed()),
-            complete => self.0.clock.estimate().saturating_sub(complete),
+            complete => self.0.clock.estimate().calendar_time().saturating_sub(complete),
         });
     }
 
-    /// Handles an append of a leader, which includes its report about itself. `log_now`: the leader's log time, 0 if
+    /// Handles an append of a leader, which includes its report about itself. `now`: the leader's time, 0 if
     /// unknown.
     pub async fn append(
         &self,
         mut request: AppendEntriesRequest<TypeConfig>,
         report: LeaderReport,
-        log_now: u64,
+        now: Stamp,
     ) -> Result<AppendEntriesResponse<u64>, Stopped> {
         self.leader_state().append_received(report.leader_id);
         let permit = self.0.appends.clone().acquire_owned().await.map_err(|_| Stopped)?;
@@ -258,12 +258,12 @@ impl RaftGroup {
             let response = group.0.raft.append_entries(request).await.map_err(|_| Stopped)?;
             if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
                 group.leader_state().append_accepted(report);
-                if log_now > 0 {
-                    group.0.clock.follow_leader(log_now);
+                if now.log > 0 {
+                    group.0.clock.follow_leader(now);
                 }
             }
             if matches!(response, AppendEntriesResponse::Success) && last >= report.log_end {
-                group.0.clock.catch_up(log_now);
+                group.0.clock.catch_up(now.log);
             }
             Ok(match response {
                 AppendEntriesResponse::Success if turned_away => {

@@ -22,8 +22,8 @@ use super::log_writer::{Job, LogWriter};
 use super::recovery::{self, BadLog};
 use super::watermark::Mark;
 use super::{LogId, Payload, RaftEntry, StorageError, TypeConfig, Vote, record, wire};
+use crate::clocks::SharedClock;
 use crate::entry;
-use crate::leadership::log_clock::SharedClock;
 use crate::machine;
 use crate::snapshots::Snapshots;
 
@@ -245,7 +245,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
                 let key = Key::entry(group, entry.log_id.index);
                 writes.push(Write::Put(key, record::encode_entry(key, &entry, view.last)));
                 if let EntryPayload::Normal(Payload(bytes)) = &entry.payload {
-                    self.0.clock.raise_floor(entry::stamp(bytes));
+                    self.0.clock.note_entry(entry::stamp(bytes));
                 }
                 view.push(entry);
             }

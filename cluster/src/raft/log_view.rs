@@ -76,7 +76,7 @@ impl LogView {
     /// Returns the last record in memory that is more than `age_ms` older than the newest one.
     pub fn index_before(&self, age_ms: u64) -> Option<u64> {
         let mut stamped = self.tail.iter().rev().filter_map(|entry| match &entry.payload {
-            EntryPayload::Normal(Payload(bytes)) => Some((crate::entry::stamp(bytes), entry.log_id.index)),
+            EntryPayload::Normal(Payload(bytes)) => Some((crate::entry::log_time(bytes), entry.log_id.index)),
             _ => None,
         });
         let limit = stamped.next()?.0.saturating_sub(age_ms);

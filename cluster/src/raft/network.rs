@@ -35,9 +35,9 @@ use super::standby_feed::StandbyFeed;
 use super::wire::{self, Malformed};
 use super::{LogId, TypeConfig, Vote};
 use crate::calls::{Call, Calls};
+use crate::clocks::SharedClock;
 use crate::config::FAR_WAIT;
 use crate::leadership::leader_state::LeaderState;
-use crate::leadership::log_clock::SharedClock;
 use crate::leadership::raft_role::LeaderId;
 use crate::machine;
 use crate::membership::local_node::{EnvelopeHeader, LocalNode};
@@ -358,13 +358,15 @@ impl GroupLink {
             return Ok(AppendEntriesResponse::Success);
         }
         let (target, committed) = (NodeId(self.to.target), self.commit_index(&rpc));
+        let now = self.network.clock.synced().unwrap_or_default();
         let message = v1::AppendRequest {
             to: Some(self.to),
             vote: Some(wire::vote(&rpc.vote)),
             previous: rpc.prev_log_id.as_ref().map(wire::log_id),
             records: rpc.entries.iter().map(wire::record).collect(),
             committed: committed.as_ref().map(wire::log_id),
-            log_now_ms: self.network.clock.synced().unwrap_or(0),
+            log_now_ms: now.log,
+            calendar: now.calendar.recorded(),
             quorum_age_ms: self.granted_age(leader_id, sent).map(wire::millis_up),
             your_clock_ms: self.their_clock.map(|(clock, came)| wire::clock_at(clock, came, sent)),
             log_end: self.network.log.last().map_or(0, |id| id.index),

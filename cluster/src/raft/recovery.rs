@@ -11,8 +11,8 @@ use super::log_view::{LogView, next};
 use super::record::{self, Damaged};
 use super::watermark::Mark;
 use super::{LogId, Payload, RaftEntry, Vote, wire};
+use crate::clocks::SharedClock;
 use crate::entry;
-use crate::leadership::log_clock::SharedClock;
 
 /// The log on the disk is not the one that was written.
 #[derive(Debug, thiserror::Error)]
@@ -55,7 +55,7 @@ pub fn recover(disk: &dyn Disk, group: GroupId, clock: &SharedClock, mark: Mark)
     while let Some((key, value)) = disk.first(rest(&view)).map_err(unread)? {
         let entry = check(group, key, value, view.last, mark)?;
         if let EntryPayload::Normal(Payload(bytes)) = &entry.payload {
-            clock.raise_floor(entry::stamp(bytes));
+            clock.note_entry(entry::stamp(bytes));
         }
         view.trim();
         view.push(entry);

@@ -24,6 +24,7 @@ use super::wire::{self, Malformed};
 use super::{LogId, SnapshotMeta, TypeConfig, Vote};
 use crate::backup::copies;
 use crate::calls::UNANSWERED;
+use crate::clocks::Stamp;
 use crate::leadership::leader_state::LeaderReport;
 use crate::machine;
 use crate::membership::local_node::LocalNode;
@@ -301,11 +302,12 @@ impl RaftService for Service {
 
 async fn append_to(group: &RaftGroup, message: v1::AppendRequest) -> Result<v1::AppendReply, Status> {
     let call = message.call;
-    let (log_now, quorum_age) = (message.log_now_ms, message.quorum_age_ms.map(Duration::from_millis));
+    let now = Stamp::new(message.log_now_ms, message.calendar);
+    let quorum_age = message.quorum_age_ms.map(Duration::from_millis);
     let (our_clock, log_end) = (message.your_clock_ms, message.log_end);
     let request = read_append(message).map_err(malformed)?;
     let report = LeaderReport { leader_id: wire::leader_id(&request.vote), quorum_age, our_clock, log_end };
-    let response = group.append(request, report, log_now).await.map_err(stopped)?;
+    let response = group.append(request, report, now).await.map_err(stopped)?;
     let resume_after = group.is_standby().then(|| group.status().committed).filter(|index| *index > 0);
     Ok(v1::AppendReply {
         call,

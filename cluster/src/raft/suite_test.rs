@@ -16,9 +16,9 @@ use super::log_files::LogFiles;
 use super::log_writer::LogWriter;
 use super::watermark::{Mark, Watermark};
 use super::{StorageError, TypeConfig};
+use crate::clocks::SharedClock;
 use crate::config::Limits;
 use crate::events::{self, Event};
-use crate::leadership::log_clock::SharedClock;
 use crate::propose::Proposals;
 use crate::snapshots::Snapshots;
 

@@ -11,7 +11,7 @@ use proto::v1;
 use tokio::time::Instant;
 
 use super::{LogId, Membership, Payload, RaftEntry, StoredMembership, Vote};
-use crate::leadership::log_clock::millis;
+use crate::clocks::millis;
 use crate::leadership::raft_role::LeaderId;
 
 /// A message between nodes, or a record on the disk, lacks a required part.

@@ -25,7 +25,7 @@ use tracing_subscriber::fmt::time::FormatTime;
 use super::history::History;
 use super::network::{Dialer, Network};
 use super::replica::{self, Replica};
-use crate::leadership::log_clock::millis;
+use crate::clocks::millis;
 use crate::raft::crash_test::crash_disk::{CrashDisk, Fault};
 use crate::raft::disk::Disk;
 use crate::raft::log_writer::LogWriter;

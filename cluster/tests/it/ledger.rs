@@ -93,7 +93,7 @@ pub async fn record_events(group: Group, mut events: GroupEvents, ledger: Arc<Le
             Event::Committed(entry) => {
                 // Raft's own entries differ after a restart.
                 if !entry.commands.is_empty() {
-                    page.entries.push((entry.index, entry.stamp));
+                    page.entries.push((entry.index, entry.stamp.log));
                 }
                 for command in entry.commands {
                     let text = String::from_utf8(command.command.to_vec()).unwrap();

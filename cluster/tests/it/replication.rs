@@ -79,7 +79,7 @@ fn followers_know_the_log_time_of_their_leader() {
 
     for (at, page) in pages.iter().enumerate() {
         let (_, stamp) = page.entries[0];
-        assert!(cluster.group(at, GROUP).log_now() >= stamp);
+        assert!(cluster.group(at, GROUP).now().log >= stamp);
     }
     assert!(pages[0].leader.is_some());
 }

@@ -186,6 +186,28 @@ tests:
               summary: "Calendars in sip that cannot be read: 3; new meetings set no status"
               runbook_url: docs/monitoring.md#vedettecalendarsfailing
 
+  - name: a clock fires if the managers report it, or if their time is not that of Prometheus
+    interval: 1m
+    input_series:
+      - {series: 'vedette_work_failing{namespace="sip", pod="a", kind="clock"}', values: 1x4 0x25}
+      - {series: 'vedette_work_last_success_timestamp_seconds{namespace="sip", pod="a", kind="clock"}', values: 1+60x19 8400+60x10}
+    alert_rule_test:
+      - alertname: VedetteClockWrong
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: A clock of the cluster in sip is wrong; `vedette ctl clock` names it
+              runbook_url: docs/monitoring.md#vedetteclockwrong
+      - {alertname: VedetteClockWrong, eval_time: 18m, exp_alerts: []}
+      - alertname: VedetteClockWrong
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: A clock of the cluster in sip is wrong; `vedette ctl clock` names it
+              runbook_url: docs/monitoring.md#vedetteclockwrong
+
   - name: the directory fires after half an hour without a list of accounts
     interval: 1m
     input_series:

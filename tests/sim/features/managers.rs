@@ -262,7 +262,16 @@ impl World {
                     (is_own.then_some(Ticket(submitted.ticket)), submitted.command.clone())
                 });
                 let (index, term, stamp) = (entry.index, entry.term, Timestamp(entry.stamp));
-                self.call(place, Call::Entry(LogEntry { index, term, stamp, commands: commands.collect() }));
+                self.call(
+                    place,
+                    Call::Entry(LogEntry {
+                        index,
+                        term,
+                        stamp,
+                        calendar: Default::default(),
+                        commands: commands.collect(),
+                    }),
+                );
                 self.apply_split(place, index);
                 if self.groups[group].log.wants_snapshot(node) {
                     let chunks = self.replica(place).snapshot();

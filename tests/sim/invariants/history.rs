@@ -84,7 +84,7 @@ impl History {
             let end = self.end(&kind);
             let expires = matches!(kind, Kind::Expire(_));
             let changes = if expires { self.changes() } else { 0 };
-            self.shard.begin_entry(entry.term);
+            self.shard.begin_entry(entry.term, Default::default());
             let key = key_of(&kind);
             let applied = self.shard.apply(kind, position, Timestamp(entry.stamp));
             if applied.outcome == Outcome::Refused(CommandRefusal::OutdatedId)

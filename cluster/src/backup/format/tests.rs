@@ -147,6 +147,7 @@ fn parts(groups: &[&[&'static str]]) -> Vec<BackupPart> {
             group: id.0,
             index: 40,
             stamp_ms: 900,
+            calendar: None,
             chunks: chunks.len() as u64,
             file_pieces: 0,
         };

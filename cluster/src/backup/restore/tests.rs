@@ -169,13 +169,13 @@ fn after_a_failed_restore_the_folder_is_empty() {
 }
 
 #[test]
-fn a_clock_that_is_far_behind_is_refused() {
+fn a_backup_with_a_date_in_the_future_is_restored_with_a_warning() {
     let data = tempfile::tempdir().unwrap();
     let founder = Founder { data: data.path(), replace: false, name: None, now: NOW - 3 * HOUR };
 
-    let refused = restore(&backup(1)[..], founder, carry_over, |_| {}).unwrap_err().to_string();
+    let founded = restore(&backup(1)[..], founder, carry_over, |_| {}).unwrap();
 
-    assert!(refused.contains("7200s behind"), "{refused}");
+    assert_eq!(founded.backup.lacks, [DATED_AHEAD]);
 }
 
 #[test]
@@ -209,7 +209,14 @@ fn backup(level: u32) -> Vec<u8> {
         BackupBegin { directory, taken_at: NOW - HOUR, release: "9.9.9".into(), ..BackupBegin::default() };
     let mut bytes = encoder.part(BackupPart::Begin(begin)).to_vec();
     for group in [1, 2] {
-        let begin = BackupGroup { group, index: 4_000, stamp_ms: NOW - HOUR, chunks: 1, file_pieces: 0 };
+        let begin = BackupGroup {
+            group,
+            index: 4_000,
+            stamp_ms: NOW - HOUR,
+            calendar: None,
+            chunks: 1,
+            file_pieces: 0,
+        };
         bytes.extend_from_slice(&encoder.part(BackupPart::Group(begin)));
         bytes.extend_from_slice(&encoder.part(BackupPart::Chunk(group.to_string().into())));
     }

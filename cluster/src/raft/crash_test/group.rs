@@ -42,7 +42,7 @@ async fn a_group_with_a_failed_disk_fails_every_call_though_the_disk_works_again
 }
 
 fn command() -> Payload {
-    Payload(entry::encode(7, Vec::new()))
+    Payload(entry::encode(crate::Stamp::new(7, None), Vec::new()))
 }
 
 /// The network of a group with a single node.

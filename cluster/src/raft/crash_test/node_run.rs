@@ -22,8 +22,8 @@ use super::super::recovery::BadLog;
 use super::super::watermark::Watermark;
 use super::super::{LogId, Payload, RaftEntry, StorageError, Vote};
 use super::ledger::{Broken, Ledger, LogContent, Operation};
+use crate::clocks::SharedClock;
 use crate::entry;
-use crate::leadership::log_clock::SharedClock;
 use crate::random::SeededRandom;
 
 pub const GROUPS: usize = 3;
@@ -235,7 +235,7 @@ fn risen(vote: Option<Vote>, random: &mut SeededRandom) -> Vote {
 
 fn record(vote: Vote, index: u64, random: &mut SeededRandom) -> RaftEntry {
     let filler = vec![random.below(256) as u8; random.position(100)];
-    let bytes = entry::encode(index, Vec::new()).into_iter().chain(filler).collect();
+    let bytes = entry::encode(crate::Stamp::new(index, None), Vec::new()).into_iter().chain(filler).collect();
     RaftEntry { log_id: id(vote, index), payload: EntryPayload::Normal(Payload(bytes)) }
 }
 

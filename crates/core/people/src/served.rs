@@ -79,7 +79,7 @@ impl Served {
         person.erasure == 0 && !person.is_missing && self.tenant_of(domain_of(&person.address)).is_some()
     }
 
-    /// Returns the log time in milliseconds from which a domain belongs to its tenant; 0 if it was served before.
+    /// Returns the calendar time in milliseconds from which a domain belongs to its tenant; 0 if it was served before.
     pub fn owned_since(&self, domain: &str) -> u64 {
         self.options_of(domain).and_then(|tenant| since(tenant, domain)).unwrap_or(0)
     }

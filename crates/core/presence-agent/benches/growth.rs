@@ -130,7 +130,13 @@ impl Manager {
         let encoded = |kind| (None, v1::Command { kind: Some(kind) }.encode_to_vec().into());
         let commands = commands.into_iter().map(encoded).collect();
         self.index += 1;
-        let entry = LogEntry { index: self.index, term: 1, stamp: Timestamp(1_000_000), commands };
+        let entry = LogEntry {
+            index: self.index,
+            term: 1,
+            stamp: Timestamp(1_000_000),
+            calendar: Default::default(),
+            commands,
+        };
         self.step(Box::new(move |agent, now| agent.handle_entry(entry, now)));
     }
 
@@ -156,7 +162,13 @@ impl Manager {
         if !proposed.is_empty() {
             self.index += 1;
             let stamp = Timestamp(1_000_000);
-            let entry = LogEntry { index: self.index, term: 1, stamp, commands: proposed };
+            let entry = LogEntry {
+                index: self.index,
+                term: 1,
+                stamp,
+                calendar: Default::default(),
+                commands: proposed,
+            };
             self.step(Box::new(move |agent, now| agent.handle_entry(entry, now)));
         }
     }

@@ -53,7 +53,13 @@ impl Owner {
     fn commit(&mut self, command: Kind) {
         self.index += 1;
         let command = v1::Command { kind: Some(command) }.encode_to_vec().into();
-        let entry = LogEntry { index: self.index, term: 1, stamp: NOW.log, commands: vec![(None, command)] };
+        let entry = LogEntry {
+            index: self.index,
+            term: 1,
+            stamp: NOW.log,
+            calendar: Default::default(),
+            commands: vec![(None, command)],
+        };
         self.agent.handle_entry(entry, NOW);
         while let Some(output) = self.agent.poll_output() {
             if let Output::Send { bytes, .. } = output {

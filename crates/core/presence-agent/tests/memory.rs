@@ -54,7 +54,16 @@ fn bytes_in_use() -> usize {
 /// Applies a command and accepts every NOTIFY.
 fn commit(agent: &mut Agent, index: u64, command: Kind) {
     let command = v1::Command { kind: Some(command) }.encode_to_vec().into();
-    agent.handle_entry(LogEntry { index, term: 1, stamp: NOW.log, commands: vec![(None, command)] }, NOW);
+    agent.handle_entry(
+        LogEntry {
+            index,
+            term: 1,
+            stamp: NOW.log,
+            calendar: Default::default(),
+            commands: vec![(None, command)],
+        },
+        NOW,
+    );
     while let Some(output) = agent.poll_output() {
         if let Output::Send { bytes, .. } = output {
             let notify = Message::parse(bytes, &Limits::default()).unwrap();

@@ -37,7 +37,7 @@ pub const DAY: u64 = 86_400_000;
 pub struct Change {
     /// The key of the presentity, such as `alice@vedette.test`.
     pub presentity: Box<str>,
-    /// Milliseconds since 1970, by the clock of the log.
+    /// Milliseconds since 1970, in calendar time.
     pub at: u64,
     pub group: u32,
     /// The position in the log of the group. The lowest ten bits count the commands of an entry.

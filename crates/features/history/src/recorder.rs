@@ -47,8 +47,7 @@ pub struct Recorder {
 enum Message {
     Applied(Applied),
     Sync(oneshot::Sender<()>),
-    /// The time of the logs.
-    Time(u64),
+    Time { now: u64, deletion_time: u64 },
 }
 
 impl Recorder {
@@ -81,10 +80,10 @@ impl Recorder {
         }
     }
 
-    /// Reports the time of the logs, by which days end.
-    pub fn set_time(&self, now: u64) {
+    /// Reports the time of the logs, by which days end and are deleted; see [`Store::maintain`].
+    pub fn set_time(&self, now: u64, deletion_time: u64) {
         // It is reported again soon.
-        let _ = self.messages.try_send(Message::Time(now));
+        let _ = self.messages.try_send(Message::Time { now, deletion_time });
     }
 
     /// Returns once everything handed over before is on the disk, or could not be written, which was logged. Blocks.
@@ -151,7 +150,7 @@ impl Writer {
                     self.queued.fetch_sub(applied.changes.len(), Ordering::Relaxed);
                     apply(&self.store, applied)
                 }
-                Message::Time(now) => self.store.lock().maintain(now),
+                Message::Time { now, deletion_time } => self.store.lock().maintain(now, deletion_time),
                 Message::Sync(done) => {
                     let synced = self.store.lock().sync();
                     let _ = done.send(());

@@ -62,6 +62,8 @@ pub struct Store {
     removal: Option<Removal>,
     /// The present day of the logs.
     today: u32,
+    /// The first day that is not too old.
+    oldest: u32,
     /// Days whose files could not be merged today.
     unmerged: BTreeSet<u32>,
 }
@@ -157,6 +159,7 @@ impl Store {
             deleted,
             removal,
             today: 0,
+            oldest: 0,
             unmerged: BTreeSet::new(),
         };
         if store.state.cluster != cluster {
@@ -247,19 +250,19 @@ impl Store {
         self.journal.sync()
     }
 
-    /// Seals and merges files, and deletes what is too old or too much. `now` is the time of the logs. Each call merges
-    /// at most one day.
-    pub fn maintain(&mut self, now: u64) -> io::Result<()> {
-        let today = self.today.max(day_of(now));
-        if today > self.today {
+    /// Seals and merges files, and deletes what is too old or too much. `now` is the calendar time, and ages are counted up to
+    /// `deletion_time`; both may go back. Each call merges at most one day.
+    pub fn maintain(&mut self, now: u64, deletion_time: u64) -> io::Result<()> {
+        let today = day_of(now);
+        if today != self.today {
             self.today = today;
             self.unmerged.clear();
         }
         if self.journal.days.first().is_some_and(|day| *day < self.today) {
             self.seal()?;
         }
-        let oldest = self.today.saturating_sub(self.limits.keep_days);
-        while let Some(day) = self.files.keys().next().copied().filter(|day| *day < oldest) {
+        self.oldest = day_of(deletion_time).saturating_sub(self.limits.keep_days);
+        while let Some(day) = self.files.keys().next().copied().filter(|day| *day < self.oldest) {
             self.drop_day(day)?;
         }
         while self.bytes() > self.limits.bytes
@@ -326,8 +329,7 @@ impl Store {
 
     /// Adds changes from another manager, except those that were deleted since.
     pub fn fill(&mut self, mut changes: Vec<Change>) -> io::Result<()> {
-        let oldest = self.today.saturating_sub(self.limits.keep_days);
-        changes.retain(|change| day_of(change.at) >= oldest && !self.is_deleted(change));
+        changes.retain(|change| day_of(change.at) >= self.oldest && !self.is_deleted(change));
         changes.sort_unstable();
         changes.dedup();
         for (day, changes) in by_day(changes) {

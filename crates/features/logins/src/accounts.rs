@@ -16,7 +16,7 @@ pub fn password_holder(served: &Served, account: &str) -> Option<Person> {
     by_address.filter(has_password).or(only(by_mail.filter(has_password)))
 }
 
-/// Returns the person of an invitation that is valid at `now`, in log time.
+/// Returns the person of an invitation that is valid at `now`, in calendar time.
 pub fn invited(served: &Served, key: &[u8], now: u64) -> Result<Person, LoginRefusal> {
     let holder = served.holder(PassKind::Invitation, key, now);
     holder.and_then(|holder| served.roster.present(&holder.address)).ok_or(LoginRefusal::InvitationGone)

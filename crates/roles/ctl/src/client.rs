@@ -256,6 +256,12 @@ impl Client {
             .map_err(|failure| older_api(failure, "upgrades"))
     }
 
+    pub async fn confirm_time(&self, time: jiff::Timestamp) -> Result<(), Failure> {
+        let body = serde_json::json!({ "time": format!("{time:.0}") }).to_string();
+        let answer = self.write(Method::POST, &["v1", "clock", "confirmation"], body).await;
+        answer.map(drop).map_err(|failure| older_api(failure, "confirmations of the time"))
+    }
+
     pub async fn promote(&self) -> Result<json::Promotion, Failure> {
         let body = serde_json::json!({ "first_site_is_stopped": true }).to_string();
         let answer = self.write(Method::POST, &["v1", "site", "promotion"], body).await;

@@ -11,6 +11,7 @@ pub mod backup_progress;
 mod calendar;
 mod calls;
 mod client;
+mod clock;
 mod connectors;
 mod failure;
 mod group;
@@ -252,6 +253,15 @@ Examples:
         #[command(subcommand)]
         step: Option<site::Step>,
     },
+    /// Show whether the clocks of the managers agree, or confirm their time
+    #[command(after_help = "\
+Examples:
+  vedette ctl clock            the time of the managers' clocks, and which clock is wrong
+  vedette ctl clock confirm    if the status asks for it: the cluster takes that time, and deletes what is too old by it")]
+    Clock {
+        #[command(subcommand)]
+        step: Option<clock::Step>,
+    },
     /// Show the state of an upgrade to a newer release, and finish it
     #[command(after_help = "\
 Examples:
@@ -448,6 +458,7 @@ async fn perform(
         Command::Group { step } => group::run(client, step, as_json, out).await,
         Command::Member { step } => member::run(client, step, as_json, out).await,
         Command::Site { step } => site::run(client, step, as_json, out).await,
+        Command::Clock { step } => clock::run(client, step, as_json, out).await,
         Command::Upgrade { step } => upgrade::run(client, step, as_json, out).await,
         Command::Probe(args) => answer(out, as_json, &probe::run(&args).await?, ToString::to_string),
         Command::Backup(args) => backup::run(client, &args, as_json, out).await,

@@ -1,4 +1,4 @@
-//! The gRPC service for operators: status, vitals, members, splits, upgrades, backups and promotion.
+//! The gRPC service for operators: status, vitals, members, splits, the time, upgrades, backups and promotion.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,12 +11,14 @@ use placement::{GroupId, NodeId};
 use presence_agent::api::Counts;
 use proto::v1::admin_server::Admin;
 use proto::v1::{
-    BackupPiece, BackupRequest, ChangeMemberRequest, Diverged, FinishUpgradeRequest, GroupStatus,
-    MembersRequest, MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted, SplitGroupRequest,
-    SplitInProgress, StatusRequest, UpgradeRequest, UpgradeStatus, VitalsRequest,
+    BackupPiece, BackupRequest, ChangeMemberRequest, ConfirmTimeRequest, Diverged, FinishUpgradeRequest,
+    GroupStatus, MembersRequest, MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted,
+    SplitGroupRequest, SplitInProgress, StatusRequest, TimeConfirmed, UpgradeRequest, UpgradeStatus,
+    VitalsRequest,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use tracing::info;
 
 use crate::api_link::ApiLink;
 use crate::codec;
@@ -188,6 +190,19 @@ impl Admin for ApiLink {
         request: Request<SplitGroupRequest>,
     ) -> Result<Response<SplitInProgress>, Status> {
         self.split(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn confirm_time(
+        &self,
+        request: Request<ConfirmTimeRequest>,
+    ) -> Result<Response<TimeConfirmed>, Status> {
+        let api = self.api()?;
+        let confirmed = api.clocks.confirm(request.get_ref().time).await;
+        let groups = confirmed.map_err(|reason| Status::failed_precondition(reason.to_string()))?;
+        info!("An operator has confirmed the time");
+        // With the system group.
+        let group_count = api.directory.borrow().slots.groups().len() as u32 + 1;
+        Ok(Response::new(TimeConfirmed { groups: groups.iter().map(|group| group.0).collect(), group_count }))
     }
 
     async fn upgrade(&self, _: Request<UpgradeRequest>) -> Result<Response<UpgradeStatus>, Status> {

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::{Backups, Group, Members, Splits, Upgrade};
+use cluster::{Backups, Clocks, Group, Members, Splits, Upgrade};
 use facts::Fact;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, future};
@@ -77,6 +77,7 @@ pub struct Api {
     pub directory: watch::Receiver<Arc<Directory>>,
     pub system: Group,
     pub upgrade: Upgrade,
+    pub clocks: Clocks,
     pub backups: Backups,
     pub backup_health: BackupHealth,
     pub members: Members,
@@ -139,7 +140,7 @@ impl WriteId {
 
     /// Returns the time until the deadline; none if the write has no deadline.
     pub fn time_left(&self, api: &Api) -> Duration {
-        Duration::from_millis(self.deadline.unwrap_or_default().saturating_sub(api.system.log_now()))
+        Duration::from_millis(self.deadline.unwrap_or_default().saturating_sub(api.system.now().log))
     }
 
     /// Returns the id of the part of this write that concerns one of several addresses.

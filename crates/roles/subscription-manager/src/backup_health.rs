@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Members;
+use cluster::{Clocks, Members};
 use futures_util::future::join_all;
 use placement::{Directory, NodeId};
 use prost::Message;
@@ -20,38 +20,42 @@ use tonic::{Request, Response, Status};
 use tracing::warn;
 
 use crate::api_link::ApiLink;
-use crate::work::now;
 
 /// Interval of the exchanges while nothing changes, for managers that were not reachable.
 const INTERVAL: Duration = Duration::from_secs(30);
 const ANSWER_WAIT: Duration = Duration::from_secs(2);
+/// A date that is further ahead, in milliseconds, comes from wrong clocks.
+const MAX_AHEAD: u64 = 60_000;
 
 /// Clones share their state.
 #[derive(Clone)]
 pub struct BackupHealth {
     health: watch::Sender<Health>,
     path: PathBuf,
+    clocks: Clocks,
 }
 
 impl BackupHealth {
     /// Reads the file in the data folder. Without a readable file the health comes from the other managers.
-    pub fn open(data: &Path) -> BackupHealth {
+    pub fn open(data: &Path, clocks: Clocks) -> BackupHealth {
         let path = data.join(cluster::BACKUP_HEALTH);
         let stored = fs::read(&path).ok().and_then(|bytes| Health::decode(&bytes[..]).ok());
-        BackupHealth { health: watch::Sender::new(stored.unwrap_or_default()), path }
+        BackupHealth { health: watch::Sender::new(stored.unwrap_or_default()), path, clocks }
     }
 
     /// Records an attempt: what the backup may lack, or why it failed.
     pub fn record(&self, outcome: Result<Vec<String>, String>) {
+        self.merge(Health::default());
+        let now = self.clocks.wall_time();
         self.health.send_modify(|health| match outcome {
-            Ok(lacks) => health.succeeded(now(), lacks),
-            Err(reason) => health.failed(now(), reason),
+            Ok(lacks) => health.succeeded(now, lacks),
+            Err(reason) => health.failed(now, reason),
         });
     }
 
     /// Returns `None` before the first attempt.
     pub fn work(&self) -> Option<Work> {
-        let health = self.health.borrow().clone();
+        let health = self.without_future(self.health.borrow().clone());
         (health != Health::default()).then(|| as_work(health))
     }
 
@@ -81,10 +85,22 @@ impl BackupHealth {
 
     fn merge(&self, other: Health) {
         self.health.send_if_modified(|health| {
-            let merged =
-                Work::merged([health.clone(), other].map(as_work)).pop().and_then(|work| work.health);
+            let merged = Work::merged([health.clone(), other].map(|part| as_work(self.without_future(part))))
+                .pop()
+                .and_then(|work| work.health);
             merged.is_some_and(|merged| std::mem::replace(health, merged) != *health)
         });
+    }
+
+    /// Drops the attempts that wrong clocks have dated ahead, which would hide all later attempts.
+    fn without_future(&self, mut health: Health) -> Health {
+        let limit = self.clocks.majority_time().map_or(u64::MAX, |now| now.saturating_add(MAX_AHEAD));
+        for time in [&mut health.last_success, &mut health.last_failure] {
+            if *time > limit {
+                *time = 0;
+            }
+        }
+        health
     }
 
     /// Returns whether the file was written.

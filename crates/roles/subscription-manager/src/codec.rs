@@ -426,6 +426,8 @@ pub fn upgrade(status: UpgradeStatus) -> v1::UpgradeStatus {
 
 pub fn group(group: &Group, counts: Counts) -> v1::GroupStatus {
     let status = group.status();
+    let now = group.now();
+    let complete_until = group.complete_until();
     let role = match status.role {
         Role::Leader => "leader",
         Role::Candidate => "candidate",
@@ -443,8 +445,10 @@ pub fn group(group: &Group, counts: Counts) -> v1::GroupStatus {
         applied: status.applied,
         snapshot: status.snapshot,
         slots: 0,
-        log_time: group.log_now(),
-        complete_until: group.complete_until().unwrap_or(0),
+        log_time: now.log,
+        calendar_time: Some(now.calendar_time()),
+        complete_until: complete_until.map_or(0, |stamp| stamp.log),
+        calendar_complete_until: complete_until.map(|stamp| stamp.calendar_time()),
         voters: group.voters().into_iter().map(|node| node.0).collect(),
         counts: Some(v1::Counts {
             presentities: counts.presentities as u64,

@@ -454,7 +454,8 @@ impl Driver {
         LogEntry {
             index: entry.index,
             term: entry.term,
-            stamp: Timestamp(entry.stamp),
+            stamp: Timestamp(entry.stamp.log),
+            calendar: entry.stamp.calendar,
             commands: commands.collect(),
         }
     }
@@ -493,8 +494,8 @@ impl Driver {
             Input::Api(mut request, reply) => {
                 if let Some(Timestamp(deadline)) = request.deadline_mut() {
                     *deadline = deadline
-                        .saturating_add(self.shell.group.log_now())
-                        .saturating_sub(self.system.log_now())
+                        .saturating_add(self.shell.group.now().log)
+                        .saturating_sub(self.system.now().log)
                         .max(1);
                 }
                 self.last_ticket.0 += 1;
@@ -541,7 +542,7 @@ impl Driver {
 
     fn show_counts(&mut self) {
         self.shell.record.report(self.agent.applied());
-        self.shell.record.set_time(self.now().log.0);
+        self.shell.record.follow_time(&self.shell.group);
         self.shell.followers.drop_disconnected();
         self.drop_closed_relays();
         self.shell.pbxs.show_gauges();

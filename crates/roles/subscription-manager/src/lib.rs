@@ -10,6 +10,7 @@ mod backup_health;
 mod billing_codec;
 mod boards;
 mod calendar_link;
+mod clock_health;
 mod codec;
 pub mod config;
 mod connector_api;

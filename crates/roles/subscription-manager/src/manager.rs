@@ -229,13 +229,14 @@ impl ActiveManager {
         let (collected, work) = watch::channel(Vec::new());
         let (adopted, is_adopted) = watch::channel(false);
         let record = recorder.clone().map(|recorder| RecordReader::new(recorder, is_adopted));
-        let backup_health = BackupHealth::open(&self.config.node.data);
+        let backup_health = BackupHealth::open(&self.config.node.data, self.node.clocks());
         let ((rosters, roster), boards) = (watch::channel(None), Boards::new(self.config.limits.boards));
         self.api.open(Api {
             name: self.config.node.name.clone(),
             directory: self.node.directory(),
             system: self.node.system(),
             upgrade: self.node.upgrade(),
+            clocks: self.node.clocks(),
             backups: self.node.backups(),
             backup_health: backup_health.clone(),
             members: self.node.members(),

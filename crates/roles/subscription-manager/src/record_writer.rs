@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use cluster::Group;
 use history::{Applied, Change, ChangeKind, Recorder};
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
@@ -116,9 +117,10 @@ impl RecordWriter {
         self.report(entry);
     }
 
-    pub fn set_time(&self, now: u64) {
-        if let Some(recorder) = &self.recorder {
-            recorder.set_time(now);
+    pub fn follow_time(&self, group: &Group) {
+        if let (Some(recorder), Some(now)) = (&self.recorder, group.leaders_time()) {
+            // All groups share the record, so a log that is ahead of the wall clocks must not age it.
+            recorder.set_time(now.calendar_time(), now.deletion_time().min(group.wall_time()));
         }
     }
 

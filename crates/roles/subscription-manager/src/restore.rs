@@ -35,7 +35,13 @@ impl GroupConverter {
         let mut changes = Vec::new();
         for (entry, split) in entries {
             let commands = entry.commands.into_iter().map(|submitted| submitted.command);
-            for effect in shard.replay(entry.index, entry.term, Timestamp(entry.stamp), commands)? {
+            for effect in shard.replay(
+                entry.index,
+                entry.term,
+                Timestamp(entry.stamp.log),
+                entry.stamp.calendar,
+                commands,
+            )? {
                 if let Effect::Recorded(key, entry) = effect {
                     changes.push(change(&key, &entry, id.0));
                 }

@@ -66,9 +66,9 @@ impl Api {
         Editor { served, rights, has_accounts: self.has_accounts }
     }
 
-    /// Returns the log time of the roster in milliseconds, by which passes end.
+    /// Returns the calendar time of the roster in milliseconds, by which passes end.
     pub fn roster_time(&self) -> u64 {
-        self.demux.group(self.home()).as_ref().unwrap_or(&self.system).log_now()
+        self.demux.group(self.home()).as_ref().unwrap_or(&self.system).now().calendar_time()
     }
 
     /// Returns the list of a department or a tenant as a stored list; empty if the address has none.

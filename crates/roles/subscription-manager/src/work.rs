@@ -9,6 +9,7 @@ use proto::v1::{Health, Work};
 use tokio::sync::watch;
 
 use crate::api_link::{Api, ApiLink};
+use crate::clock_health::ClockHealth;
 use crate::driver::Input;
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
 
@@ -27,8 +28,10 @@ pub async fn collect(
     collected: watch::Sender<Vec<Work>>,
 ) {
     let (mut gauges, mut billing) = (Gauges::default(), Health::default());
+    let mut clock = ClockHealth::default();
     while let Ok(api) = link.api() {
-        let mut all = Vec::new();
+        let time = api.clocks.wall_time();
+        let mut all = vec![work("clock", "", clock.update(&api.clocks.report(), time))];
         if let Some(auth) = &api.auth {
             match auth.billing_health().await {
                 Ok(health) => billing = health,
@@ -42,7 +45,7 @@ pub async fn collect(
         all.extend(api.backup_health.work());
         all.extend(calendars(&link, api).await);
         let all = Work::merged(all);
-        gauges.show(&all);
+        gauges.show(&all, time);
         collected.send_replace(all);
         tokio::time::sleep(INTERVAL).await;
     }
@@ -105,7 +108,7 @@ fn failing(reason: String) -> Health {
 
 impl Gauges {
     /// The managers of one process share the gauges, so only changes are written.
-    fn show(&mut self, all: &[Work]) {
+    fn show(&mut self, all: &[Work], now: u64) {
         let mut values: BTreeMap<_, _> = self.0.keys().map(|labels| (labels.clone(), (0, 0))).collect();
         for work in all {
             let name = if work.is_of_tenant && !work.name.is_empty() { OF_TENANTS } else { &work.name };
@@ -118,10 +121,12 @@ impl Gauges {
             let shown = self.0.entry((kind, name)).or_default();
             gauge!(WORK_FAILING, &labels).increment(failing as f64 - shown.0 as f64);
             let seconds = gauge!(WORK_LAST_SUCCESS, &labels);
-            if last_success > shown.1 {
+            // The clocks may have been set back.
+            if last_success > shown.1 || shown.1 > now {
                 seconds.set((last_success / 1_000) as f64);
+                shown.1 = last_success;
             }
-            *shown = (failing, last_success.max(shown.1));
+            shown.0 = failing;
         }
     }
 }

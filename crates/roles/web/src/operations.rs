@@ -1,9 +1,10 @@
 //! The operations about the cluster: its status, members, upgrades, backups and the promotion of a site.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use proto::v1;
 use tonic::{Code, Streaming};
 
@@ -126,6 +127,38 @@ impl Service {
                 ApiError::new(StatusCode::CONFLICT, status.message(), hint)
             }
             _ => status.into(),
+        })
+    }
+
+    /// Sets all groups to the time of the managers' clocks, which must be about `time`.
+    pub async fn confirm_time(&self, caller: &Caller, time: u64) -> Result<(), ApiError> {
+        self.count(RequestKind::Write, caller)?;
+        self.access.may_manage(caller)?;
+        const HINT: &str = "`vedette ctl status` shows the clocks and the groups";
+        let managers = self.managers.status().await;
+        let ask = async |manager: ManagerClients| {
+            manager.admin().confirm_time(v1::ConfirmTimeRequest { time }).await
+        };
+        let answering = managers.iter().filter(|(_, status)| status.is_ok());
+        let calls: Vec<_> = answering.map(|(address, _)| self.managers.operate_at(address, ask)).collect();
+        let answers = join_all(calls).await;
+
+        let groups: BTreeSet<_> = answers.iter().flatten().flat_map(|answer| &answer.groups).collect();
+        let all = answers.iter().flatten().map(|answer| answer.group_count as usize).max();
+        if all.is_some_and(|all| groups.len() >= all) {
+            return Ok(());
+        }
+        let refusal = answers
+            .into_iter()
+            .filter_map(Result::err)
+            .find(|status| status.code() == Code::FailedPrecondition);
+        Err(match refusal {
+            Some(refusal) => ApiError::new(StatusCode::CONFLICT, refusal.message(), HINT),
+            None => {
+                let error =
+                    "not all groups have taken the time: confirm it again when every group has a leader";
+                ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, HINT)
+            }
         })
     }
 

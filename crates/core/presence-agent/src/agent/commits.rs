@@ -28,7 +28,7 @@ impl Agent {
         if !self.status.booted {
             self.maintenance.note_gap(&self.shard, entry.stamp, now.monotonic);
         }
-        self.shard.begin_entry(entry.term);
+        self.shard.begin_entry(entry.term, entry.calendar);
         let (level, is_new) = (self.shard.level(), self.shard.is_new());
         for (offset, (ticket, command)) in entry.commands.into_iter().enumerate() {
             let position = Position::new(entry.index, offset);

@@ -186,14 +186,13 @@ impl Agent {
     fn propose_expiry(&mut self, now: Now, term: u64) {
         let due = self.shard.next_deadline().is_some_and(|at| !self.shard.is_live(at, now.log));
         // Without a majority the command would be committed later, when phones can refresh their state again.
-        let may_expire =
-            self.status.booted && now.has_lease() && now.monotonic >= self.maintenance.expire_from;
-        if due && may_expire && !self.maintenance.expiring {
+        let may_propose = self.status.booted && now.has_lease() && !self.maintenance.expiring;
+        let expires = due && now.monotonic >= self.maintenance.expire_from;
+        if may_propose && (expires || self.shard.is_behind_calendar(now.log)) {
+            let upto = if expires { now.log.0 } else { 0 };
             self.maintenance.expiring = true;
-            self.outbox.propose(
-                Waiting::Expire,
-                Kind::Expire(v1::Expire { upto: now.log.0, term: self.decided_in(term) }),
-            );
+            self.outbox
+                .propose(Waiting::Expire, Kind::Expire(v1::Expire { upto, term: self.decided_in(term) }));
         }
     }
 

@@ -150,7 +150,7 @@ pub struct Now {
     pub monotonic: Instant,
     /// This node's estimate of log time, from which the remaining lifetimes in NOTIFYs are computed.
     pub log: Timestamp,
-    /// Seconds since the Unix epoch, for nonces.
+    /// Seconds since the Unix epoch by the managers' wall clocks, for nonces, hours and meetings.
     pub unix: u64,
     /// Until when this node may send NOTIFYs; set by the leader's last contact with a majority.
     pub lease: Instant,
@@ -305,13 +305,21 @@ pub struct LogEntry {
     pub index: u64,
     /// The term of the leader that wrote the entry.
     pub term: u64,
+    /// Log time.
     pub stamp: Timestamp,
+    pub calendar: proto::v1::CalendarClock,
     pub commands: Vec<(Option<Ticket>, Bytes)>,
 }
 
 impl LogEntry {
     pub fn new(index: u64, stamp: u64) -> LogEntry {
-        LogEntry { index, term: 1, stamp: Timestamp(stamp), commands: Vec::new() }
+        LogEntry {
+            index,
+            term: 1,
+            stamp: Timestamp(stamp),
+            calendar: Default::default(),
+            commands: Vec::new(),
+        }
     }
 }
 

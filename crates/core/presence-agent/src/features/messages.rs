@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::position::Position;
+use presence::time::Timestamp;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -224,12 +225,16 @@ impl Mailboxes {
             }
             return;
         };
-        let age = (cx.now.log.0 / 1_000).saturating_sub(message.sent_at);
-        let has_expired =
-            age > cx.config.limits.message_seconds.into() || (1..=age).contains(&message.expires.into());
+        let has_expired = |time: Timestamp| {
+            let age = (time.0 / 1_000).saturating_sub(message.sent_at);
+            age > cx.config.limits.message_seconds.into() || (1..=age).contains(&message.expires.into())
+        };
         let sender = NameAddr::parse(message.from.as_bytes()).map_or("", |from| from.uri);
-        if has_expired || self.accepted.contains(&position) {
+        if has_expired(cx.shard.deletion_time(cx.now.log)) || self.accepted.contains(&position) {
             self.remove(cx, user, position);
+            self.go_on_after(cx, user, position);
+        } else if has_expired(cx.shard.calendar_time(cx.now.log)) {
+            // The clocks have jumped, and may be set back.
             self.go_on_after(cx, user, position);
         } else if decision::refuses_now(cx, user, sender) {
             // The status may change at any time.

@@ -45,8 +45,8 @@ impl PhoneRoute {
     }
 }
 
-/// Returns the time of the host's clock, which hours and meetings follow.
-pub(crate) fn host_time(cx: &Context<'_>) -> Timestamp {
+/// Returns the time of the wall clocks, which hours and meetings follow.
+pub(crate) fn wall_time(cx: &Context<'_>) -> Timestamp {
     Timestamp(cx.now.unix.saturating_mul(1_000))
 }
 

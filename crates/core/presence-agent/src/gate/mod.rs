@@ -296,7 +296,7 @@ impl Gate<'_> {
 
     /// Returns the presentities and domains with a rule whose validity began or ended.
     pub fn take_due_rules(&mut self) -> Vec<PresentityKey> {
-        self.caches.rules.take_due(self.now)
+        self.caches.rules.take_due(self.shard.calendar_time(self.now))
     }
 
     /// Returns whether the rules of a presentity depend on its sphere, and the sphere has changed.
@@ -382,7 +382,7 @@ impl Gate<'_> {
             self.shard,
             &watcher,
             (&PresentityKey::restored(presentity), state),
-            self.now,
+            self.shard.calendar_time(self.now),
         )
     }
 }

@@ -22,7 +22,7 @@ use sip::Instant;
 use super::{Job, JobOutput, Next};
 use crate::agent::Output;
 use crate::context::Context;
-use crate::features::{host_time, new_repeat_key};
+use crate::features::{new_repeat_key, wall_time};
 use crate::shard::{Capability, MAX_PART, Presentity};
 
 #[derive(Debug, Default)]
@@ -115,7 +115,7 @@ const OVERDUE: Lifetime = Lifetime(2);
 const TOLERANCE: u32 = 5;
 /// Longer than the time for which the log repeats a command.
 const SETTLE: Duration = Duration::from_secs(60);
-/// The longest time between two visits, because meetings follow the host's clock, which may be set.
+/// The longest time between two visits, because meetings follow the wall clocks, which may be set.
 const MAX_WAIT: Duration = Duration::from_secs(600);
 
 impl Job for Calendars {
@@ -171,7 +171,7 @@ impl Calendars {
         // Other settings have ordered their own read.
         let user = self.users.get_mut(&order.user).filter(|user| user.calendar.reads_like(&order.calendar));
         let Some(user) = user else { return };
-        user.handle_result(result, host_time(cx));
+        user.handle_result(result, wall_time(cx));
         // A calendar that was stored again meanwhile is read at once.
         let interval = if user.fetched.is_some() { READ_EVERY } else { READ_AGAIN };
         user.read_at.get_or_insert(cx.now.monotonic + interval);
@@ -221,7 +221,7 @@ impl User {
         }
         let before = std::mem::replace(&mut self.calendar, parsed.and_then(Result::ok).unwrap_or_default());
         // By gRPC a client can store any times.
-        self.calendar.last_read.take_if(|read| last_attempt(read) > (host_time(cx) + DAY).0);
+        self.calendar.last_read.take_if(|read| last_attempt(read) > (wall_time(cx) + DAY).0);
         let (has_url, stored) = (!self.calendar.url.is_empty(), &self.calendar.last_read);
         // A client stores no `last_read` with a URL, or else the one that it has read.
         if has_url && self.calendar.reads_like(&before) && stored.is_some() {
@@ -238,7 +238,7 @@ impl User {
 
     fn order(&self, user: PresentityKey, cx: &Context<'_>) -> CalendarOrder {
         let addresses = std::iter::once(&user).chain(cx.shard.further_addresses(user.as_str()));
-        let known = match host_time(cx) < self.version_expires {
+        let known = match wall_time(cx) < self.version_expires {
             true => self.version.clone(),
             false => CalendarVersion { bytes: self.version.bytes, ..CalendarVersion::default() },
         };
@@ -304,7 +304,7 @@ impl User {
 
     /// Returns the command that makes the source right, if it is wrong.
     fn correction(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Option<v1::SetSource> {
-        let now = host_time(cx);
+        let now = wall_time(cx);
         let source = cx.shard.presentity(key).and_then(|state| state.sources.get(SOURCE));
         self.is_removing &= source.is_some();
         let is_overdue = source.is_some_and(|source| source.expires_at + OVERDUE < cx.now.log);
@@ -352,7 +352,7 @@ impl User {
 
     /// Returns the time until a meeting begins or ends, or the URL is read.
     fn next_change(&self, cx: &Context<'_>) -> Duration {
-        let now = host_time(cx);
+        let now = wall_time(cx);
         let borders = self
             .meetings()
             .iter()

@@ -76,7 +76,7 @@ const RECENT: Duration = Duration::from_secs(86_400);
 
 impl Job for Reports {
     fn found(&mut self, key: &PresentityKey, presentity: &Presentity, cx: &Context<'_>) -> bool {
-        let since = Timestamp(cx.now.log.0.saturating_sub(RECENT.as_millis() as u64));
+        let since = Timestamp(cx.shard.calendar_time(cx.now.log).0.saturating_sub(RECENT.as_millis() as u64));
         let is_recent = || presentity.history.changes().last().is_some_and(|last| since <= last.at);
         let is_marked = is_marked(presentity);
         let unscanned = self.connectors.values_mut().filter(|connector| !connector.is_scanned);
@@ -206,7 +206,7 @@ fn report(key: PresentityKey, presentity: Option<&Presentity>, cx: &mut Context<
         status: shown.status,
         note: shown.notes.first().cloned(),
         position,
-        at: recorded.map_or(cx.now.log, |last| last.at),
+        at: recorded.map_or(cx.shard.calendar_time(cx.now.log), |last| last.at),
         origin: origin.map(|(name, _)| name.clone()),
     }
 }

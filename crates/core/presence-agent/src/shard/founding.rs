@@ -101,9 +101,10 @@ impl Shard {
         index: u64,
         term: u64,
         stamp: Timestamp,
+        calendar: v1::CalendarClock,
         commands: impl Iterator<Item = Bytes>,
     ) -> Result<Vec<Effect>, BadSnapshot> {
-        self.begin_entry(term);
+        self.begin_entry(term, calendar);
         let mut effects = Vec::new();
         for (offset, command) in commands.enumerate() {
             let kind = v1::Command::decode(command)?.kind.ok_or(BadSnapshot::UnknownKind)?;

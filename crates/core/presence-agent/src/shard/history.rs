@@ -35,6 +35,7 @@ pub struct History {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HistoryEntry {
     pub position: Position,
+    /// Calendar time.
     pub at: Timestamp,
     pub event: Arc<SourceEvent>,
     kept_until: Minute,
@@ -91,7 +92,7 @@ impl History {
             self.changes.remove(0);
         }
         let kept_until = Minute::after(moment.now + self.keep);
-        let entry = HistoryEntry { position: moment.at, at: moment.now, event, kept_until, fingerprint };
+        let entry = HistoryEntry { position: moment.at, at: moment.date, event, kept_until, fingerprint };
         self.changes.push(entry.clone());
         Some(entry)
     }
@@ -145,7 +146,7 @@ impl HistoryEntry {
     /// `audit` is an encoded [`v1::AuditEntries`].
     pub(super) fn of_audit(audit: &[u8], moment: Moment) -> HistoryEntry {
         let event = Arc::new(SourceEvent { source: "".into(), kind: SourceEventKind::published(audit) });
-        HistoryEntry { position: moment.at, at: moment.now, event, kept_until: Minute(0), fingerprint: 0 }
+        HistoryEntry { position: moment.at, at: moment.date, event, kept_until: Minute(0), fingerprint: 0 }
     }
 
     fn is_of(&self, event: &SourceEvent, fingerprint: u32) -> bool {

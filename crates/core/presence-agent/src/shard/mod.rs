@@ -8,6 +8,7 @@
 //! Slots and records are shared by `Arc`: a snapshot clones pointers, and `apply` copies only the records that it
 //! changes while a snapshot holds them.
 
+mod calendar_time;
 mod checksums;
 mod dialog;
 mod dialog_extensions;
@@ -84,6 +85,7 @@ pub struct Shard {
     shared_text: SharedText,
     checksums: Checksums,
     stamp: Timestamp,
+    calendar: v1::CalendarClock,
     position: Position,
     level: Level,
     /// The group was founded at level 3 or later; see [`Shard::is_strict`].
@@ -99,8 +101,9 @@ pub struct Shard {
     births: Vec<v1::Birth>,
     /// See [`Shard::counted`].
     counted: Vec<(u64, i64)>,
-    /// The term of the entry whose commands are being applied.
+    /// The term and the calendar clock of the entry whose commands are being applied.
     term: u64,
+    entry_calendar: v1::CalendarClock,
 }
 
 /// The result of a command.
@@ -219,7 +222,10 @@ pub struct Applied {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
     pub at: Position,
+    /// Log time.
     pub now: Timestamp,
+    /// Calendar time.
+    pub date: Timestamp,
 }
 
 impl Shard {
@@ -227,8 +233,9 @@ impl Shard {
     pub const EXPIRED_PER_COMMAND: usize = 256;
 
     /// Begins the next log entry, written by the leader of `term`. Decisions of earlier leaders are refused in it.
-    pub fn begin_entry(&mut self, term: u64) {
+    pub fn begin_entry(&mut self, term: u64, calendar: v1::CalendarClock) {
         self.term = term;
+        self.entry_calendar = calendar;
     }
 
     /// Returns whether an earlier leader made this decision. The term is 0 before level 2.
@@ -238,10 +245,10 @@ impl Shard {
 
     /// Applies a command at log position `at`, in an entry with the timestamp `now`.
     pub fn apply(&mut self, command: Kind, at: Position, now: Timestamp) -> Applied {
-        self.stamp = self.stamp.max(now);
+        let corrected = self.advance_clocks(now);
         self.position = at;
-        let moment = Moment { at, now: self.stamp };
-        let mut applied = self.perform(command, moment);
+        let moment = Moment { at, now: self.stamp, date: self.calendar_time(self.stamp) };
+        let mut applied = self.perform(command, moment).with(corrected);
         applied.effects.extend(self.report_watchers(at));
         self.indexes.take_counted(&mut self.counted);
         applied

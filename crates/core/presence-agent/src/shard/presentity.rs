@@ -46,6 +46,8 @@ pub struct Source {
     pub event: String,
     pub document: Bytes,
     pub expires_at: Timestamp,
+    /// The end in calendar time, which counts after a long stop of all managers.
+    pub ends: Timestamp,
     pub documented_at: Position,
     /// The last request that changed it.
     pub changed_by: RequestId,
@@ -160,8 +162,10 @@ impl Presentity {
         if of_package >= Self::MAX_SOURCES && !self.sources.contains_key(&source.source) {
             return Err(CommandRefusal::TooMany(Self::MAX_SOURCES, Bound::Sources));
         }
-        let expires_at =
-            if source.expires == 0 { Timestamp::NEVER } else { moment.now + Lifetime(source.expires) };
+        let end =
+            |begin| if source.expires == 0 { Timestamp::NEVER } else { begin + Lifetime(source.expires) };
+        let expires_at = end(moment.now);
+        let ends = end(moment.date);
         let document = own(&source.document);
         let recorded = match is_recorded(&source.event) {
             true => self.history.note(keep, Some(change), moment),
@@ -170,7 +174,7 @@ impl Presentity {
         let visibly = self.changed(&source.event, true, moment);
         let amended = self.sources.get(&source.source).filter(|_| source.amends);
         let documented_at = amended.map_or(moment.at, |amended| amended.documented_at);
-        let new = Source { event: source.event, document, expires_at, documented_at, changed_by };
+        let new = Source { event: source.event, document, expires_at, ends, documented_at, changed_by };
         // Its document may have been one of another package.
         if let Some(replaced) = self.sources.insert(source.source, new) {
             self.changed(&replaced.event, true, moment);

@@ -76,6 +76,7 @@ impl Shard {
         });
         v1::ShardHeader {
             stamp: self.stamp.0,
+            calendar: self.calendar.recorded(),
             nodes: nodes.collect(),
             checksums: self.checksums.records(),
             level: self.level.recorded(),
@@ -113,6 +114,7 @@ impl Shard {
 
     fn restore_header(&mut self, header: v1::ShardHeader) {
         self.stamp = Timestamp(header.stamp);
+        self.calendar = header.calendar.unwrap_or_default();
         self.level = Level::new(header.level);
         self.is_strict = header.is_strict;
         self.erased = header.erased;
@@ -258,6 +260,7 @@ pub(super) fn presentity_record(key: &PresentityKey, presentity: &Presentity) ->
         name: name.clone(),
         document: source.document.clone(),
         expires_at: source.expires_at.0,
+        ends: (source.ends != source.expires_at).then_some(source.ends.0),
         position: source.documented_at.0,
         changed_by: source.changed_by.record().into(),
         event: source.event.clone(),
@@ -318,7 +321,8 @@ pub(super) fn restore_presentity(presentity: &mut Presentity, record: v1::Presen
             let (expires_at, documented_at) = (Timestamp(source.expires_at), Position(source.position));
             let changed_by = RequestId::recorded(&source.changed_by);
             let (event, document) = (source.event, own(&source.document));
-            (source.name, Source { event, document, expires_at, documented_at, changed_by })
+            let ends = source.ends.map_or(expires_at, Timestamp);
+            (source.name, Source { event, document, expires_at, ends, documented_at, changed_by })
         })
         .collect();
 }

@@ -122,7 +122,7 @@ mod tests {
     fn set(documents: &mut StoredDocuments, at: u64, text: &'static str, replaces: u64) -> Result<bool, ()> {
         let (name, document) = ("pres-rules".to_owned(), Bytes::from_static(text.as_bytes()));
         let set = v1::SetDocument { name, document, replaces, ..v1::SetDocument::default() };
-        documents.set(set, Moment { at: Position(at), now: Timestamp(0) }).map_err(|_| ())
+        documents.set(set, Moment { at: Position(at), now: Timestamp(0), date: Timestamp(0) }).map_err(|_| ())
     }
 
     #[test]

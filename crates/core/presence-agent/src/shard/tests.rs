@@ -1,4 +1,5 @@
 mod authorisation;
+mod calendar_time;
 mod founding;
 mod levels;
 mod name_migration;
@@ -324,7 +325,7 @@ fn a_dialog_whose_tag_has_the_id_of_another_one_is_unknown() {
     let other = with_fields(&subscribe(2, 2, 600, 1), |fields| fields.local_tag = "3da-other");
 
     let fields = Dialog::of(&other).unwrap();
-    let moment = Moment { at: at(2), now: Timestamp(0) };
+    let moment = Moment { at: at(2), now: Timestamp(0), date: Timestamp(0) };
     let subscription = only_subscription(&shard).clone();
     let refused = subscription.refreshed(fields, NodeId(1), false, moment);
     let id = SubscriptionId::of("3da-other").unwrap();

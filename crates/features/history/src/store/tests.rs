@@ -59,7 +59,7 @@ fn a_day_is_sealed_and_merged_when_it_has_passed_and_deleted_when_it_is_old() {
     apply(&mut store, &[change(ALICE, TODAY, 1), change(BOB, TODAY, 2)]);
     store.fill(vec![change(ALICE, TODAY, 1), change(ALICE, TODAY, 3)]).unwrap();
 
-    store.maintain((TODAY + 1) * DAY).unwrap();
+    maintain(&mut store, TODAY + 1);
 
     let files = || {
         let names = fs::read_dir(folder.path()).unwrap().map(|file| file.unwrap().file_name());
@@ -69,24 +69,37 @@ fn a_day_is_sealed_and_merged_when_it_has_passed_and_deleted_when_it_is_old() {
     };
     assert_eq!(files(), ["2024-10-04-2", "journal-2"]);
     assert_eq!((positions(&store, ALICE), positions(&store, BOB)), (vec![1, 3], vec![2]));
-    store.maintain((TODAY + 365) * DAY).unwrap();
+    maintain(&mut store, TODAY + 365);
     assert_eq!(positions(&store, BOB), [2]);
-    store.maintain((TODAY + 366) * DAY).unwrap();
+    maintain(&mut store, TODAY + 366);
     assert_eq!(files(), ["journal-2"]);
+}
+
+#[test]
+fn a_jump_of_the_calendar_deletes_no_day() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = open(folder.path());
+    apply(&mut store, &[change(ALICE, TODAY, 1)]);
+
+    store.maintain((TODAY + 730) * DAY, TODAY * DAY).unwrap();
+    store.fill(vec![change(ALICE, TODAY, 2)]).unwrap();
+    maintain(&mut store, TODAY);
+
+    assert_eq!(positions(&store, ALICE), [1, 2]);
 }
 
 #[test]
 fn small_files_of_the_present_day_are_merged_and_large_ones_stay() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = open(folder.path());
-    store.maintain(TODAY * DAY).unwrap();
+    maintain(&mut store, TODAY);
     let large: Vec<_> = (1..=500).map(|position| change(ALICE, TODAY, position)).collect();
     store.fill(large).unwrap();
     let large = store.files[&(TODAY as u32)][0].path.clone();
 
     for position in 501..=600 {
         store.fill(vec![change(BOB, TODAY, position)]).unwrap();
-        store.maintain(TODAY * DAY).unwrap();
+        maintain(&mut store, TODAY);
         assert!(store.files[&(TODAY as u32)].len() <= MAX_FILES);
     }
 
@@ -101,11 +114,11 @@ fn the_oldest_days_are_deleted_at_the_size_limit() {
     let mut store = open(folder.path());
     for day in 0..4 {
         apply(&mut store, &[change(ALICE, TODAY + day, day + 1)]);
-        store.maintain((TODAY + day) * DAY).unwrap();
+        maintain(&mut store, TODAY + day);
     }
     store.limits.bytes = store.bytes() - 1;
 
-    store.maintain((TODAY + 3) * DAY).unwrap();
+    maintain(&mut store, TODAY + 3);
 
     assert_eq!(positions(&store, ALICE), [2, 3, 4]);
 }
@@ -115,7 +128,7 @@ fn a_deleted_history_does_not_come_back_from_the_log_or_another_manager() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = open(folder.path());
     apply(&mut store, &[change(ALICE, TODAY - 1, 1), change(BOB, TODAY - 1, 2)]);
-    store.maintain(TODAY * DAY).unwrap();
+    maintain(&mut store, TODAY);
     apply(&mut store, &[change(ALICE, TODAY, 3)]);
 
     let changes = vec![change(ALICE, TODAY, 4), change(ALICE, TODAY, 6)];
@@ -225,7 +238,7 @@ fn bytes_of_a_change() {
     }
     let open = store.journal.bytes as f64 / count as f64;
     let started = std::time::Instant::now();
-    store.maintain((TODAY + 1) * DAY).unwrap();
+    maintain(&mut store, TODAY + 1);
     let sealing = started.elapsed();
     let sealed = store.files.values().flatten().map(|file| file.bytes).sum::<u64>() as f64 / count as f64;
 
@@ -247,11 +260,11 @@ fn the_files_of_a_backup_are_the_record_of_a_new_cluster_without_a_gap_or_a_dele
     let (folder, restored) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut store = open(folder.path());
     apply(&mut store, &[change(ALICE, TODAY, 1), change(BOB, TODAY, 2)]);
-    store.maintain((TODAY + 1) * DAY).unwrap();
+    maintain(&mut store, TODAY + 1);
     apply(&mut store, &[change(ALICE, TODAY + 1, 3)]);
     let files = store.open_files().unwrap();
     apply(&mut store, &[change(ALICE, TODAY + 1, 9)]);
-    store.maintain((TODAY + 400) * DAY).unwrap();
+    maintain(&mut store, TODAY + 400);
     for (name, file, bytes) in files {
         io::copy(&mut io::Read::take(file, bytes), &mut File::create(restored.path().join(name)).unwrap())
             .unwrap();
@@ -287,4 +300,8 @@ fn only_changes_that_the_record_lacks_are_adopted_and_another_cluster_adopts_aga
     assert_eq!(recorder.store().files.values().flatten().count(), 2, "one for each day");
     assert!(open(folder.path()).has_adopted());
     assert!(!Store::open(folder.path(), 8, Limits::default()).unwrap().has_adopted());
+}
+
+fn maintain(store: &mut Store, day: u64) {
+    store.maintain(day * DAY, day * DAY).unwrap();
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::Group;
@@ -224,11 +224,10 @@ impl Clock {
     pub fn now(&self, group: &Group, applied: u64) -> Now {
         let since_start =
             |at: std::time::Instant| at.saturating_duration_since(self.started).as_millis() as u64;
-        let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         Now {
             monotonic: Instant(since_start(std::time::Instant::now())),
-            log: Timestamp(group.log_now()),
-            unix,
+            log: Timestamp(group.now().log),
+            unix: group.wall_time() / 1_000,
             lease: Instant(group.lease_until(applied).map_or(0, since_start)),
         }
     }

@@ -308,6 +308,7 @@ fn of_server() -> Vec<Door> {
         manage("DELETE", "/v1/members/{name=manager-1}"),
         manage("POST", "/v1/members/{name=manager-1}/drain"),
         manage("POST", "/v1/upgrade/finish"),
+        manage("POST", "/v1/clock/confirmation"),
         manage("POST", "/v1/groups"),
         manage("POST", "/v1/site/promotion"),
         grpc(Call::LogIn, "", &[]).closed(),

@@ -1,5 +1,6 @@
 //! Runs three managers and a dispatcher as separate processes until the end of the test.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
@@ -33,6 +34,8 @@ pub struct Cluster {
     /// The managers in `manager.members`.
     declared: usize,
     processes: Vec<(String, Child)>,
+    /// More environment variables for the next start of a process, by its name.
+    pub environments: BTreeMap<String, Vec<(&'static str, String)>>,
     /// Makes other tests wait for [`MANY_GROUPS`].
     turn: Option<MutexGuard<'static, ()>>,
 }
@@ -148,6 +151,7 @@ impl Cluster {
             manager_keys: format!("groups = {groups}\n"),
             declared: managers,
             processes: Vec::new(),
+            environments: BTreeMap::new(),
             turn: None,
         }
     }
@@ -457,6 +461,7 @@ impl Cluster {
         let mut command = vedette();
         let process = command
             .env("NO_COLOR", "1")
+            .envs(self.environments.remove(name).unwrap_or_default())
             .arg(role)
             .arg("--config")
             .arg(file)

@@ -3,6 +3,7 @@
 //! `scripts/cluster/local.sh` and `survive` run such tests longer and with many phones.
 
 mod backup;
+mod clocks;
 mod cluster;
 mod copies;
 mod drain;

@@ -5,10 +5,11 @@ use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
+use notation::DayEdge;
 use placement::ClusterId;
 use proto::v1::MemberChange;
 
-use super::input::{Reply, Segments, Sent, Shared, body};
+use super::input::{Reply, Segments, Sent, Shared, body, time};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::json;
@@ -62,6 +63,15 @@ pub async fn upgrade(service: Shared, caller: Caller) -> Reply<json::UpgradeStat
 
 pub async fn finish_upgrade(service: Shared, caller: Caller) -> Reply<json::UpgradeStatus> {
     Ok(Json(service.finish_upgrade(&caller).await?.into()))
+}
+
+pub async fn confirm_time(service: Shared, caller: Caller, sent: Sent) -> Result<StatusCode, ApiError> {
+    service.access.may_manage(&caller)?;
+    let confirmed =
+        body::<json::ConfirmTime>(sent, r#"send the present time, as in {"time": "2027-01-15T09:30:00Z"}"#)?;
+    service.confirm_time(&caller, time("time", &confirmed.time, DayEdge::Begin)?).await?;
+    service.note_later(&caller, "time confirmed", None);
+    Ok(StatusCode::NO_CONTENT)
 }
 
 pub async fn promote(

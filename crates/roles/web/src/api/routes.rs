@@ -262,6 +262,11 @@ fn of_cluster() -> Vec<Route> {
             serving site answers. Needs the operator's token.")
             .takes::<types::Promote>(json!({ "first_site_is_stopped": true }))
             .returns_with::<types::Promotion>(202, "The promotion has begun."),
+        Route::new("POST /v1/clock/confirmation confirmTime", cluster::confirm_time, "Confirm that the managers' clocks are right\n\
+            The cluster takes their time, also if it is earlier, and deletes at once what is too old by that time. Refused with 409 \
+            unless a majority of the clocks shows the time in the request. Repeating it is harmless. Needs the operator's token.")
+            .takes::<types::ConfirmTime>(json!({ "time": "2027-01-15T09:30:00Z" }))
+            .answers(204, &[], "Every group has that time."),
         Route::new("GET /v1/upgrade upgrade", cluster::upgrade, "How far an upgrade of the managers is\n\
             Where reading needs a token, the operator's.")
             .open().returns::<types::UpgradeStatus>("The cluster's present level, and what the build of each member supports."),

@@ -204,6 +204,14 @@ pub struct Promote {
     pub first_site_is_stopped: bool,
 }
 
+/// The body of `POST /v1/clock/confirmation`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ConfirmTime {
+    /// The present time, in RFC 3339. The clocks of the managers must be within 5 minutes of it.
+    pub time: String,
+}
+
 /// A promotion that has begun.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Promotion {
@@ -336,10 +344,12 @@ impl From<v1::GroupHolders> for GroupHolders {
 
 impl StandbyCopy {
     pub fn of(group: &v1::GroupStatus) -> Option<StandbyCopy> {
-        (group.complete_until > 0).then(|| StandbyCopy {
+        let now = group.calendar_time.unwrap_or(group.log_time);
+        let complete_until = group.calendar_complete_until.unwrap_or(group.complete_until);
+        (complete_until > 0).then(|| StandbyCopy {
             group: group.group,
-            complete_until: format!("{:.3}", Timestamp(group.complete_until).date()),
-            lag_ms: group.log_time.saturating_sub(group.complete_until),
+            complete_until: format!("{:.3}", Timestamp(complete_until).date()),
+            lag_ms: now.saturating_sub(complete_until),
         })
     }
 }

@@ -41,7 +41,7 @@ impl From<v1::Health> for Health {
 /// One kind of work in the background, in the whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Work {
-    #[schema(pattern = "backup|billing|calendars|connector|pbx|people")]
+    #[schema(pattern = "backup|billing|calendars|clock|connector|pbx|people")]
     pub kind: String,
     /// Of a connector, or the domain of a PBX.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -13,7 +13,7 @@ use proto::v1::command::Kind;
 
 use super::rules;
 use crate::context::Context;
-use crate::features::{host_time, new_repeat_key};
+use crate::features::{new_repeat_key, wall_time};
 use crate::jobs::{Job, Next};
 use crate::shard::Presentity;
 
@@ -24,7 +24,7 @@ const SOURCE: &str = "call-rules:hours";
 const MAX_LIFETIME: u32 = 86_400;
 /// The seconds by which the source may expire before the hours end.
 const TOLERANCE: u32 = 5;
-/// The most seconds between two visits, because the hours follow the host's clock, which may be set.
+/// The most seconds between two visits, because the hours follow the wall clocks, which may be set.
 const MAX_WAIT: u32 = 600;
 
 impl Job for QuietHours {
@@ -37,7 +37,7 @@ impl Job for QuietHours {
     }
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
-        let (state, now) = (cx.shard.presentity(key), host_time(cx));
+        let (state, now) = (cx.shard.presentity(key), wall_time(cx));
         let hours = rules::without_keys(state).ok().and_then(|rules| rules.quiet_hours(now));
         let seconds =
             hours.and_then(|hours| hours.until).map_or(u32::MAX, |until| until.seconds_after(now).max(1));

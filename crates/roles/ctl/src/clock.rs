@@ -1,0 +1,81 @@
+//! `vedette ctl clock`: shows whether the clocks of the managers agree, and confirms their time.
+
+use std::io::Write;
+
+use jiff::{SignedDuration, Timestamp};
+use web::json::Work;
+
+use super::client::Client;
+use super::failure::Failure;
+use super::table::printable;
+use super::terminal::confirm;
+use super::view::span;
+
+#[derive(Clone, Copy, Debug, clap::Subcommand)]
+pub enum Step {
+    /// Show the time and the wrong clocks; the default
+    Status,
+    /// Confirm that the clocks of the managers and of this machine are right
+    Confirm {
+        /// Do not ask
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+/// The status is some seconds old.
+const TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
+
+pub async fn run(
+    client: &Client,
+    step: Option<Step>,
+    as_json: bool,
+    out: &mut impl Write,
+) -> Result<(), Failure> {
+    match step.unwrap_or(Step::Status) {
+        Step::Status => {
+            let clock = client.status().await?.work.into_iter().find(|work| work.kind == "clock");
+            let clock = clock.ok_or_else(|| {
+                Failure::NotDone(
+                    "no manager of version 0.4.0 or later answers; `vedette ctl status` shows the managers"
+                        .into(),
+                )
+            })?;
+            super::answer(out, as_json, &clock, |clock| describe(clock, Timestamp::now()))
+        }
+        Step::Confirm { yes } => {
+            if !yes {
+                confirm(&format!(
+                    "What is too old by this time is deleted at once. Is it {:.0} now?",
+                    Timestamp::now()
+                ))?;
+            }
+            let now = Timestamp::now();
+            client.confirm_time(now).await?;
+            let confirmed = serde_json::json!({ "time": format!("{now:.0}") });
+            super::answer(out, as_json, &confirmed, |_| {
+                "the cluster has the time of the managers' clocks".to_owned()
+            })
+        }
+    }
+}
+
+fn describe(clock: &Work, now: Timestamp) -> String {
+    let mut lines = Vec::new();
+    let checked = clock.health.last_failure.as_ref().or(clock.health.last_success.as_ref());
+    if let Some(time) = checked.and_then(|time| time.parse::<Timestamp>().ok()) {
+        lines.push(format!("the managers' time is {time:.0}"));
+        let difference = time.duration_since(now).abs();
+        if difference > TOLERANCE {
+            lines.push(format!(
+                "the clock of this machine differs from it by {}",
+                span(difference.as_secs().unsigned_abs())
+            ));
+        }
+    }
+    lines.push(
+        if clock.is_failing() { "a clock is wrong" } else { "the clocks of the managers agree" }.to_owned(),
+    );
+    lines.push(printable(&clock.remark()));
+    lines.join("\n").trim_end().to_owned()
+}
