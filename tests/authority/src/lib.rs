@@ -47,7 +47,7 @@ impl Default for Authority {
 
 impl Authority {
     pub fn new() -> Authority {
-        let key = KeyPair::generate().expect("ring generates keys");
+        let key = new_key();
         let mut params = CertificateParams::new([]).expect("an empty list of names is valid");
         // Verifiers look up a CA by its name, so each needs another one.
         params.distinguished_name.push(DnType::CommonName, format!("CA {:?}", &key.der_bytes()[..8]));
@@ -61,7 +61,7 @@ impl Authority {
     }
 
     pub fn issue_as(&self, names: &[&str], change: impl FnOnce(&mut CertificateParams)) -> Issued {
-        let key = KeyPair::generate().expect("ring generates keys");
+        let key = new_key();
         let names: Vec<_> = names.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(names).expect("tests use valid names");
         params.extended_key_usages =
@@ -124,4 +124,9 @@ impl Issued {
             name: None,
         }
     }
+}
+
+/// With P-384, the default of rcgen, an unoptimised handshake is so slow that it times out on a busy machine.
+fn new_key() -> KeyPair {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("ring generates keys")
 }

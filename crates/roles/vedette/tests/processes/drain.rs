@@ -22,6 +22,19 @@ fn the_api_answers_while_it_drains_and_closes_each_connection_after_a_response()
 }
 
 #[test]
+fn a_dispatcher_serves_phones_while_its_api_drains() {
+    let mut cluster = Cluster::start();
+    let api = cluster.restart_dispatcher_with("drain_seconds = 3600\n");
+
+    cluster.terminate("dispatcher");
+    until("the dispatcher to drain", || !is_ready(api));
+
+    for watcher in ["bob", "carol", "dave", "erin", "frank"] {
+        assert_eq!(Phone::new(watcher, cluster.sip()).subscribe("alice").0.status(), Some(200));
+    }
+}
+
+#[test]
 fn an_auth_adapter_authorises_while_it_drains() {
     let mut cluster = Cluster::start_over_tls();
     let probes = cluster.restart_auth_with("drain_seconds = 3600\n");
@@ -30,7 +43,6 @@ fn an_auth_adapter_authorises_while_it_drains() {
     cluster.terminate("auth-1");
     until("the auth-adapter to drain", || !is_ready(probes));
 
-    let mut bob = Phone::new("bob", cluster.sip());
-    bob.stop_repeating();
-    assert_eq!(bob.subscribe("alice").0.status(), Some(200));
+    // The drain outlasts the repeats of the phone, and no other auth-adapter runs.
+    assert_eq!(Phone::new("bob", cluster.sip()).subscribe("alice").0.status(), Some(200));
 }
