@@ -207,9 +207,13 @@ fn rule(
 const END_OF_TIME: Timestamp = Timestamp(253_402_300_799_000);
 
 fn moment(field: &str, text: &str, edge: DayEdge) -> Result<Option<Timestamp>, ApiError> {
-    let last = Moment::MAX.as_millisecond().unsigned_abs();
     let at = (!text.is_empty()).then(|| time(field, text, edge)).transpose()?;
-    Ok(at.map(|at| if at < last { Timestamp(at) } else { END_OF_TIME }))
+    Ok(at.map(Timestamp).map(|at| if is_endless(at) { END_OF_TIME } else { at }))
+}
+
+/// A stored rule without an end has the last moment of the calendar.
+fn is_endless(end: Timestamp) -> bool {
+    end.date().as_second() == Moment::MAX.as_second()
 }
 
 fn read_watchers(texts: &[String], domain: &str, doubts: &mut Vec<Doubt>) -> Result<Vec<Watchers>, ApiError> {
@@ -361,8 +365,7 @@ fn written(rule: &Rule) -> json::Rule {
                 if let Some(Period { from, until }) = periods.first() {
                     written.from =
                         if *from == Timestamp(0) { String::new() } else { from.date().to_string() };
-                    written.until =
-                        if until.date() == Moment::MAX { String::new() } else { until.date().to_string() };
+                    written.until = if is_endless(*until) { String::new() } else { until.date().to_string() };
                 }
             }
             Condition::OtherIdentity | Condition::ExternalList { .. } | Condition::Anonymous => {
