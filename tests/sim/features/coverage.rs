@@ -17,7 +17,7 @@ seen! {
     Paused => "nodes paused",
     LogCut => "nodes cut off",
     Lagging => "replicas made to lag",
-    Upgraded => "upgrades from level 2 to level 3",
+    Upgraded => "upgrades from level 2 to the highest level",
     Election => "elections",
     LeaderDeposed => "leaders deposed",
     StaleLeaderAppends => "entries of a leader without a majority",

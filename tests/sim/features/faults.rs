@@ -1,5 +1,7 @@
 //! The faults of a run and its upgrade: drawn before it begins, then applied at their times.
 
+use presence_agent::shard::Level;
+
 use crate::agent::Call;
 use crate::coverage::Seen;
 use crate::managers::{Place, Work};
@@ -96,11 +98,11 @@ impl World {
             Fault::LoseHeartbeats(percent) => self.network.heartbeat_loss = percent,
             Fault::Upgrade => {
                 self.seen.count(Seen::Upgraded);
-                self.level = 3;
+                self.level = Level::HIGHEST.number();
                 for node in 0..NODES {
                     let delay = self.rng.between(1, 300);
                     for group in 0..self.groups.len() {
-                        self.schedule(Place { node, group }, delay, Work::Agent(Call::Level(3)));
+                        self.schedule(Place { node, group }, delay, Work::Agent(Call::Level(self.level)));
                     }
                 }
             }

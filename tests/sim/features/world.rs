@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use presence_agent::api::{ApiReply, ApiTicket};
+use presence_agent::shard::Level;
 use sip::Message;
 
 use crate::api::Api;
@@ -121,7 +122,7 @@ impl World {
             nodes: (0..NODES).map(|_| Node::default()).collect(),
             groups: (0..groups).map(|_| Group::new(options, &mut rng)).collect(),
             slots: SlotTable::round_robin(groups),
-            level: if seed.is_multiple_of(3) && !options.has_relays { 2 } else { 3 },
+            level: if seed.is_multiple_of(3) && !options.has_relays { 2 } else { Level::HIGHEST.number() },
             faults: 0..0,
             billing: Billing::new(&mut rng),
             api: Api::default(),
