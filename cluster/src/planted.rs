@@ -18,6 +18,8 @@ pub enum Planted {
     EarlyAppendsDropped,
     /// A new leader sends a standby the records that openraft chooses, few enough at a time for the short logs of a run.
     StandbyGetsOldRecords,
+    /// A node takes its own wall clock for that of the majority.
+    OwnClockDecides,
 }
 
 impl Planted {

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{MINUTE, PRECISION, TOLERANCE, millis};
+use crate::planted::Planted;
 
 /// Changed when the directory changes and after each reading.
 pub type SharedWallClocks = watch::Sender<WallClocks>;
@@ -98,6 +99,7 @@ impl WallClocks {
         // The reading of this node's clock has not travelled, so it is the most exact one.
         let exact = |reading: &Reading| match own {
             Some(own) if own.at(now).abs_diff(reading.at(now)) <= PRECISION => *own,
+            Some(own) if Planted::OwnClockDecides.is_on() => *own,
             _ => *reading,
         };
         let mut sorted: Vec<_> =

@@ -35,6 +35,9 @@ use crate::{Founder, Group, GroupStart, LostGroup, Members, NodeConfig, NotResto
 
 /// The wall clocks at the start of the world, besides their errors.
 const WALL: u64 = 1_800_000_000_000;
+/// The largest error of a good clock, and the error of the first host's clock, in milliseconds.
+const SKEW: u64 = 5_000;
+const WRONG_BY: i64 = 730 * 86_400_000;
 /// The time from the end of a process to its next start, as a service manager has it.
 const RESTART: u64 = 1_000;
 
@@ -60,7 +63,7 @@ struct Parts {
     number: usize,
     network: Network,
     history: History,
-    wall_error: u64,
+    wall_error: i64,
     state: Mutex<MachineState>,
 }
 
@@ -110,7 +113,12 @@ impl Host {
             began: (Instant::now(), 0),
             node: None,
         };
-        let (network, history, wall_error) = (network.clone(), history.clone(), random.below(5_000));
+        let (network, history) = (network.clone(), history.clone());
+        let wall_error = match random.below(SKEW).cast_signed() {
+            skew if number > 0 => skew,
+            skew if skew % 2 == 0 => WRONG_BY,
+            _ => -WRONG_BY,
+        };
         let machine =
             Machine(Arc::new(Parts { number, network, history, wall_error, state: Mutex::new(state) }));
         Host { config, folder: tempfile::tempdir().expect("a folder"), machine, process: None, wakes_at: 0 }
@@ -191,7 +199,8 @@ impl Host {
     pub fn found_cluster(&mut self, now: u64) -> Result<(), NotRestored> {
         self.kill(now);
         let (data, Parts { wall_error, history, state, .. }) = (self.folder.path(), &*self.machine.0);
-        let founder = Founder { data, replace: true, name: None, now: WALL + wall_error + now };
+        let founder =
+            Founder { data, replace: true, name: None, now: (WALL + now).saturating_add_signed(*wall_error) };
         let convert = |lost: LostGroup, start: &GroupStart<'_>| {
             history.check_unused(start.index).map(|()| replica::carry_over(&lost))
         };
@@ -269,7 +278,12 @@ impl Machine {
     }
 
     pub fn wall(&self) -> u64 {
-        WALL + self.0.wall_error + self.now()
+        (WALL + self.now()).saturating_add_signed(self.0.wall_error)
+    }
+
+    /// Returns whether a good clock can have shown this time in the run so far.
+    pub fn is_true_date(&self, time: u64) -> bool {
+        (WALL - SKEW..WALL + self.now() + 2 * SKEW).contains(&time)
     }
 
     pub fn connector(&self) -> Dialer {

@@ -4,7 +4,7 @@
 //! | file | job |
 //! |---|---|
 //! | `world` | one run: steps the hosts, makes the faults, and heals them at the end |
-//! | `host` | a machine, and the process of a node on it |
+//! | `host` | a machine, and the process of a node on it; the first host has a wrong clock |
 //! | `network` | connections with delays and partitions |
 //! | `replica` | the consumer of a group: a register, and an owner that the leader replaces when it is silent |
 //! | `history` | what clients and owners saw, and the checks |
@@ -32,7 +32,7 @@ use self::world::World;
 use crate::planted::Planted;
 use crate::random::SeededRandom;
 
-const PLANTS: [Planted; 8] = [
+const PLANTS: [Planted; 9] = [
     Planted::CommitsWithoutMajority,
     Planted::LeaseWithoutMajority,
     Planted::LeaseFromArrival,
@@ -41,6 +41,7 @@ const PLANTS: [Planted; 8] = [
     Planted::ElectionBeforeSplit,
     Planted::EarlyAppendsDropped,
     Planted::StandbyGetsOldRecords,
+    Planted::OwnClockDecides,
 ];
 /// A run of a debug build takes some seconds.
 const USUAL_SEEDS: u64 = 5;
@@ -157,6 +158,12 @@ fn an_election_before_every_member_has_split_is_found() {
 fn a_standby_that_lags_is_found() {
     assert_found(Planted::EarlyAppendsDropped, LAGS_FROM, "are lost");
     assert_found(Planted::StandbyGetsOldRecords, LAGS_FROM + 1, "are lost");
+}
+
+#[test]
+#[ignore = "long: .ci/full planted"]
+fn a_leader_that_follows_its_own_clock_is_found() {
+    assert_found(Planted::OwnClockDecides, 0, "wrong date");
 }
 
 #[test]

@@ -141,6 +141,8 @@ impl Replica {
     fn apply(&self, state: &mut State, entry: &Entry) {
         let history = self.machine.history();
         history.apply(self.group.id(), entry, self.machine.number());
+        let date = entry.stamp.calendar_time();
+        assert!(date == 0 || self.machine.is_true_date(date), "entry {} has a wrong date", entry.index);
         state.applied = entry.index;
         for submitted in &entry.commands {
             match decode(&submitted.command)[..] {

@@ -75,7 +75,7 @@ pub struct Stamp {
 #[derive(Clone, Copy)]
 pub struct LogClock {
     log_time: u64,
-    /// The latest one of all groups; `None` from a manager of level 3.
+    /// The latest one of the groups with users; `None` from a manager of level 3.
     calendar_time: Option<u64>,
     received: Instant,
 }
@@ -121,7 +121,8 @@ impl LogClock {
     /// Reads the clock from a status that has just arrived.
     pub fn of(status: &NodeStatus) -> Option<LogClock> {
         let system = status.groups.iter().find(|group| group.group == 0 && group.log_time > 0)?;
-        let calendar_time = status.groups.iter().filter_map(|group| group.calendar_time).max();
+        let with_users = status.groups.iter().filter(|group| group.group != 0);
+        let calendar_time = with_users.filter_map(|group| group.calendar_time).max();
         Some(LogClock { log_time: system.log_time, calendar_time, received: Instant::now() })
     }
 
