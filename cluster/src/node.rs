@@ -14,6 +14,7 @@ use crate::clocks::Clocks;
 use crate::directory::DirectoryKeeper;
 use crate::events::GroupEvents;
 use crate::groups::Group;
+use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::members::Members;
 use crate::membership::startup::Startup;
@@ -100,11 +101,14 @@ impl Node {
             groups.clone(),
             config.timings.settle,
         ));
-        let upgrade = Upgrade::new(local.clone(), requests.clone());
+        // A channel returns the failure of an abandoned attempt to its next caller, however late that comes. The comparison of the clocks
+        // uses these channels every few seconds, so a promotion does not take a running member for a stopped one.
+        let discovery = Arc::new(DiscoveryClient::default());
+        let upgrade = Upgrade::new(local.clone(), requests.clone(), discovery.clone());
         tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()));
         let clocks =
             Clocks { local: local.clone(), groups: groups.clone(), system: directory_group.clock().clone() };
-        tasks.spawn(clocks.clone().compare());
+        tasks.spawn(clocks.clone().compare(discovery.clone()));
         let splits = Splits { local: local.clone(), requests: requests.clone(), groups: groups.clone() };
         tasks.spawn(splits.clone().perform());
         let moves = Moves {
@@ -116,7 +120,7 @@ impl Node {
         };
         let steps_left = moves.steps_left.subscribe();
         tasks.spawn(moves.run(config.timings.settle));
-        let members = Members::new(local.clone(), requests, groups.clone());
+        let members = Members::new(local.clone(), requests, groups.clone(), discovery);
         tasks.spawn(supervisor::report_majority(groups.clone(), peers, members.clone()));
         tasks.spawn(members.clone().remove_departed(directory_group, read));
         for raft in groups.all() {

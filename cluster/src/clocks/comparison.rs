@@ -1,5 +1,6 @@
 //! Compares the wall clocks of the managers with each other and with the logs, and takes an operator's confirmation of the time.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use placement::GroupId;
@@ -53,8 +54,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 impl Clocks {
     /// Reads all clocks again and again. Never returns.
-    pub(crate) async fn compare(self) {
-        let discovery = DiscoveryClient::default();
+    pub(crate) async fn compare(self, discovery: Arc<DiscoveryClient>) {
         loop {
             self.local.read_own_clock();
             discovery.ask_members(&self.local).await;

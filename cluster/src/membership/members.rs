@@ -80,8 +80,9 @@ impl Members {
         local: LocalNode,
         requests: mpsc::Sender<ChangeRequest>,
         groups: OpenGroups,
+        discovery: Arc<DiscoveryClient>,
     ) -> Members {
-        Members { local, requests, groups, discovery: Arc::default(), agreed: Arc::default() }
+        Members { local, requests, groups, discovery, agreed: Arc::default() }
     }
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s, or 1.5 s with a second site.

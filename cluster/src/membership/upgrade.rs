@@ -70,8 +70,12 @@ const COMMIT_WAIT: Duration = Duration::from_millis(1500);
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
 impl Upgrade {
-    pub fn new(local: LocalNode, requests: mpsc::Sender<ChangeRequest>) -> Upgrade {
-        Upgrade { local, requests, discovery: Arc::default() }
+    pub(crate) fn new(
+        local: LocalNode,
+        requests: mpsc::Sender<ChangeRequest>,
+        discovery: Arc<DiscoveryClient>,
+    ) -> Upgrade {
+        Upgrade { local, requests, discovery }
     }
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s.
