@@ -494,7 +494,8 @@ mod tests {
     }
 
     fn links(limits: LinkLimits, flow_key: &Secret) -> Links {
-        let demux = Demux::new(SlotTable::round_robin(1), 8, &[], "");
+        // No driver reads the queue, so it must hold all pings of a test.
+        let demux = Demux::new(SlotTable::round_robin(1), 64, &[], "");
         Links::new(limits, InternalTls::plain(), flow_key.clone(), demux)
     }
 
