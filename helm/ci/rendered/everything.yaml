@@ -548,6 +548,16 @@
 +          annotations:
 +            summary: "Calendars in {{ $labels.namespace }} that cannot be read: {{ $value }}; new meetings set no status"
 +            runbook_url: https://runbooks.example.com/vedette#vedettecalendarsfailing
++        - alert: VedetteClockWrong
++          # The managers cannot notice that all their clocks are wrong, so their time is also compared with that of Prometheus.
++          expr: |
++            max by (namespace) (vedette_work_failing{kind="clock"}) > 0
++            or min by (namespace) (abs(time() - (vedette_work_last_success_timestamp_seconds{kind="clock"} > 0))) > 600
++          for: 2m
++          labels: {severity: warning}
++          annotations:
++            summary: A clock of the cluster in {{ $labels.namespace }} is wrong; `vedette ctl clock` names it
++            runbook_url: https://runbooks.example.com/vedette#vedetteclockwrong
 +        - alert: VedettePeopleFailing
 +          expr: max by (namespace) (vedette_work_failing{kind="people"}) > 0
 +          for: 30m
