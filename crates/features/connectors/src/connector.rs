@@ -31,6 +31,7 @@ pub struct Connector {
     client: Client,
     service: Arc<Service>,
     descriptions: Option<watch::Sender<Description>>,
+    pub(crate) clock: Arc<dyn Fn() -> Date + Send + Sync>,
 }
 
 enum Service {
@@ -54,12 +55,18 @@ impl Connector {
             client,
             service: Arc::new(service),
             descriptions: None,
+            clock: Arc::new(Date::now),
         })
     }
 
     /// Sends a description to `descriptions` after each change, for operators.
     pub fn with_descriptions(self, descriptions: watch::Sender<Description>) -> Connector {
         Connector { descriptions: Some(descriptions), ..self }
+    }
+
+    /// Dates the requests by `clock`, not by this machine. Receivers refuse a webhook whose time is some minutes off.
+    pub fn with_clock(self, clock: impl Fn() -> Date + Send + Sync + 'static) -> Connector {
+        Connector { clock: Arc::new(clock), ..self }
     }
 
     pub fn name(&self) -> &str {
@@ -96,7 +103,7 @@ impl Connector {
     }
 
     pub(crate) async fn deliver(&self, delivery: &Delivery) -> DeliveryResult {
-        let now = Date::now();
+        let now = (self.clock)();
         match &*self.service {
             Service::Graph(graph) => graph.deliver(delivery, &self.client).await,
             // By Standard Webhooks the status alone decides.

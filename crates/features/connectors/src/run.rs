@@ -5,7 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use sip::Instant;
@@ -37,7 +37,8 @@ pub async fn run(
     has_lease: impl Fn() -> bool + Clone + Send + Sync + 'static,
     shutdown: CancellationToken,
 ) {
-    let (start, began) = (Clock::now(), unix_milliseconds());
+    let start = Clock::now();
+    let began = (connector.clock)().as_millisecond().unsigned_abs();
     // Descriptions contain such times, so they begin in 1970. The clock may be set meanwhile.
     let now = || Instant(began + u64::try_from(start.elapsed().as_millis()).unwrap_or_default());
     let connector = Arc::new(connector);
@@ -107,11 +108,6 @@ async fn with_lease<T>(has_lease: impl Fn() -> bool, work: impl Future<Output = 
             None => sleep(LEASE_CHECK).await,
         }
     }
-}
-
-fn unix_milliseconds() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or_default()
 }
 
 async fn deliver(connector: Arc<Connector>, delivery: Delivery) -> (Delivery, DeliveryResult) {

@@ -12,9 +12,10 @@ pub struct ClockHealth(Health);
 const NOTABLE_JUMP: u64 = 3_600_000;
 
 impl ClockHealth {
-    /// Returns the health. It keeps no earlier times, because they may come from wrong clocks.
+    /// Returns the health. It keeps no earlier failure and no success in the future, because their times may come from wrong clocks.
     pub fn update(&mut self, report: &ClockReport, now: u64) -> Health {
-        let mut health = Health::default();
+        let last_success = if self.0.last_success < now { self.0.last_success } else { 0 };
+        let mut health = Health { last_success, ..Health::default() };
         match fault(report) {
             Some(fault) => health.failed(now, fault),
             None => health.succeeded(now, jump(report)),

@@ -173,8 +173,10 @@ impl Running {
         let (states, received) = mpsc::channel(QUEUE);
         let (descriptions, description) = watch::channel(Description::default());
         let (stop, connections) = (CancellationToken::new(), connector.connections());
+        let clocks = group.clone();
+        let clock = move || Timestamp(clocks.wall_time()).date();
         let has_lease = move || group.leads_with_lease(term);
-        let connector = connector.with_descriptions(descriptions);
+        let connector = connector.with_descriptions(descriptions).with_clock(clock);
         tokio::spawn(connectors::run(connector, received, has_lease, stop.clone()));
         Running {
             document,

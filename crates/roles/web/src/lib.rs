@@ -34,6 +34,7 @@ mod api;
 mod base_path;
 mod caller;
 mod checks;
+mod clock;
 mod config;
 mod connectors;
 mod cors;

@@ -266,13 +266,6 @@ impl Managers {
         self.call_in_order(only, CallKind::Operate, call).await
     }
 
-    /// Returns the cluster's calendar time in milliseconds since 1970. The managers judge the ends of credentials by it, whatever the
-    /// clock of this machine shows.
-    pub fn calendar_now(&self) -> u64 {
-        let reported = self.clock.lock().and_then(|clock| clock.calendar_now());
-        reported.unwrap_or_else(|| jiff::Timestamp::now().as_millisecond().unsigned_abs())
-    }
-
     /// Calls every serving manager and returns the answers that arrive in time.
     pub async fn each<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Vec<T> {
         self.find_members().await;

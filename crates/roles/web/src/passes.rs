@@ -12,6 +12,7 @@ use proto::v1::{self, PassKind};
 use tonic::Code;
 
 use crate::caller::Caller;
+use crate::clock;
 use crate::error::ApiError;
 use crate::managers::ManagerClients;
 use crate::service::Service;
@@ -102,7 +103,7 @@ impl Service {
     /// Makes an invitation, with which a person sets a password or binds an identity.
     pub async fn invite(&self, caller: &Caller, address: &PresentityKey) -> Result<NewPass, ApiError> {
         let rights = self.administer(RequestKind::Write, "invitations", caller)?;
-        let ends = self.managers.calendar_now() + INVITATION_TIME.as_millis() as u64;
+        let ends = clock::now().0 + INVITATION_TIME.as_millis() as u64;
         let pass = v1::Pass {
             kind: PassKind::Invitation.into(),
             address: address.to_string(),

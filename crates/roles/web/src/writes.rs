@@ -75,8 +75,6 @@ pub struct Stamp {
 #[derive(Clone, Copy)]
 pub struct LogClock {
     log_time: u64,
-    /// The latest one of the groups with users; `None` from a manager of level 3.
-    calendar_time: Option<u64>,
     received: Instant,
 }
 
@@ -121,13 +119,7 @@ impl LogClock {
     /// Reads the clock from a status that has just arrived.
     pub fn of(status: &NodeStatus) -> Option<LogClock> {
         let system = status.groups.iter().find(|group| group.group == 0 && group.log_time > 0)?;
-        let with_users = status.groups.iter().filter(|group| group.group != 0);
-        let calendar_time = with_users.filter_map(|group| group.calendar_time).max();
-        Some(LogClock { log_time: system.log_time, calendar_time, received: Instant::now() })
-    }
-
-    pub fn calendar_now(&self) -> Option<u64> {
-        Some(self.calendar_time?.saturating_add(self.at(Instant::now()) - self.log_time))
+        Some(LogClock { log_time: system.log_time, received: Instant::now() })
     }
 
     fn at(&self, moment: Instant) -> u64 {
@@ -165,7 +157,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_write_late_in_its_request_is_settled_before_the_request_times_out() {
         let began = Instant::now();
-        let clock = Some(LogClock { log_time: 1_000_000, calendar_time: None, received: began });
+        let clock = Some(LogClock { log_time: 1_000_000, received: began });
         let stamp_after = async |pause| {
             sleep(pause).await;
             Stamp::new(clock, &AuditEntry::default())

@@ -65,6 +65,22 @@ fn a_cluster_that_is_ahead_without_a_recorded_jump_says_so_until_an_operator_con
     office.until_clock("ok", "");
 }
 
+#[test]
+fn an_api_server_with_a_wrong_clock_uses_the_time_of_the_cluster() {
+    let Some(mut office) = Office::start() else { return };
+    office.set_clock("dispatcher", BEHIND);
+    office.restart([RIGHT; 3]);
+
+    let token = office.run(&["token", "add", "brief", "--role", "operator", "--expires", "1h"]);
+
+    assert_eq!(days_until(&token["ends"]), 0);
+}
+
+fn days_until(date: &Value) -> i64 {
+    let date: Timestamp = date.as_str().expect("a text").parse().expect("a date");
+    (date.duration_since(Timestamp::now()) + SignedDuration::from_hours(12)).as_hours().div_euclid(24)
+}
+
 /// A cluster with a status for 14 days and a token for 90.
 struct Office {
     cluster: Cluster,
@@ -92,16 +108,21 @@ impl Office {
     fn restart(&mut self, errors: [&str; 3]) {
         self.cluster.kill_all();
         for (manager, error) in (1..).zip(errors) {
-            let variables = vec![
-                ("LD_PRELOAD", self.faketime.display().to_string()),
-                ("FAKETIME", error.to_owned()),
-                ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-            ];
-            self.cluster.environments.insert(format!("manager-{manager}"), variables);
+            self.set_clock(&format!("manager-{manager}"), error);
         }
         self.cluster.start_manager(1);
         self.cluster.start_manager(2);
         self.cluster.start_founder(3);
+    }
+
+    /// Takes effect at the next start of the process.
+    fn set_clock(&mut self, process: &str, error: &str) {
+        let variables = vec![
+            ("LD_PRELOAD", self.faketime.display().to_string()),
+            ("FAKETIME", error.to_owned()),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
+        ];
+        self.cluster.environments.insert(process.to_owned(), variables);
     }
 
     fn until_clock(&self, status: &str, remark: &str) {
@@ -116,10 +137,7 @@ impl Office {
         self.users += 1;
         let user = format!("user-{}@vedette.test", self.users);
         self.run(&["publish", &user, "busy"]);
-        let history = self.run(&["history", &user]);
-        let date: Timestamp =
-            history["changes"][0]["at"].as_str().expect("a change").parse().expect("a date");
-        (date.duration_since(Timestamp::now()) + SignedDuration::from_hours(12)).as_hours().div_euclid(24)
+        days_until(&self.run(&["history", &user])["changes"][0]["at"])
     }
 
     fn assert_whole(&self) {

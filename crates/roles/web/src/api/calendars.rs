@@ -1,7 +1,5 @@
 //! The calendar of a user, from which the status follows during meetings.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
@@ -10,7 +8,6 @@ use calendar::UserCalendar;
 use facts::Fact;
 use notation::quoted;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use presence::time::Timestamp;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 use utoipa::IntoParams;
@@ -18,6 +15,7 @@ use utoipa::IntoParams;
 use super::calendar_uploads::CalendarUploads;
 use super::input::{Parameters, Presentity, Reply, Shared, accounts, body, flag, parameters};
 use crate::caller::Caller;
+use crate::clock;
 use crate::error::ApiError;
 use crate::gate::Operation;
 use crate::json::ShownCalendar;
@@ -62,7 +60,7 @@ pub async fn calendar(
         let error = format!("the stored calendar cannot be read: {error}");
         ApiError::new(StatusCode::BAD_GATEWAY, error, "send it again")
     })?;
-    Ok(Json(ShownCalendar::new(calendar, now())))
+    Ok(Json(ShownCalendar::new(calendar, clock::now())))
 }
 
 /// Returns whether the request is for [`set_calendar`], which limits the time of each of its steps.
@@ -89,7 +87,7 @@ pub async fn set_calendar(
     } else {
         let account = in_own_time(service.readers.resolve(RequestKind::Write, &owner)).await?;
         let account = account.all_addresses().map(ToString::to_string).chain(account.email.clone()).collect();
-        let parsed = uploads.parse(options.calendar(), upload, account, now()).await;
+        let parsed = uploads.parse(options.calendar(), upload, account, clock::now()).await;
         // A refused file counts as a write too.
         let calendar =
             parsed.or_else(|refusal| service.count(RequestKind::Write, &caller).and(Err(refusal)))?;
@@ -103,7 +101,7 @@ pub async fn set_calendar(
     }
     let document = UserCalendar { last_read, ..calendar.clone() }.document();
     in_own_time(service.overwrite_document(&caller, &owner, Fact::Calendar, document.into())).await?;
-    let mut shown = ShownCalendar::new(calendar, now());
+    let mut shown = ShownCalendar::new(calendar, clock::now());
     shown.passed_over = passed_over;
     shown.warning = accounts::warning(&service, owner.domain(), vec![owner.clone()]).await;
     Ok(Json(shown))
@@ -215,10 +213,6 @@ fn addresses(list: &str) -> Vec<String> {
 
 fn given_flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<bool>, D::Error> {
     flag(deserializer).map(Some)
-}
-
-fn now() -> Timestamp {
-    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use axum::response::{IntoResponse, Response};
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
-use presence::time::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use utoipa::IntoParams;
@@ -15,6 +14,7 @@ use utoipa::IntoParams;
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
 use crate::caller::Caller;
 use crate::checks::with_plus;
+use crate::clock;
 use crate::error::ApiError;
 use crate::json;
 use crate::service::Service;
@@ -67,7 +67,7 @@ pub async fn set_rules(
 
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
 pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules) -> String {
-    let now = Timestamp(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    let now = clock::now();
     let limits = service.target_limits(owner).await;
     // A forward to a forbidden target has no effect, so it hides no later one.
     let mut reasons = rules.clone().within(&limits).idle_parts(now);

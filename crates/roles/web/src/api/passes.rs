@@ -17,6 +17,7 @@ use super::input::{Parameters, Reply, Segments, Sent, Shared, TableFormat, body,
 use super::{csv, warning};
 use crate::base_path::BaseUrl;
 use crate::caller::Caller;
+use crate::clock;
 use crate::error::ApiError;
 use crate::json::{self, AuditedChange};
 use crate::openapi::JSON;
@@ -64,7 +65,7 @@ pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<jso
         )
     })?;
     let pass = v1::Pass {
-        ends: end_of(&new, service.managers.calendar_now())?,
+        ends: end_of(&new, clock::now().0)?,
         name: new.name,
         role: role.into(),
         scope: new.scope,

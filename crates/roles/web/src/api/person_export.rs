@@ -26,6 +26,7 @@ use super::history::earlier_changes;
 use super::input::{Segments, Shared};
 use super::people::UNKNOWN_ADDRESS;
 use crate::caller::Caller;
+use crate::clock;
 use crate::error::ApiError;
 use crate::json;
 use crate::openapi::JSON;
@@ -127,7 +128,7 @@ impl Service {
         self.note(caller, "person exported", main.as_str(), main.domain()).await?;
         let export = PersonExport {
             address: main.to_string(),
-            exported: format!("{:.3}", jiff::Timestamp::now()),
+            exported: format!("{:.3}", clock::now().date()),
             person: details.person.map(|person| json::Person { tenant: details.tenant, ..person.into() }),
             state: state.into(),
             sources: sources.sources.into_iter().map(Into::into).collect(),

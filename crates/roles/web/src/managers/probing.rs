@@ -123,6 +123,7 @@ impl Managers {
             if let Some(status) = answer.as_ref().filter(|status| has_leaders(status)) {
                 self.level.store(status.level, Ordering::Relaxed);
                 *self.clock.lock() = clock;
+                crate::clock::follow(status);
             }
             (answer, result)
         });

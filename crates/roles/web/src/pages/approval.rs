@@ -6,10 +6,10 @@ use facts::Fact;
 use placement::PresentityKey;
 pub use presence::policy::Approval;
 use presence::policy::{Handling, Ruleset, Watcher};
-use presence::time::Timestamp;
 
 use crate::api::rules::{change, parsed, refused};
 use crate::caller::Caller;
+use crate::clock;
 use crate::error::ApiError;
 use crate::service::Service;
 use crate::throttle::RequestKind;
@@ -40,7 +40,7 @@ pub async fn set(
 ) -> Result<(), ApiError> {
     let domain = PresentityKey::of_domain(owner.domain());
     let defaults = parsed(&service.stored_document(&domain, Fact::Rules).await?.document)?;
-    let now = Timestamp(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    let now = clock::now();
     let user = service.readers.resolve(RequestKind::Write, watcher).await?;
     let others: Vec<_> =
         user.all_addresses().filter(|other| *other != watcher).map(PresentityKey::as_str).collect();

@@ -174,7 +174,7 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
         kind: PassKind::Session.into(),
         name: how.to_owned(),
         address: address.to_string(),
-        ends: pages.service.managers.calendar_now() + LIFETIME * 1_000,
+        ends: (unix_now() + LIFETIME) * 1_000,
         origin: visitor.caller.ip().to_string(),
         ..session.pass()
     };

@@ -12,13 +12,13 @@
 //! a signature of the session's random id. With a form another site can send neither the cookie nor the signature.
 
 use std::sync::OnceLock;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::body::Bytes;
 use placement::PresentityKey;
 use proto::v1::Pass;
 use sip::{Secret, hex};
 
+use crate::clock;
 use crate::rights::Rights;
 use crate::tokens::{Token, TokenSecret, from_hex};
 
@@ -201,7 +201,7 @@ pub fn removal(secure: bool) -> String {
 }
 
 pub fn unix_now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    clock::now().0 / 1_000
 }
 
 /// Returns the value of Set-Cookie. `lifetime` is in seconds.

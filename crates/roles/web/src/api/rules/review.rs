@@ -7,6 +7,7 @@ use presence::time::Timestamp;
 
 use super::written;
 use crate::api::input::accounts;
+use crate::clock;
 use crate::json;
 use crate::service::Service;
 
@@ -26,7 +27,7 @@ struct Sample {
 /// Returns the warning about one of the owner's rules; empty if there is none.
 pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rules: &Ruleset) -> String {
     let json::Rule { watchers, except, until, .. } = written(rule);
-    let now = jiff::Timestamp::now();
+    let now = clock::now().date();
     if until.parse::<jiff::Timestamp>().is_ok_and(|until| until < now) {
         return format!("the rule has ended already, at {until}");
     }

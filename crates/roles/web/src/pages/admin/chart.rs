@@ -22,6 +22,7 @@ use tokio::time::{Instant, timeout_at};
 use super::form::{Form, answer};
 use super::timeline::{STEP, Timeline, Times, begin_of};
 use super::{Scope, Visit, link, missing};
+use crate::clock;
 use crate::error::ApiError;
 use crate::pages::view::{label, span};
 use crate::pages::visitor::{Answer, Fields, Frame};
@@ -99,7 +100,7 @@ pub async fn page(visit: Visit) -> Answer {
 
 async fn chart(visit: &Visit, scope: &Scope) -> Result<Option<Chart>, ApiError> {
     let Some((title, people, count)) = chosen(visit, scope).await? else { return Ok(None) };
-    let ((zone, zone_name), now) = (visit.zone()?, jiff::Timestamp::now());
+    let ((zone, zone_name), now) = (visit.zone()?, clock::now().date());
     let day = visit.date("day")?.unwrap_or_else(|| now.to_zoned_datetime(zone.clone()).date());
     let monday = day.saturating_sub(day.weekday().to_monday_zero_offset().days());
     let week = days(monday, 7, &zone);
