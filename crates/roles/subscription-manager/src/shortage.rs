@@ -148,7 +148,7 @@ fn log(shortage: Shortage, memory: Option<Memory>, disk: Option<DiskSpace>) {
         disk_free = disk.map(|disk| disk.free),
         disk_size = disk.map(|disk| disk.size),
         disk_promised = disk.map(|disk| disk.promised),
-        "Memory or disk is short: new state is refused. See limits.memory_percent and limits.free_disk_percent"
+        "Memory or disk is short: new state is refused. See limits.memory, limits.memory_percent and limits.free_disk_percent"
     );
 }
 

@@ -205,6 +205,9 @@ fn read(file: Option<&PathBuf>, overrides: &[String]) -> anyhow::Result<(Setting
     });
     let mut settings = Settings { domains_named, warnings, ..read.unwrap_or_default() };
     settings.warnings.extend_from_slice(&settings.limits.warnings);
+    if let Some(hep) = &mut settings.dispatcher.hep {
+        limits::check_hep_queue(hep, &mut settings.warnings);
+    }
     if settings.domains.is_empty() {
         settings.domains.push("vedette.test".into());
     }

@@ -3,10 +3,14 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use dispatcher::hep::HepSettings;
 use serde::Deserialize;
 use subscription_manager::config::{LinkLimits, RoomLimits};
 
 use super::Problems;
+
+/// In bytes.
+const SMALLEST_NOTIFY: usize = 256;
 
 /// The limits of each part, which documents them.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -24,7 +28,7 @@ pub struct Limits {
     pub traces: traces::TraceLimits,
     /// The keys that are 0 although no request would then be served.
     zeros: Vec<&'static str>,
-    /// About the sizes that are not used, because they are below their floors.
+    /// About the sizes that are below their floors, or unlikely.
     pub warnings: Vec<String>,
 }
 
@@ -46,10 +50,11 @@ macro_rules! keys {
                     let field = &mut limits.$($field).+;
                     $(
                         $(*field = $safe;)?
-                        let value = value.checked(stringify!($key), $floor, Size(*field as u64), &mut limits.warnings);
+                        let value = value.checked(concat!("limits.", stringify!($key)), $floor, Size(*field as u64), &mut limits.warnings);
                     )?
                     *field = value.into();
                 })*
+                limits.warn_of_unlikely_sizes();
                 limits
             }
         }
@@ -131,7 +136,8 @@ keys! {
     record_bytes: Size [floor 1 << 20, else u64::MAX] => record.bytes;
     memory_percent: u8 => room.memory_percent;
     free_disk_percent: u8 => room.free_disk_percent;
-    memory: Size [floor 32 << 20] => room.memory;
+    // Half of a small limit stays free, and an idle process must fit into the other half.
+    memory: Size [floor 128 << 20] => room.memory;
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
@@ -156,12 +162,13 @@ impl Size {
             return self;
         }
         let instead = match safe {
-            Size(0 | u64::MAX) => "it sets no limit".to_owned(),
+            Size(0) => "the memory of the control group or the machine applies".to_owned(),
+            Size(u64::MAX) => "the history may take a quarter of the disk".to_owned(),
             Size(default) => format!("the default of {default} bytes applies"),
         };
         warnings.push(format!(
-            "`limits.{key}` is {bytes} bytes, which is too small to be meant, so {instead}: write the size with its unit (KiB, MiB or GiB)"
-));
+            "`{key}` is {bytes} bytes, which is too small to be meant, so {instead}: write the size with its unit (KiB, MiB or GiB), at least {floor} bytes"
+        ));
         safe
     }
 }
@@ -217,6 +224,23 @@ impl Limits {
         problems.end()
     }
 
+    /// These sizes are used: a small `datagram` sends every NOTIFY over TCP, which may be meant.
+    fn warn_of_unlikely_sizes(&mut self) {
+        let datagram = self.proxy.datagram;
+        if (1..SMALLEST_NOTIFY).contains(&datagram) {
+            self.warnings.push(format!(
+                "`limits.datagram` is {datagram} bytes, so `dispatcher.oversize_udp` applies to every NOTIFY: write a size such as 1300"
+            ));
+        }
+        let document = self.agent.document;
+        let message = self.dispatcher.message.message;
+        if document > message && document != Limits::default().agent.document {
+            self.warnings.push(format!(
+                "`limits.document` is {document} bytes, but no phone can send more than `limits.message`: write {message} or less"
+            ));
+        }
+    }
+
     fn not_zero<T: Default + PartialEq>(&mut self, key: &'static str, value: T) {
         self.zeros.extend((value == T::default()).then_some(key));
     }
@@ -227,6 +251,14 @@ impl Limits {
                 .add(format!("`limits.{key}` is 0, so no request would be served: write a larger number"));
         }
     }
+}
+
+/// Applies the floor of the one size outside `[limits]`.
+pub fn check_hep_queue(hep: &mut HepSettings, warnings: &mut Vec<String>) {
+    let default = Size(HepSettings::default().queue_bytes.into());
+    let Size(bytes) =
+        Size(hep.queue_bytes.into()).checked("dispatcher.hep.queue_bytes", 4 << 10, default, warnings);
+    hep.queue_bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
 }
 
 fn check_room(RoomLimits { memory_percent, free_disk_percent, .. }: RoomLimits) -> anyhow::Result<()> {
@@ -351,6 +383,7 @@ mod tests {
 
             assert_eq!(settings.limits.record.bytes, u64::MAX);
             assert!(settings.warnings[0].starts_with(&format!("`limits.record_bytes` is {size} bytes")));
+            assert!(settings.warnings[0].contains("a quarter of the disk"));
             assert!(settings.limits.check_for_manager().is_ok());
         }
     }
@@ -358,13 +391,29 @@ mod tests {
     #[test]
     fn another_size_below_its_floor_warns_and_keeps_its_default() {
         for (setting, warnings) in
-            [("memory=4096", 1), ("message=60", 1), ("calendar=64", 1), ("memory=0", 0)]
+            [("memory=4096", 1), ("memory=40MB", 1), ("message=60", 1), ("calendar=64", 1), ("memory=0", 0)]
         {
             let set = limits(&[&format!("limits.{setting}")]);
 
             assert_eq!(bounds(&set), bounds(&Limits::default()), "{setting}");
             assert_eq!(set.warnings.len(), warnings, "{setting}");
         }
+    }
+
+    #[test]
+    fn the_queue_for_hep_has_a_floor_too() {
+        let settings = config::with(&["dispatcher.hep.queue_bytes=8"]).unwrap();
+
+        assert_eq!(settings.dispatcher.hep.unwrap().queue_bytes, 8 << 20);
+        assert!(settings.warnings[0].starts_with("`dispatcher.hep.queue_bytes` is 8 bytes"));
+    }
+
+    #[test]
+    fn an_unlikely_size_that_may_be_meant_warns_and_is_used() {
+        let set = limits(&["limits.datagram=1", "limits.document=1MB"]);
+
+        assert_eq!((set.proxy.datagram, set.agent.document), (1, 1_000_000));
+        assert_eq!(set.warnings.len(), 2);
     }
 
     #[test]
