@@ -48,6 +48,27 @@ fn a_blocked_account_loses_its_subscriptions() {
 }
 
 #[test]
+fn a_new_or_removed_password_ends_the_subscriptions_of_the_account() {
+    for (password, watched, headers) in
+        [("another", "anna", PRESENCE), ("", "anna", PRESENCE), ("another", "everybody", LIST)]
+    {
+        let mut server = Server::with(Config { has_accounts: true, ..config(false) });
+        let bob = person("bob", "Bob", "");
+        set(&mut server, bob.clone());
+        let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", watched, 1, "", headers));
+        server.accept(sent);
+        let is_final =
+            |notify: &Message| header(notify, Name::SubscriptionState) == "terminated;reason=deactivated";
+
+        let unchanged = set(&mut server, bob.clone());
+        let changed = set(&mut server, PersonFields { sip_password: Some(password.into()), ..bob });
+
+        assert!(!unchanged.iter().any(is_final));
+        assert!(changed.last().is_some_and(is_final), "{password:?} {watched}");
+    }
+}
+
+#[test]
 fn a_department_is_a_list_with_names_that_follows_its_people() {
     let mut server = Server::open();
     set(&mut server, person("anna", "Anna <Müller> & Co", "Sales"));

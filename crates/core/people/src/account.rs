@@ -31,6 +31,20 @@ pub fn is_blocked(person: &Person) -> bool {
     person.account.as_ref().is_some_and(|account| account.is_blocked)
 }
 
+/// Returns whether a person had an account for phones, and has no account in the roster.
+pub fn has_lost_account(person: &Person) -> bool {
+    person.login_needs_account && stored_ha1s(person).is_empty()
+}
+
+/// Returns whether a change has replaced or removed the SIP password.
+pub fn has_lost_sip_password(before: &Person, after: &Person) -> bool {
+    !stored_ha1s(before).is_empty() && stored_ha1s(before) != stored_ha1s(after)
+}
+
+pub(crate) fn stored_ha1s(person: &Person) -> &[u8] {
+    person.account.as_ref().map_or(&[], |account| &account.ha1s)
+}
+
 /// Returns the account of a person after a change.
 pub(crate) fn changed(person: &Person, fields: &PersonFields) -> Result<Option<SipAccount>, BadChange> {
     let address = PresentityKey::restored(&person.address);

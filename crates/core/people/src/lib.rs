@@ -29,7 +29,7 @@ mod supply;
 mod testing;
 mod words;
 
-pub use account::{ha1s, is_blocked};
+pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
 pub use import::ImportPlan;
 pub use makers::Maker;
 pub use passes::{pass_id, role_name, role_of};

@@ -6,7 +6,8 @@
 use proto::v1::roster_change::Kind;
 use proto::v1::{Pass, PassKind, Role, RosterChange};
 
-use crate::{Roster, RosterNews, RosterRefusal, Served, domain_of, is_blocked};
+use crate::roster::has_lost_page_login;
+use crate::{Roster, RosterNews, RosterRefusal, Served, domain_of, has_lost_sip_password, is_blocked};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Maker<'a> {
@@ -43,7 +44,8 @@ impl Served {
 
 impl Roster {
     /// Applies changes as [`Self::apply`] does, and removes the invitations of makers that lose their rights. Otherwise the end of a block,
-    /// or the next administrator with the same address, would make those invitations valid again.
+    /// or the next administrator with the same address, would make those invitations valid again. Also removes the invitations of
+    /// makers whose password or identity is replaced, because a thief may have made those invitations.
     pub fn apply_with_makers(
         &mut self,
         changes: Vec<RosterChange>,
@@ -54,16 +56,23 @@ impl Roster {
             Some(Kind::RemovePass(key)) => self.may_invite(Maker::Token(key)),
             _ => false,
         });
+        let before = self.clone();
         let news = self.apply(changes, now)?;
         if concerns_maker {
             let invitations = self.passes(0).filter(|pass| pass.kind() == PassKind::Invitation);
-            let ended =
-                invitations.filter(|pass| Maker::of(pass).is_some_and(|maker| !self.may_invite(maker)));
+            let has_ended = |maker: Maker<'_>| !self.may_invite(maker) || self.has_lost_login(&before, maker);
+            let ended = invitations.filter(|pass| Maker::of(pass).is_some_and(has_ended));
             for key in ended.map(|pass| pass.key.clone()).collect::<Vec<_>>() {
                 self.remove_pass(&key);
             }
         }
         Ok(news)
+    }
+
+    fn has_lost_login(&self, before: &Roster, maker: Maker<'_>) -> bool {
+        let Maker::Person(address) = maker else { return false };
+        let records = before.person(address).zip(self.person(address));
+        records.is_some_and(|(old, new)| has_lost_page_login(&old, &new) || has_lost_sip_password(&old, &new))
     }
 
     fn may_invite(&self, maker: Maker<'_>) -> bool {

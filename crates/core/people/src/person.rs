@@ -105,11 +105,16 @@ impl Editor<'_> {
             person.addresses = self.further(&address, &typed.addresses)?;
         }
         if fields.resets_login {
-            (person.password_hash, person.identity, person.login_needs_account) =
-                (String::new(), None, false);
+            person.password_hash.clear();
+            person.identity = None;
+            // An account of the roster is not needed for the pages, so the mark of its removal can stay.
+            person.login_needs_account &= self.has_accounts;
         }
         if self.has_accounts {
+            let had_account = !account::stored_ha1s(&person).is_empty();
             person.account = account::changed(&person, fields)?;
+            // The mark distinguishes a removed account from an address that never had an account, such as a ring group.
+            person.login_needs_account |= had_account && account::stored_ha1s(&person).is_empty();
             // The cluster may have had a supplier before.
             (person.is_supplied, person.is_missing, person.former_addresses) = (false, false, Vec::new());
         } else if fields
@@ -250,8 +255,10 @@ fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
         ("tenant", before.billing_tenant != after.billing_tenant),
         (
             "supplier",
-            (before.is_supplied, before.is_missing, before.login_needs_account, &before.supplier_id)
-                != (after.is_supplied, after.is_missing, after.login_needs_account, &after.supplier_id),
+            (before.is_supplied, before.is_missing, &before.supplier_id)
+                != (after.is_supplied, after.is_missing, &after.supplier_id)
+                || before.login_needs_account != after.login_needs_account
+                    && !account::has_lost_sip_password(before, after),
         ),
     ];
     fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect()

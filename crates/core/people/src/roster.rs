@@ -267,9 +267,7 @@ impl Roster {
         if person.erasure > 0 {
             person.erasure = self.version;
         }
-        let has_lost_login = !before.password_hash.is_empty() && before.password_hash != person.password_hash
-            || before.identity.is_some() && before.identity != person.identity
-            || is_blocked(&person);
+        let has_lost_login = has_lost_page_login(&before, &person) || is_blocked(&person);
         let is_replaced = before.revision > 0 && before.id != person.id;
         let [old_ha1s, new_ha1s] = [&before, &person].map(|person| {
             person.account.as_ref().map(|account| &account.ha1s).filter(|ha1s| !ha1s.is_empty())
@@ -429,6 +427,12 @@ impl RosterNews {
         self.people.extend(other.people);
         self.concerns_all |= other.concerns_all;
     }
+}
+
+/// Returns whether a change has replaced or removed the password of the pages or the identity.
+pub(crate) fn has_lost_page_login(before: &Person, after: &Person) -> bool {
+    !before.password_hash.is_empty() && before.password_hash != after.password_hash
+        || before.identity.is_some() && before.identity != after.identity
 }
 
 /// Returns the main address, the further addresses and the logins of a person.

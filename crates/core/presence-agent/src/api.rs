@@ -357,6 +357,9 @@ pub struct Owner {
     pub is_account: bool,
     /// Billing refuses the account.
     pub is_denied: bool,
+    /// Billing denies the address, and does not call it unknown.
+    #[serde(default)]
+    pub is_blocked: bool,
 }
 
 /// The state of a presentity at this replica.

@@ -60,7 +60,7 @@ enum Step {
         person: String,
         #[command(flatten)]
         fields: Fields,
-        /// Remove the password of the pages and the identity at an OpenID provider, and end the sessions
+        /// Remove the password of the pages and the identity at an OpenID provider, and end the sessions and invitations
         #[arg(long)]
         reset_login: bool,
     },
@@ -132,7 +132,7 @@ struct Fields {
     /// The digest username, if it is not the user of the address
     #[arg(long, value_name = "NAME")]
     login: Option<String>,
-    /// Whether the phones and the log-ins of the person are refused
+    /// Whether log-ins and forwards are stopped; phones too, if there is neither billing nor an accounts file
     #[arg(long, value_name = "yes|no", num_args = 0..=1, default_missing_value = "yes", hide_possible_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     blocked: Option<bool>,
     /// Whether the account is a PBX, which publishes for all users of its domain
@@ -147,7 +147,11 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
         Step::Search { words, filter } => {
             answer(out, as_json, &find(client, Some(&words.join(" ")), filter).await?, list)
         }
-        Step::Show { person } => answer(out, as_json, &client.person(&address(person).await?).await?, show),
+        Step::Show { person } => {
+            let person = client.person(&address(person).await?).await?;
+            warn(&person.warning);
+            answer(out, as_json, &person, show)
+        }
         Step::Add { address, fields } => {
             let address = names::in_only_domain(client, address).await?;
             let person = client.add_person(&SetPerson { address, ..fields.read().await? }).await?;

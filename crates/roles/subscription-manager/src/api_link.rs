@@ -258,7 +258,13 @@ impl ApiLink {
     /// Returns the present owner of an address. A domain is its own owner.
     pub(crate) async fn resolve(&self, address: PresentityKey) -> Result<Owner, Status> {
         if address.is_domain() {
-            return Ok(Owner { main: address, addresses: Vec::new(), is_account: false, is_denied: false });
+            return Ok(Owner {
+                main: address,
+                addresses: Vec::new(),
+                is_account: false,
+                is_denied: false,
+                is_blocked: false,
+            });
         }
         // Any group can ask billing, and the owner may be in a group that serves.
         let api = self.api()?;

@@ -32,6 +32,7 @@
 mod address_selection;
 mod api;
 mod base_path;
+mod blocks;
 mod caller;
 mod checks;
 mod clock;

@@ -31,6 +31,7 @@ const MAX_SEARCH: usize = 256;
 const ERASURE_CHECK: Duration = Duration::from_millis(100);
 /// The time that a request keeps for its answer after it has waited for an erasure.
 const ANSWER_TIME: Duration = Duration::from_millis(500);
+const STILL_REGISTERED: &str = "phones with the former password get calls until their registrations expire; a block ends the registrations";
 
 /// An erasure that has begun.
 pub struct Erasure {
@@ -163,7 +164,14 @@ impl Service {
             .as_deref()
             .and_then(people::role_of)
             .is_some_and(|role| role != v1::Role::Administrator);
-        let may_lose_rights = !is_new && (is_demoted || fields.is_blocked() || fields.resets_login);
+        let changes_password = fields.sip_password.is_some() || fields.ha1.is_some();
+        let may_lose_rights =
+            !is_new && (is_demoted || fields.is_blocked() || fields.resets_login || changes_password);
+        let user = PresentityKey::restored(&fields.address);
+        let mut before = v1::PersonDetails::default();
+        if !is_new && !fields.is_blocked() && (changes_password || fields.is_blocked.is_some()) {
+            before = self.details_or_default(&user).await;
+        }
         let request = v1::SetPersonRequest { rights, fields: Some(fields), is_new };
         let ask = async |manager: ManagerClients| manager.people().set_person(request.clone()).await;
         let mut changed = self.managers.write(&caller.actor(), ask).await?;
@@ -173,6 +181,13 @@ impl Service {
         {
             let tokens = self.tokens_left_by(caller, Maker::Person(&person.address)).await;
             changed.warning = joined(&changed.warning, &tokens);
+        }
+        if let Some(forwards) = self.resumed_forwards(&user, &before).await {
+            changed.warning = joined(&changed.warning, &forwards);
+        }
+        let has_password = changed.person.as_ref().is_some_and(|shown| shown.has_sip_password);
+        if changes_password && has_password && !before.phones.is_empty() {
+            changed.warning = joined(&changed.warning, STILL_REGISTERED);
         }
         Ok(changed)
     }
@@ -311,12 +326,17 @@ impl Service {
 
     /// Returns the targets to which a user may not forward; none if the managers do not answer.
     pub async fn target_limits(&self, user: &PresentityKey) -> call_rules::TargetLimits {
-        let details = self.stored_person(of_domain(user.domain()), &user.uri()).await.unwrap_or_default();
+        let details = self.details_or_default(user).await;
         call_rules::TargetLimits::restored(
             user.domain(),
             &details.forbidden_targets,
             &details.allowed_targets,
         )
+    }
+
+    /// Returns empty details if the managers do not answer. Checks no rights.
+    pub async fn details_or_default(&self, user: &PresentityKey) -> v1::PersonDetails {
+        self.stored_person(of_domain(user.domain()), &user.uri()).await.unwrap_or_default()
     }
 
     async fn stored_person(

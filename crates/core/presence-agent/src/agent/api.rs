@@ -97,8 +97,9 @@ impl Agent {
         let addresses =
             answer.addresses.iter().chain([address]).filter(|address| **address != main).cloned().collect();
         let is_denied = answer.decision == Decision::Deny;
+        let is_blocked = is_denied && !answer.is_unknown;
         let is_account = answer.names_account(self.config.open);
-        self.reply(ticket, ApiReply::Resolved(Owner { main, addresses, is_account, is_denied }));
+        self.reply(ticket, ApiReply::Resolved(Owner { main, addresses, is_account, is_denied, is_blocked }));
     }
 
     /// Replies with what a subscription of this user to `presence` would be granted. Both are main addresses.

@@ -94,6 +94,7 @@ impl Agent {
     fn adopt_roster(&mut self, roster: Roster, news: &RosterNews, now: Now) {
         self.roster_copies.has_roster = true;
         let has_same_records = std::ptr::eq(roster.tenants(), self.config.served.roster.tenants());
+        let before = self.config.served.roster.clone();
         self.config.served.set_roster(roster);
         let has_other_tenants = !has_same_records && self.config.tenants.set_added(&self.config.served);
         if !has_same_records {
@@ -109,6 +110,7 @@ impl Agent {
         }
         // Only a report that names an account removes its phones.
         if self.config.has_accounts && !news.people.is_empty() {
+            self.notifier.note_passwords(&context!(self, now), &before, news);
             self.handle_invalidated(&Invalidated::Accounts(news.people.iter().cloned().collect()), now);
         }
     }

@@ -25,6 +25,12 @@ pub(crate) fn answer(config: &Config, question: &AuthorisationRequest) -> Option
     })
 }
 
+/// Returns whether the roster has the accounts, and the account of this person was removed. [`answer`] still allows the person.
+pub(crate) fn is_removed(config: &Config, user: &PresentityKey) -> bool {
+    config.has_accounts
+        && config.served.roster.person(user.as_str()).is_some_and(|person| people::has_lost_account(&person))
+}
+
 /// A person without an account for phones can still be watched, and can watch on pages.
 fn sender(roster: &Roster, question: &AuthorisationRequest) -> Option<Person> {
     roster

@@ -18,6 +18,7 @@ use proto::v1::command::Kind;
 
 use crate::agent::Output;
 use crate::agent::pending::{AuthorisationPurpose, Waiting};
+use crate::auth::roster::is_removed;
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
 use crate::context::Context;
 use crate::features::calls::rules;
@@ -101,7 +102,8 @@ impl Addresses {
             return self.verify(cx, [address]);
         }
         let is_alias = resolve(cx, &address, answer) != address;
-        let is_denied = answer.decision == Decision::Deny || answer.is_unknown;
+        let is_denied =
+            answer.decision == Decision::Deny || answer.is_unknown || is_removed(cx.config, &address);
         if !self.reported.remove(&address) {
             return;
         }

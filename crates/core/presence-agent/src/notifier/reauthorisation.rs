@@ -1,6 +1,7 @@
 //! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
 //! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
 
+use people::{Roster, RosterNews};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1::command::Kind;
@@ -27,6 +28,19 @@ impl Notifier {
             of_accounts.for_each(|id| self.rechecks.add(id));
         }
         self.request_rechecks(cx);
+    }
+
+    /// Marks the subscriptions of accounts whose password in the roster was replaced or removed. A refresh needs no digest, so a phone
+    /// with the former password could otherwise watch without end.
+    pub fn note_passwords(&mut self, cx: &Context<'_>, before: &Roster, news: &RosterNews) {
+        let marked = &mut self.rechecks.of_former_passwords;
+        marked.retain(|id| cx.shard.subscription(*id).is_some());
+        for account in news.people.iter().map(PresentityKey::as_str) {
+            let records = before.person(account).zip(cx.config.served.roster.person(account));
+            if records.is_some_and(|(old, new)| people::has_lost_sip_password(&old, &new)) {
+                marked.extend(cx.shard.subscriptions_of(account));
+            }
+        }
     }
 
     /// Requests authorisations for the subscriptions that are due.
@@ -61,6 +75,10 @@ impl Notifier {
         let (dialog, epoch) = (&subscription.dialog, subscription.epoch);
         if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {
             return self.propose_subscription_state(cx, id, epoch, SubscriptionState::Rejected);
+        }
+        // A phone that has the new password subscribes again at once (RFC 6665 section 4.1.3).
+        if self.rechecks.of_former_passwords.contains(&id) {
+            return self.propose_subscription_state(cx, id, epoch, SubscriptionState::Deactivated);
         }
         let (watcher, realm) = (dialog.watcher(), subscription.presentity());
         let address = dialog.address();

@@ -1,6 +1,6 @@
 //! Finds, changes and erases single people.
 
-use people::{BadChangeKind, PeopleQuery, Served};
+use people::{BadChangeKind, Maker, PeopleQuery, Served};
 use placement::PresentityKey;
 use presence::status::Status as PresenceStatus;
 use presence_agent::api::{Admission, ApiRequest, BoardReader, Glance};
@@ -199,13 +199,19 @@ pub async fn set(
     Ok(v1::PersonChanged { version, person: Some(people::shown(person)), warning })
 }
 
-/// Ends the invitation and the sessions of a person, also those that began with the SIP password. Returns the version.
+/// Ends the invitation and the sessions of a person, also those that began with the SIP password, and the invitations that the
+/// person made. Returns the version.
 async fn end_logins(link: &ApiLink, address: &PresentityKey) -> Result<u64, Status> {
     let roster = link.served().await?.roster;
     let now = link.api()?.roster_time();
-    let open = roster
-        .passes_of(address.as_str())
-        .filter(|pass| pass.kind() != v1::PassKind::Token && roster.pass(&pass.key, now).is_some());
+    let open = roster.passes(now).filter(|pass| {
+        let is_own = pass.address == address.as_str();
+        match pass.kind() {
+            v1::PassKind::Token => false,
+            v1::PassKind::Invitation => is_own || Maker::of(pass) == Some(Maker::Person(address.as_str())),
+            v1::PassKind::Session => is_own,
+        }
+    });
     match open.map(|pass| people::change(Kind::RemovePass(pass.key.clone()))).collect::<Vec<_>>() {
         none if none.is_empty() => Ok(roster.version()),
         removals => link.change_roster(removals, Vec::new()).await,
@@ -264,7 +270,7 @@ pub async fn erase(
     Ok(v1::PersonErased {
         version,
         address: main.to_string(),
-        has_account: owner.is_account && owner.main == main && !api.has_accounts,
+        has_account: (owner.is_account || owner.is_blocked) && owner.main == main && !api.has_accounts,
         is_unchecked: api.auth.is_some() && !owner.is_account && !owner.is_denied,
         has_pbx: api.pbxs.all().contains_key(main.domain()),
     })

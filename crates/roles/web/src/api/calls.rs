@@ -42,11 +42,12 @@ pub async fn rules(
     Presentity(owner): Presentity,
 ) -> Result<Response, ApiError> {
     let stored = service.document(&caller, &owner, Fact::CallRules).await?.document;
-    let warning = match CallRules::parse(&stored) {
-        Ok(rules) => rules.forbidden_part(&service.target_limits(&owner).await),
-        Err(_) => None,
-    };
-    Ok((super::warning(&warning.unwrap_or_default()), written(&stored)?).into_response())
+    let mut reasons = Vec::new();
+    if let Ok(rules) = CallRules::parse(&stored) {
+        reasons.extend(rules.forbidden_part(&service.target_limits(&owner).await));
+        reasons.extend(service.suspended_forwards(&owner, &rules).await);
+    }
+    Ok((super::warning(&reasons.join("; ")), written(&stored)?).into_response())
 }
 
 pub async fn set_rules(
@@ -72,6 +73,7 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules
     // A forward to a forbidden target has no effect, so it hides no later one.
     let mut reasons = rules.clone().within(&limits).idle_parts(now);
     reasons.extend(rules.forbidden_part(&limits));
+    reasons.extend(service.suspended_forwards(owner, rules).await);
     let named = rules.addresses();
     let unknown =
         accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect());

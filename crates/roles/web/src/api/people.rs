@@ -89,9 +89,16 @@ pub async fn person(
     Segments(address): Segments<String>,
 ) -> Reply<json::Person> {
     let address = service.person_address(&caller, &address)?;
-    let v1::PersonDetails { person, phones, tenant, .. } = service.person(&caller, &address).await?;
+    let details = service.person(&caller, &address).await?;
+    let warning = service.denial_by_billing(&details).await.unwrap_or_default();
+    let v1::PersonDetails { person, phones, tenant, .. } = details;
     let person = person.ok_or_else(|| no_person(&address))?;
-    Ok(Json(json::Person { tenant, phones: phones.into_iter().map(Into::into).collect(), ..person.into() }))
+    Ok(Json(json::Person {
+        tenant,
+        warning,
+        phones: phones.into_iter().map(Into::into).collect(),
+        ..person.into()
+    }))
 }
 
 pub async fn add_person(service: Shared, caller: Caller, sent: Sent) -> Reply<json::Person> {

@@ -81,7 +81,7 @@ pub struct Person {
     /// The registered phones; only in the answer to a GET of one person.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub phones: Vec<Phone>,
-    /// In the answer to a change: the change is stored, and may not have the intended effect.
+    /// In the answer to a change: the change is stored, and may not have the intended effect. In a GET: billing denies the account.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub warning: String,
 }

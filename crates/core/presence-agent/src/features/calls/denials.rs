@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use placement::PresentityKey;
 
 use super::rules;
+use crate::auth::roster::is_removed;
 use crate::auth::{Authorisation, AuthorisationRequest, Decision};
 use crate::context::Context;
 
@@ -47,7 +48,7 @@ impl Denials {
     pub fn ends_forwards(&self, cx: &Context<'_>, user: &PresentityKey) -> bool {
         let roster = &cx.config.served.roster;
         let person = roster.person(user.as_str()).unwrap_or_default();
-        if person.erasure > 0 || people::is_blocked(&person) {
+        if person.erasure > 0 || people::is_blocked(&person) || is_removed(cx.config, user) {
             return true;
         }
         match self.0.get(user) {

@@ -111,7 +111,10 @@ impl Editor for PersonEditor {
                     resets_login: true,
                     ..Default::default()
                 };
-                service.set_person(caller, fields, false).await?;
+                let warning = service.set_person(caller, fields, false).await?.warning;
+                if !warning.is_empty() {
+                    return Ok(Outcome::saved(&warning, PATH, &page));
+                }
                 Ok(Outcome::done(Done::Reset, PATH, &page))
             }
             "erase" => {
