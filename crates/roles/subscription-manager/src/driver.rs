@@ -76,6 +76,7 @@ enum Seldom {
     Directory,
     Routes,
     Dispatchers,
+    AddressReturned,
     Shortage,
     ShowCounts,
 }
@@ -306,6 +307,7 @@ impl Driver {
             changes(&self.directory, Seldom::Directory),
             changes(&self.routes, Seldom::Routes),
             changes(&self.reached, Seldom::Dispatchers),
+            changes(&self.shell.links.regained(), Seldom::AddressReturned),
             changes(&self.shortage, Seldom::Shortage),
             stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Seldom::ShowCounts))).boxed(),
         ])
@@ -322,6 +324,12 @@ impl Driver {
             Seldom::Dispatchers => {
                 let reached = self.reached.borrow().clone();
                 self.agent.handle_dispatchers(reached, self.now());
+            }
+            Seldom::AddressReturned => {
+                let next_hops = self.shell.links.regained().borrow().clone();
+                for next_hop in next_hops {
+                    self.agent.retry_notifies(next_hop, self.now());
+                }
             }
             Seldom::Shortage => self.agent.set_shortage(*self.shortage.borrow()),
             Seldom::ShowCounts => self.show_counts(),

@@ -40,6 +40,8 @@ struct Shared {
     table: Mutex<Table>,
     /// The internal addresses of the connected dispatchers and their connections.
     reached: watch::Sender<BTreeMap<SocketAddr, LinkId>>,
+    /// The next hops that were stranded when a dispatcher last got the address of a listener.
+    regained: watch::Sender<BTreeSet<SocketAddr>>,
     next: AtomicU64,
     limits: LinkLimits,
     internal_tls: InternalTls,
@@ -56,6 +58,8 @@ struct Table {
     by_dispatcher: HashMap<SocketAddr, LinkId>,
     /// The connection that last sent a request in place of each dispatcher that is lost or lacks an address.
     stand_ins: HashMap<SocketAddr, LinkId>,
+    /// The listeners and next hops of datagrams that were lost, because no dispatcher had the address of the listener.
+    stranded: BTreeSet<(SocketAddr, SocketAddr)>,
 }
 
 /// The writing side of an open connection.
@@ -95,6 +99,12 @@ impl Table {
         };
         let holders = self.queues.iter().filter(|(_, open)| holds(open));
         holders.map(|(link, _)| *link).min()
+    }
+
+    /// Returns whether dispatchers have this listener, and all of them lack its address.
+    fn is_unassigned(&self, listener: SocketAddr) -> bool {
+        self.holder_of(listener).is_none()
+            && self.queues.keys().any(|link| self.absent_at(*link).contains(&listener))
     }
 
     /// Returns the connection that a dispatcher has opened.
@@ -164,6 +174,7 @@ impl Links {
         Links(Arc::new(Shared {
             table,
             reached,
+            regained: watch::Sender::default(),
             next,
             limits,
             internal_tls,
@@ -182,6 +193,21 @@ impl Links {
     /// Returns the dispatchers that are connected and send pings: their internal addresses and connections.
     pub fn reached(&self) -> watch::Receiver<BTreeMap<SocketAddr, LinkId>> {
         self.0.reached.subscribe()
+    }
+
+    /// Returns the next hops whose datagrams can be sent again, because a dispatcher has got the address of their listener.
+    pub fn regained(&self) -> watch::Receiver<BTreeSet<SocketAddr>> {
+        self.0.regained.subscribe()
+    }
+
+    /// Publishes the next hops that were stranded at these listeners.
+    fn publish_regained(&self, table: &mut Table, listeners: &[SocketAddr]) {
+        let regained = table.stranded.iter().filter(|(listener, _)| listeners.contains(listener));
+        let next_hops: BTreeSet<_> = regained.map(|(_, next_hop)| *next_hop).collect();
+        if !next_hops.is_empty() {
+            table.stranded.retain(|(listener, _)| !listeners.contains(listener));
+            self.0.regained.send_replace(next_hops);
+        }
     }
 
     /// Publishes the connected dispatchers if they or their connections changed.
@@ -242,6 +268,14 @@ impl Links {
             }
             table.stand_ins.insert(next_hop, holder);
             return self.enqueue(&mut table, holder, bytes);
+        }
+        if let Some(Needed::Listener(listener)) = needed
+            && table.is_unassigned(listener)
+        {
+            if table.stranded.len() >= self.0.limits.links {
+                table.stranded.clear();
+            }
+            table.stranded.insert((listener, next_hop));
         }
         match table.connection_to(next_hop) {
             Some(link) => self.enqueue(&mut table, link, bytes),
@@ -403,6 +437,9 @@ impl Links {
         if is_moved {
             table.by_dispatcher.insert(address, link);
             table.stand_ins.remove(&address);
+        }
+        if let Some(listeners) = &listeners {
+            self.publish_regained(&mut table, &listeners.present);
         }
         if let (Some(listeners), Some(open)) = (listeners, table.queues.get_mut(&link)) {
             let has_all = listeners.absent.is_empty();
@@ -601,6 +638,31 @@ mod tests {
             ping(&mut other, OTHER, &backup).await;
             assert!(first_line(&mut own).await.ends_with(" SIP/2.0"));
         }
+    }
+
+    #[tokio::test]
+    async fn datagrams_that_no_dispatcher_could_send_are_due_once_when_the_address_returns() {
+        const BACKUP: &str = "10.0.0.2:7000";
+        const SHARED: &str = "192.0.2.1:5060";
+        let flow_key = Secret::new("lab");
+        let links = links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &flow_key);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let manager = listener.local_addr().unwrap();
+        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
+        let mut backup = dispatcher(manager, BACKUP, SHARED).await;
+        let with = UdpListeners { present: vec![SHARED.parse().unwrap()], absent: vec![] };
+        let without = UdpListeners { present: vec![], absent: with.present.clone() };
+        let mut regained = links.regained();
+        let lost = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let next_hop = lost.local_addr().unwrap();
+        ping(&mut backup, BACKUP, &without).await;
+        links.send(next_hop, notify(Transport::Udp, 0, &flow_key));
+
+        ping(&mut backup, BACKUP, &with).await;
+        assert_eq!(*regained.borrow_and_update(), [next_hop].into());
+
+        ping(&mut backup, BACKUP, &with).await;
+        assert!(!regained.has_changed().unwrap());
     }
 
     #[tokio::test]

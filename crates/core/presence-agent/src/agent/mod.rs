@@ -401,8 +401,13 @@ impl Agent {
         self.jobs.set_dispatchers(&reached, now.monotonic);
         self.notifier.peers_mut().set_dispatchers(&reached, now.monotonic);
         for next_hop in self.ownership.set_reached(reached, now.monotonic) {
-            self.notifier.handle_new_connection(next_hop, now.monotonic);
+            self.retry_notifies(next_hop, now);
         }
+    }
+
+    /// Sends the unanswered NOTIFYs for the phones of a dispatcher again, because these phones can be reached again.
+    pub fn retry_notifies(&mut self, next_hop: SocketAddr, now: Now) {
+        self.notifier.handle_new_connection(next_hop, now.monotonic);
     }
 
     /// Takes the addresses of a peer.
