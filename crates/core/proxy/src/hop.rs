@@ -5,9 +5,11 @@
 //! dispatcher then sends the message to its inner address, in a signed envelope:
 //!
 //! * a request, ready for the phone, with the flow of that phone;
-//! * a response, as it was received, with the flow that it came over.
+//! * a response, as it was received, with the flow that it came over;
+//! * a response, ready for its flow, back to the dispatcher that received it, if the address of that flow has moved there. Dispatchers of
+//!   0.3.0 do not name themselves in their envelopes, and so get no such response.
 //!
-//! The envelope has no Via, so it gets no response, and a dispatcher of an older release drops it. A message never takes a second hop.
+//! The envelope has no Via, so it gets no response, and a dispatcher of an older release drops it. A ready message takes no further hop.
 
 use std::net::SocketAddr;
 
@@ -35,6 +37,7 @@ pub struct Hops {
 }
 
 const PARAMETER: &str = "at";
+const READY: &str = ";ready";
 const METHOD: &str = "HOP";
 const SIGNATURE: &str = "Vedette-Signature";
 
@@ -67,7 +70,16 @@ impl Hops {
     }
 
     pub fn wrap(&self, flow: &FlowToken, message: &[u8]) -> Bytes {
-        let target = format!("sip:{}@flow.invalid", flow.seal(&self.envelope_key));
+        self.envelope(flow, &self.own, message)
+    }
+
+    /// Wraps a response that the other dispatcher sends over the flow as it is.
+    pub fn wrap_ready_response(&self, flow: &FlowToken, response: &[u8]) -> Bytes {
+        self.envelope(flow, READY, response)
+    }
+
+    fn envelope(&self, flow: &FlowToken, parameter: &str, message: &[u8]) -> Bytes {
+        let target = format!("sip:{}@flow.invalid{parameter}", flow.seal(&self.envelope_key));
         RequestWriter::new(METHOD, &target)
             .header(SIGNATURE, hex(&self.envelope_key.sign(&[target.as_bytes(), message])))
             .body("message/sip", message)
@@ -76,6 +88,15 @@ impl Hops {
 
     pub fn is_envelope(request: &Message) -> bool {
         request.method() == Method::Other && request.method_text() == METHOD
+    }
+
+    pub fn has_ready_response(envelope: &Message) -> bool {
+        envelope.request_uri().ends_with(READY)
+    }
+
+    /// Returns the inner address of the other dispatcher that has written an envelope.
+    pub fn sender(&self, envelope: &Message) -> Option<SocketAddr> {
+        self.other(Uri::parse(envelope.request_uri()).ok()?.params)
     }
 
     /// Returns the flow and the message of an envelope with a valid signature.

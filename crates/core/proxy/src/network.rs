@@ -110,6 +110,10 @@ pub enum Note<'a> {
     UpstreamAsked(usize),
     /// No server of the upstream answers any longer.
     UpstreamSilent(usize),
+    /// A silent upstream cannot be checked any longer, because another host has the address of its listener.
+    UpstreamUnchecked(usize),
+    /// The upstream reaches phones without Path, over the connection that this dispatcher has opened.
+    ContactsOnConnection(usize),
     /// The upstream answers again.
     UpstreamAnswers {
         upstream: usize,

@@ -1,6 +1,7 @@
 //! Decides where each message goes (RFC 3261 section 16).
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,6 +82,8 @@ pub struct Proxy {
     locator: Locator,
     passed: PassedSubscriptions,
     tryings: Tryings,
+    /// The dispatcher that last received a response at an address which this host lacks.
+    stand_in: Option<SocketAddr>,
     recent_forwards: RecentForwards,
     observer: Option<Observer>,
     /// `None` if calls do not go by the rules of the called user.
@@ -119,6 +122,7 @@ impl Proxy {
             locator: Locator::new(limits.relayed, limits.relayed_ways),
             passed: PassedSubscriptions::new(),
             tryings: Tryings::new(),
+            stand_in: None,
             recent_forwards: RecentForwards::new(),
             observer: (has_calls && settings.observe_calls).then(|| Observer::new(&settings, seed)),
             incoming: (settings.call_rules && limits.observed_calls > 0)
@@ -452,7 +456,7 @@ impl Proxy {
         };
         network.note(Note::Answered(status));
         let remote = noted.via().ok().and_then(|via| forward::sender(&via)).unwrap_or(from.remote);
-        network.respond(&Flow { remote, ..*from }, response);
+        self.respond(&Flow { remote, ..*from }, response, network);
     }
 
     /// Sends a request to a phone. `request` is the one that was received.

@@ -86,9 +86,10 @@ impl Upstream {
         }
     }
 
-    /// Records that the upstream has sent a request for a Contact to this dispatcher.
-    pub(crate) fn used_contact(&mut self) {
-        (self.uses_contacts, self.unconfirmed) = (true, None);
+    /// Records that the upstream has sent a request for a Contact to this dispatcher. Returns whether that request is the first.
+    pub(crate) fn used_contact(&mut self) -> bool {
+        self.unconfirmed = None;
+        !std::mem::replace(&mut self.uses_contacts, true)
     }
 
     /// Returns the number of registrations whose calls seem to bypass the dispatchers, each once.
@@ -108,6 +109,17 @@ impl Upstream {
         shown
             .or(self.way)
             .map(|way| if way == Way::Unconfirmed && self.uses_contacts { Way::Contact } else { way })
+    }
+
+    /// Returns whether all servers need datagrams from an address that is at another host.
+    pub(crate) fn needs_absent_address(&self, local: &LocalAddresses) -> bool {
+        let targets = self.servers.targets(0);
+        let is_absent = |target: &Target| {
+            let listener = local.listener_for(target.address, target.transport);
+            listener.map(|listener| target.transport == Transport::Udp && !local.is_present(listener))
+        };
+        let mut faced = targets.iter().filter_map(is_absent).peekable();
+        faced.peek().is_some() && faced.all(|is_absent| is_absent)
     }
 
     /// Returns OPTIONS for the servers in turn, and the listener to send them from; `None` if no server is known. `named` is the

@@ -348,6 +348,103 @@ fn a_dispatcher_without_the_address_of_a_listener_leaves_a_datagram_to_the_dispa
     assert_eq!(backup.sent.to_dispatchers.pop().unwrap().0, inner(1));
 }
 
+#[test]
+fn a_token_does_not_make_a_contact_too_long_for_asterisk() {
+    let added_by_asterisk = ";transport=TCP;x-ast-orig-host=192.168.100.100:50600".len();
+    for length in 400..512 {
+        let mut lab = Lab::with_upstream(1);
+        let written = format!("{:x<length$}", app(1));
+
+        lab.receive(&register_of("bob@lab.test", &written), udp("198.51.100.7:40000"));
+
+        let (_, register) = lab.sent.to_servers.pop().unwrap();
+        let relayed = contact(&register);
+        assert!(relayed == written || relayed.len() + added_by_asterisk < 512, "{length}");
+    }
+}
+
+#[test]
+fn a_call_without_a_token_for_an_app_with_accounts_in_two_domains_is_refused() {
+    let mut lab = Lab::with_upstream(1);
+    lab.register_rewritten("bob@lab.test", &app(1), 1);
+    let stored = lab.register_rewritten("bob@other.test", &app(1), 2);
+    let target = stored.split(";vedette").next().unwrap();
+
+    lab.receive(&request("INVITE", target, "100@lab.test", "Vedette-Own-Call: yes\r\n"), udp(PBX));
+
+    assert!(lab.sent.to_phones.is_empty());
+    assert_eq!(lab.statuses(), [480]);
+}
+
+#[test]
+fn a_response_leaves_from_the_dispatcher_to_which_the_address_has_moved() {
+    let phone = udp("198.51.100.7:40000");
+    for (caller, callee) in [(phone, udp(PBX)), (udp(PBX), phone)] {
+        let mut former = Lab::with_upstream(1);
+        let mut holder = Lab::with_upstream(2);
+        let (register, _) = former.register(phone);
+        let invite = request("INVITE", contact(&register), "100@lab.test", "Vedette-Own-Call: yes\r\n");
+        former.receive(&invite, caller);
+        let to_server = former.sent.to_servers.pop().map(|(_, invite)| invite);
+        let relayed = to_server.unwrap_or_else(|| former.sent.to_phones.pop().unwrap().1);
+        former.local.set_present(0, false);
+
+        holder.receive(&parse(ResponseWriter::new(&relayed, 486).to_tag("b").finish()), callee);
+        holder.pass_envelope(&mut former);
+        former.pass_envelope(&mut holder);
+
+        let (flow, response) = holder.sent.responses.pop().unwrap();
+        assert_eq!((flow, response.status(), response.branch()), (caller, Some(486), invite.branch()));
+        assert!(former.sent.responses.is_empty() && holder.sent.to_dispatchers.is_empty());
+    }
+}
+
+#[test]
+fn among_the_addresses_of_one_network_the_upstream_gets_the_address_that_the_phone_uses() {
+    let listeners = ["192.0.2.1:5060", "192.0.2.99:5060", "192.0.2.99:5080", "198.51.100.1:5060"];
+    for (listener, expected) in [(0, 0), (1, 1), (2, 1), (3, 0)] {
+        let mut lab = Lab::listening(1, Settings { has_upstream: true, ..Settings::default() }, &listeners);
+        lab.proxy.set_servers(servers(PBX));
+
+        let (register, _) = lab.register(Flow { listener, ..udp("198.51.100.7:40000") });
+
+        for name in [Name::Via, Name::Path] {
+            assert!(register.text(name).unwrap().contains(listeners[expected]), "{listener}");
+        }
+    }
+}
+
+#[test]
+fn an_upstream_that_reaches_contacts_over_the_connection_of_the_dispatcher_is_reported_once() {
+    let connection = Flow { transport: Transport::Tcp, connection: 7, ..udp(PBX) };
+    for (from, reports) in [(udp(PBX), 0), (connection, 1)] {
+        let mut lab = Lab::with_upstream(1);
+        let (register, _) = lab.register(udp("198.51.100.7:40000"));
+
+        for _ in 0..2 {
+            lab.receive(&request("OPTIONS", contact(&register), "pbx@lab.test", ""), from);
+        }
+
+        assert_eq!(lab.sent.contacts_on_connection, reports);
+    }
+}
+
+#[test]
+fn an_upstream_is_silent_only_at_a_dispatcher_that_can_send_to_it() {
+    let mut lab = Lab::with_upstream(1);
+    let mut seconds = 1..;
+
+    for is_present in [false, true, false] {
+        lab.local.set_present(0, is_present);
+        for second in seconds.by_ref().take(60) {
+            lab.proxy.handle_timeout(Instant(second * 1_000), &mut lab.sent);
+        }
+
+        assert_eq!(lab.sent.is_upstream_silent, is_present);
+        assert_eq!(lab.proxy.silent_upstreams().len(), usize::from(is_present));
+    }
+}
+
 struct Lab {
     proxy: Proxy,
     local: Arc<LocalAddresses>,
@@ -357,7 +454,12 @@ struct Lab {
 impl Lab {
     /// All dispatchers have the same public address.
     fn new(number: u8, settings: Settings) -> Lab {
-        let listeners = [("192.0.2.1:5060".parse().unwrap(), ListenerProtocol::UdpAndTcp)];
+        Lab::listening(number, settings, &["192.0.2.1:5060"])
+    }
+
+    fn listening(number: u8, settings: Settings, addresses: &[&str]) -> Lab {
+        let listeners: Vec<_> =
+            addresses.iter().map(|address| (address.parse().unwrap(), ListenerProtocol::UdpAndTcp)).collect();
         let local = LocalAddresses::new(inner(number), &listeners, &["lab.test".into(), "other.test".into()]);
         let local = Arc::new(local);
         let (mut proxy, mut sent) =
@@ -379,6 +481,12 @@ impl Lab {
         self.proxy.handle_phone_message(message, &from, NOW, &mut self.sent);
     }
 
+    fn pass_envelope(&mut self, other: &mut Lab) {
+        let (to, envelope) = self.sent.to_dispatchers.pop().expect("an envelope was sent");
+        assert_eq!(to, other.local.inner());
+        other.proxy.handle_manager_request(&envelope, self.local.inner().ip(), NOW, &mut other.sent).unwrap();
+    }
+
     fn answer_as_manager(&mut self, response: Bytes) {
         self.proxy.handle_manager_response(&parse(response), Some(ManagerId(1)), NOW, &mut self.sent);
     }
@@ -395,10 +503,7 @@ impl Lab {
 
     /// Registers a phone with this port at an upstream that writes the dispatcher's address into Contacts. Returns what it stores.
     fn register_rewritten(&mut self, user: &str, written: &str, port: u16) -> String {
-        let register = request("REGISTER", "sip:lab.test", user, "");
-        let register =
-            Edit::new(&register).strip(Name::Contact).append(Name::Contact, format!("<{written}>"));
-        self.receive(&parse(register.finish()), udp(&format!("198.51.100.7:{port}")));
+        self.receive(&register_of(user, written), udp(&format!("198.51.100.7:{port}")));
         let (_, register) = self.sent.to_servers.pop().unwrap();
         let address = written.split(['@', ';']).nth(1).unwrap();
         let stored = contact(&register).replace(address, "192.0.2.1:5060");
@@ -427,6 +532,7 @@ struct Sent {
     to_phones: Vec<(Flow, Message)>,
     responses: Vec<(Flow, Message)>,
     bypassing: u64,
+    contacts_on_connection: u64,
     is_upstream_silent: bool,
 }
 
@@ -479,7 +585,8 @@ impl Network for Sent {
         match note {
             Note::CallsBypass { registrations, .. } => self.bypassing += registrations,
             Note::UpstreamSilent(_) => self.is_upstream_silent = true,
-            Note::UpstreamAnswers { .. } => self.is_upstream_silent = false,
+            Note::ContactsOnConnection(_) => self.contacts_on_connection += 1,
+            Note::UpstreamAnswers { .. } | Note::UpstreamUnchecked(_) => self.is_upstream_silent = false,
             _ => {}
         }
     }
@@ -494,6 +601,11 @@ fn request(method: &str, target: &str, from: &str, headers: &str) -> Message {
          Max-Forwards: 70\r\nFrom: <sip:{from}>;tag=a\r\nTo: <{to}>\r\nCall-ID: {id}\r\nCSeq: 1 {method}\r\n\
          Contact: <{CONTACT}>\r\nContent-Length: 0\r\n\r\n"
     ))
+}
+
+fn register_of(user: &str, contact: &str) -> Message {
+    let register = request("REGISTER", "sip:lab.test", user, "");
+    parse(Edit::new(&register).strip(Name::Contact).append(Name::Contact, format!("<{contact}>")).finish())
 }
 
 fn response_with_one_via(request: &Message, status: u16) -> Message {

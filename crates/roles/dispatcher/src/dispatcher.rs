@@ -164,7 +164,8 @@ impl Dispatcher {
 
     /// Runs until `shutdown`; then accepts no new requests, waits for pending ones for `Timings::last_answers`, and closes all
     /// connections. If `drain` is cancelled before, the dispatcher is not ready from then on and closes its phones' connections within
-    /// `Timings::drain`, but serves until `shutdown`.
+    /// `Timings::drain`, but serves until `shutdown`. Without that time and without a virtual address no other dispatcher takes over, so
+    /// the connections stay.
     pub async fn serve_until(self, drain: CancellationToken, shutdown: CancellationToken) {
         let (receiver, tasks, closing) = (self.receiver, TaskTracker::new(), CancellationToken::new());
         let ending = CancellationToken::new();
@@ -221,7 +222,13 @@ impl Dispatcher {
             () = shutdown.cancelled() => {}
             () = drain.cancelled() => {
                 receiver.leave();
-                shutdown.run_until_cancelled(dismiss_phones(&receiver)).await;
+                if !receiver.config.timings.drain.is_zero() {
+                    shutdown.run_until_cancelled(dismiss_phones(&receiver)).await;
+                } else if self.listeners.iter().any(virtual_addresses::may_be_virtual) {
+                    // The address moves soon, and a phone would not notice that a connection ends after that.
+                    ending.cancel();
+                    receiver.connections.dismiss(usize::MAX);
+                }
                 shutdown.cancelled().await;
             }
         }
@@ -401,10 +408,6 @@ async fn keep_flows(receiver: Arc<Receiver>) {
 /// get time to detect that this dispatcher is not ready, or they would send the phones back.
 async fn dismiss_phones(receiver: &Receiver) {
     const STEPS: u32 = 64;
-    // No other dispatcher takes over, so the phones would only connect here again.
-    if receiver.config.timings.drain.is_zero() {
-        return;
-    }
     let (notice, closing) = (receiver.config.timings.drain * 3 / 10, receiver.config.timings.drain * 7 / 10);
     info!(
         connections = receiver.connections.len(),

@@ -133,6 +133,20 @@ impl Network for Sender<'_> {
                     "The upstream does not answer: calls and other requests for it are answered 504 until it does"
                 );
             }
+            Note::UpstreamUnchecked(upstream) => {
+                let upstream = &receiver.upstreams[upstream];
+                upstream.metrics.set_live(true);
+                info!(
+                    upstream = upstream.name(),
+                    "The upstream is not checked while this host lacks the address of its listener"
+                );
+            }
+            Note::ContactsOnConnection(upstream) => warn!(
+                upstream = receiver.upstreams[upstream].name(),
+                "The upstream reaches phones over the connection of this dispatcher and ignores Path. When this dispatcher stops or \
+                 fails, its phones get no calls until they register again. Reach the upstream over UDP, or turn Path on there \
+                 (Asterisk: support_path = yes, rewrite_contact = no)"
+            ),
             Note::UpstreamAnswers { upstream, after } => {
                 let upstream = &receiver.upstreams[upstream];
                 upstream.metrics.set_live(true);

@@ -4,7 +4,7 @@
 //! send, and over IPv6 networks may drop its datagrams as forged. The pings report such a listener, so that managers use another dispatcher.
 
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use tokio::time::sleep;
@@ -41,6 +41,16 @@ pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
     }
 }
 
+/// Returns whether the address of a listener may move to another host, which needs `ip_nonlocal_bind`.
+pub fn may_be_virtual(address: &SocketAddr) -> bool {
+    // A service may be unable to read /proc/sys. No host has these addresses (RFC 5737, RFC 3849), and binding sends nothing.
+    let foreign: IpAddr = match address {
+        SocketAddr::V4(_) => Ipv4Addr::new(203, 0, 113, 254).into(),
+        SocketAddr::V6(_) => Ipv6Addr::new(0x2001, 0xdb8, 0xffff, 0, 0, 0, 0, 0xfffe).into(),
+    };
+    can_move(address) && UdpSocket::bind((foreign, 0)).is_ok()
+}
+
 fn can_move(address: &SocketAddr) -> bool {
     !address.ip().is_unspecified() && !address.ip().is_loopback()
 }
@@ -73,8 +83,15 @@ fn is_present(address: SocketAddr) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use std::process::Command;
+    use std::time::Duration;
+
+    use sip::Secret;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
+    use tokio_util::sync::CancellationToken;
 
     use super::*;
+    use crate::{Config, Dispatcher};
 
     /// Set while the test runs in a network namespace of its own.
     const INSIDE: &str = "TEST_IN_OWN_NETWORK";
@@ -110,6 +127,34 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn connections_to_a_virtual_address_end_when_the_dispatcher_stops_being_ready() {
+        if std::env::var_os(INSIDE).is_none() {
+            return run_in_own_network();
+        }
+        ip("link set lo up");
+        ip("address add dev lo 192.0.2.9/32");
+        let [public, inner]: [SocketAddr; 2] =
+            ["192.0.2.9:5060", "127.0.0.1:0"].map(|text| text.parse().unwrap());
+        assert!(!may_be_virtual(&public));
+        std::fs::write("/proc/sys/net/ipv4/ip_nonlocal_bind", "1").unwrap();
+        let (_sender, managers) = tokio::sync::watch::channel(Vec::new());
+        let mut config = Config::new([public], inner, managers, Secret::new("lab"));
+        config.timings.drain = Duration::ZERO;
+        let drain = CancellationToken::new();
+        let dispatcher = Dispatcher::bind(config).await.unwrap();
+        tokio::spawn(dispatcher.serve_until(drain.clone(), CancellationToken::new()));
+        let mut phone = TcpStream::connect(public).await.unwrap();
+        phone.write_all(b"\r\n\r\n").await.unwrap();
+        phone.read_exact(&mut [0; 2]).await.unwrap();
+
+        drain.cancel();
+
+        let end = tokio::time::timeout(Duration::from_secs(5), phone.read(&mut [0; 1])).await;
+        assert_eq!(end.expect("the connection is closed").unwrap(), 0);
+        assert!(TcpStream::connect(public).await.is_err());
+    }
+
     /// Runs the current test again, in another process.
     fn run_in_own_network() {
         let unshare = || {
@@ -121,7 +166,11 @@ mod tests {
             return test_inputs::skip("network namespaces need unshare, ip and the right to use them");
         }
         let program = std::env::current_exe().unwrap();
-        let output = unshare().arg(program).arg("virtual_addresses::").output().unwrap();
+        let output = unshare()
+            .arg(program)
+            .args(["--exact", std::thread::current().name().unwrap()])
+            .output()
+            .unwrap();
         let report = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success() && report.contains("1 passed"), "{report}");
     }

@@ -1,8 +1,8 @@
 //! Requests of the upstream that name a phone only by its Contact, because the upstream ignores Path.
 //!
 //! The token in the Contact names the user, and a manager names the flows of that user's phones. A Contact has no token if an older
-//! release registered it, or if the upstream drops parameters. The user is then taken from To or from the user part of the Contact.
-//! If that leaves the domain open, the request is refused, because it could reach the phone of another tenant.
+//! release registered it, if it has no room, or if the upstream drops parameters. The user is then taken from To or from the user
+//! part of the Contact. If that leaves the domain open, the request is refused, because it could reach the phone of another tenant.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::hop::PhoneFlow;
 use crate::incoming::{Caller, Request};
 use crate::local_addresses::Flow;
 use crate::locator::{KnownBy, Located, Locator, Lookup, Wanted};
-use crate::network::{Network, Queue};
+use crate::network::{Network, Note, Queue};
 use crate::refusal::Refusal;
 use crate::upstream::contact::ShortToken;
 use crate::upstream::routing_policy::{Route, Side};
@@ -28,7 +28,13 @@ const FRESH: Duration = Duration::from_secs(3);
 
 impl Proxy {
     /// Returns the Contact that a request from the upstream's side is for, if it may be for one. `route` is where it goes otherwise.
-    pub(super) fn wanted(&self, request: &Message, from: &Flow, route: Route) -> Option<Wanted> {
+    pub(super) fn wanted(
+        &self,
+        request: &Message,
+        from: &Flow,
+        route: Route,
+        now: Instant,
+    ) -> Option<Wanted> {
         if let Some((user, contact)) = contact::restored(request.request_uri()) {
             return Some(Wanted { contact, user: Some(user), known_by: KnownBy::Token });
         }
@@ -58,10 +64,21 @@ impl Proxy {
             return Some(Wanted { contact, user: called, known_by });
         }
         let domain = self.domain_of(from, None);
-        // An id for push matches no phone of another user, so a wrong domain does no harm.
-        if contact::push_id(&contact).is_some() || self.domain_of(from, domain.as_deref()).is_none() {
-            let user = domain.and_then(|domain| PresentityKey::of(&format!("sip:{name}@{domain}")));
-            return Some(Wanted { contact, user, known_by });
+        let user_in = |domain: String| PresentityKey::of(&format!("sip:{name}@{domain}"));
+        if let Some(id) = contact::push_id(&contact) {
+            // An id for push matches only one app, but that app may have accounts in several domains.
+            let domain = domain.filter(|domain| {
+                let owners = self.registrations.owners(&contact);
+                let others = owners.filter(|owner| {
+                    !owner.domain().eq_ignore_ascii_case(domain) && self.speaks_for(from, owner.domain())
+                });
+                let mut phones = others.flat_map(|owner| self.registrations.phones(owner, now));
+                !phones.any(|phone| contact::push_id(&phone.contact).as_ref() == Some(&id))
+            });
+            return Some(Wanted { contact, user: domain.and_then(user_in), known_by });
+        }
+        if self.domain_of(from, domain.as_deref()).is_none() {
+            return Some(Wanted { contact, user: domain.and_then(user_in), known_by });
         }
         let known_by = if is_rewritten { KnownBy::Nothing } else { known_by };
         Some(Wanted { contact, user: None, known_by })
@@ -128,10 +145,14 @@ impl Proxy {
         });
         let located = named.or(fallback);
         if located.is_some() {
-            self.upstreams
-                .at(from.remote)
-                .into_iter()
-                .for_each(|upstream| self.upstreams[upstream].used_contact());
+            for at in self.upstreams.at(from.remote) {
+                let upstream = &mut self.upstreams[at];
+                let is_first = upstream.used_contact();
+                // A connection that the server has opened comes from another port.
+                if is_first && from.transport.reliable() && upstream.is(from.remote) {
+                    network.note(Note::ContactsOnConnection(at));
+                }
+            }
         }
         for message in &messages {
             match &located {

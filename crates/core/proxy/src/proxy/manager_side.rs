@@ -128,7 +128,7 @@ impl Proxy {
         network.note(Note::Responded { key: back.key, status });
         match response.method() {
             Method::Register => self.registered(back.key, response, &back.to, None, now, network),
-            _ => network.respond(&back.to, forward::response_for_phone(response, &self.local)),
+            _ => self.respond(&back.to, forward::response_for_phone(response, &self.local), network),
         }
         if status >= 200 {
             network.note(Note::Completed(&back.to));
@@ -234,7 +234,7 @@ impl Proxy {
         match forward::return_path(&response, &self.local) {
             Ok(back) => {
                 network.note(Note::Responded { key: back.key, status: refusal.status() });
-                network.respond(&back.to, forward::without_via(&response));
+                self.respond(&back.to, forward::without_via(&response), network);
                 network.note(Note::Completed(&back.to));
             }
             Err(reason) => network.note(Note::Dropped(reason)),

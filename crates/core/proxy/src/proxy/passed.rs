@@ -111,7 +111,7 @@ impl Proxy {
     ) -> bool {
         let Some(passed) = self.passed.get(response, now) else { return false };
         match response.status() {
-            Some(401 | 407) if cseq(response) == passed.cseq => network.respond(phone, stale(response)),
+            Some(401 | 407) if cseq(response) == passed.cseq => self.respond(phone, stale(response), network),
             Some(404 | 405 | 489 | 501) if cseq(response) == cseq(&passed.last.request) => {
                 let Relayed { request, from } = passed.last.clone();
                 let edit = CREDENTIALS.into_iter().fold(Edit::new(&request), Edit::strip);
@@ -123,7 +123,7 @@ impl Proxy {
                     Some(request) => {
                         self.request_managers(&request, &from, Sender::RefusedByUpstream, now, network)
                     }
-                    None => network.respond(phone, forward::without_via(response)),
+                    None => self.respond(phone, forward::without_via(response), network),
                 }
             }
             _ => return false,

@@ -9,7 +9,7 @@ use super::Proxy;
 use crate::branch::Key;
 use crate::deliver::{self, Delivery};
 use crate::forward;
-use crate::hop::PhoneFlow;
+use crate::hop::{Hops, PhoneFlow};
 use crate::incoming::{Caller, Request};
 use crate::local_addresses::Flow;
 use crate::network::{DropReason, Network, Note};
@@ -30,11 +30,30 @@ impl Proxy {
             self.relay.hops.open(envelope).and_then(|(token, bytes)| Some((token, self.parse(bytes)?)));
         let Some((token, message)) = opened else { return network.note(Note::Dropped(DropReason::NotOurs)) };
         let flow = self.local.observed_flow(&token);
+        if Hops::has_ready_response(envelope) {
+            return match self.local.listener(token.listener) {
+                Some(_) => network.respond(&flow, message.bytes().clone()),
+                None => network.note(Note::Dropped(DropReason::FlowGone)),
+            };
+        }
         if !message.is_request() {
+            if self.local.listener(token.listener).is_some_and(|listener| !self.local.is_present(listener)) {
+                self.stand_in = self.relay.hops.sender(envelope);
+            }
             return self.relayed_response(&message, &flow, now, network);
         }
         if self.deliver_here(&message, &token, message.bytes().clone(), now, network).is_err() {
             self.fail_delivery(&message, &flow, now, network);
+        }
+    }
+
+    /// Sends a response. If a virtual address has moved during the transaction, only its new host can send a datagram from it.
+    pub(super) fn respond(&self, to: &Flow, response: Bytes, network: &mut dyn Network) {
+        let has_moved = to.transport == Transport::Udp && !self.local.is_present(to.listener);
+        let stand_in = self.stand_in.filter(|_| has_moved);
+        let envelope = || self.relay.hops.wrap_ready_response(&to.token(&self.local), &response);
+        if stand_in.is_none_or(|stand_in| network.send_to_dispatcher(stand_in, envelope()).is_err()) {
+            network.respond(to, response);
         }
     }
 
@@ -159,7 +178,7 @@ impl Proxy {
         let is_direct = branch.towards == Towards::OtherPhone;
         if !self.answers_instead(branch.key, response, now, network) {
             let status = Some(480).filter(|_| is_direct && matches!(response.status(), Some(430 | 503)));
-            network.respond(&branch.back, forward::without_via_as(response, status));
+            self.respond(&branch.back, forward::without_via_as(response, status), network);
             if is_direct {
                 self.observe_sender(branch.key, response, &branch.back, now, network);
             }

@@ -45,7 +45,7 @@ impl Proxy {
             }
             None => forward::without_via(response),
         };
-        network.respond(phone, bytes);
+        self.respond(phone, bytes, network);
         if let Some(asked) = &asked {
             let lifetime = asked.lifetime(response);
             if let Some(flow) = udp_flow(&asked.flow).filter(|_| !lifetime.is_zero()) {

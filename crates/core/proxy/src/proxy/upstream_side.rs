@@ -108,7 +108,7 @@ impl Proxy {
         if let Route::Phone(token) = route {
             self.follow_route(request, from, token, now, network);
         } else if side == Side::Upstream
-            && let Some(wanted) = self.wanted(request, from, route)
+            && let Some(wanted) = self.wanted(request, from, route, now)
         {
             self.look_up(request, from, wanted, now, network);
         } else if route == Route::Managers {
@@ -349,7 +349,7 @@ impl Proxy {
         }
         // A 503 concerns one server; the phone would avoid this whole service after it (RFC 3261 16.7 step 6).
         let status = Some(500).filter(|_| status == 503);
-        network.respond(&branch.back, forward::without_via_as(response, status));
+        self.respond(&branch.back, forward::without_via_as(response, status), network);
         if is_of_call(response) {
             self.observe(now, network, |observer| {
                 observer.response(branch.key, response, &branch.back, false, now);
@@ -391,6 +391,12 @@ impl Proxy {
     /// Sends OPTIONS to an upstream that sends nothing, and refuses the requests that wait for a silent one.
     fn watch_upstream(&mut self, at: usize, now: Instant, network: &mut dyn Network) {
         let upstream = &mut self.upstreams[at];
+        if upstream.needs_absent_address(&self.local) {
+            if upstream.health.suspend() {
+                network.note(Note::UpstreamUnchecked(at));
+            }
+            return;
+        }
         let waits = upstream.failover.unanswered() > 0;
         if upstream.health.is_probe_due(waits, now)
             && let Some((listener, options, target)) =

@@ -5,7 +5,8 @@
 //! the phone wrote. The present flow is looked up by these. The token needs no signature, because only the upstream may use it, and it
 //! leads only to a registered phone.
 //!
-//! Registrars limit the length of a Contact, and push parameters (RFC 8599) use most of it. So a long Contact gets a [`ShortToken`].
+//! Registrars limit the length of a Contact, and push parameters (RFC 8599) use most of it. So a long Contact gets a [`ShortToken`],
+//! or no token if even that could cost the phone its registration.
 
 use std::net::SocketAddr;
 
@@ -43,6 +44,10 @@ const PARAMETER: &str = "vedette";
 const SHORT: char = '.';
 /// The longest URI with a full token, in bytes. Registrars store about 255 and add parameters of their own.
 const MAX_URI: usize = 210;
+/// The longest URI that Asterisk registers, in bytes.
+const MAX_REGISTERED_URI: usize = 511;
+/// The bytes that Asterisk may add before it checks the length: another address, a transport and `x-ast-orig-host`.
+const REWRITING: usize = 80;
 
 impl ShortToken {
     /// Reads the short token of a URI.
@@ -101,7 +106,15 @@ pub fn with_tokens<'a>(
             _ => write(text, &uri, &address, transport, Some(token)),
         };
         let marked = with(&token);
-        Some(if marked.len() <= MAX_URI { marked } else { with(&ShortToken::text(&user, &uri)) })
+        if marked.len() <= MAX_URI {
+            return Some(marked);
+        }
+        let marked = with(&ShortToken::text(&user, &uri));
+        if text.len() <= MAX_REGISTERED_URI && marked.len() + REWRITING > MAX_REGISTERED_URI {
+            // Writing the URI removes a token that the phone has forged.
+            return Some(write(text, &uri, &address, transport, None));
+        }
+        Some(marked)
     })
 }
 

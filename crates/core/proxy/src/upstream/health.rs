@@ -94,6 +94,15 @@ impl UpstreamHealth {
         self.silent_since.take().map(|since| now - since)
     }
 
+    /// Discards the unanswered messages, because this proxy cannot send. Returns whether the upstream counted as silent.
+    pub fn suspend(&mut self) -> bool {
+        self.asked_at = None;
+        self.requests = 0;
+        self.probes = 0;
+        self.closed = 0;
+        self.silent_since.take().is_some()
+    }
+
     /// Returns the time from which waiting requests may be refused, if the upstream is silent; 0 if its port is closed.
     pub fn refuses_since(&self) -> Option<Instant> {
         self.silent_since.map(|since| if self.is_closed() { Instant(0) } else { since })
