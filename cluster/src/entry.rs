@@ -16,7 +16,7 @@ use crate::directory::wire::{self, BadRecord};
 use crate::events::{Entry, Submitted};
 
 /// Maximum size of a command in an entry beyond its own bytes, including its share of the stamp.
-pub const ITEM_OVERHEAD: usize = 112;
+pub const ITEM_OVERHEAD: usize = 128;
 /// The origin of an item that splits the group. No node has this id.
 pub const SPLIT_ORIGIN: NodeId = NodeId(0);
 /// Shorter entries are not compressed.
@@ -172,8 +172,13 @@ mod tests {
         let item = LogItem { origin: u64::MAX, incarnation: u64::MAX, ticket: u64::MAX, command };
 
         let max = u64::MAX;
-        let calendar =
-            CalendarClock { offset: i64::MIN, caught_up_at: max, jumped: max, undoable_until: max };
+        let calendar = CalendarClock {
+            offset: i64::MIN,
+            caught_up_at: max,
+            jumped: max,
+            last_jump: max,
+            undoable_until: max,
+        };
 
         assert!(encode(Stamp { log: max, calendar }, vec![item]).len() <= 60_000 + ITEM_OVERHEAD);
     }

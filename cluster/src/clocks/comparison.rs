@@ -25,6 +25,8 @@ pub struct Clocks {
 pub struct ClockReport {
     /// The names of the managers whose clocks differ from the majority, with how far each clock is ahead.
     pub wrong: Vec<(String, i64)>,
+    /// No majority of the clocks agrees, so `wrong` may name a right clock.
+    pub is_disputed: bool,
     /// How far calendar time is ahead of the wall clocks; 0 if it is not.
     pub calendar_ahead: u64,
     /// How far deletion by age is behind calendar time.
@@ -40,9 +42,9 @@ pub enum NotConfirmed {
     #[error("no majority of the managers has the same time: start the managers and set their clocks")]
     NoMajority,
     #[error(
-        "the clocks of the managers differ from that time by {minutes} minutes: first set the clocks that are wrong"
+        "the clocks of the managers differ from that time by more than 5 minutes: first set the clocks that are wrong"
     )]
-    OtherTime { minutes: u64 },
+    OtherTime,
 }
 
 const COMPARE_EVERY: Duration = Duration::from_secs(3);
@@ -84,6 +86,7 @@ impl Clocks {
         let ahead = stamps.iter().map(|stamp| stamp.calendar_time().saturating_sub(time));
         ClockReport {
             wrong: wrong.collect(),
+            is_disputed: walls.majority(Instant::now()).is_some_and(|majority| majority.is_disputed()),
             calendar_ahead: ahead.filter(|ahead| *ahead > TOLERANCE).max().unwrap_or(0),
             backlog: stamps.iter().map(|stamp| stamp.calendar.backlog(stamp.log)).max().unwrap_or(0),
         }
@@ -111,12 +114,11 @@ impl Clocks {
             return Err(NotConfirmed::Level(walls.level));
         }
         let majority = walls.majority(Instant::now()).ok_or(NotConfirmed::NoMajority)?;
-        if majority.latest.abs_diff(majority.earliest) > TOLERANCE {
+        if majority.is_disputed() {
             return Err(NotConfirmed::NoMajority);
         }
-        let difference = majority.earliest.abs_diff(time);
-        if difference > OPERATOR_TOLERANCE {
-            return Err(NotConfirmed::OtherTime { minutes: difference / MINUTE });
+        if majority.earliest.abs_diff(time) > OPERATOR_TOLERANCE {
+            return Err(NotConfirmed::OtherTime);
         }
         Ok(())
     }

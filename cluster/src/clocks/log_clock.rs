@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::stamp::{MAX_STOP, Stamp};
 use super::wall_clocks::{Reading, SharedWallClocks, WallClocks};
-use super::{MINUTE, TWO_CLOCKS_LEVEL};
+use super::{MINUTE, TOLERANCE, TWO_CLOCKS_LEVEL};
 use crate::machine::wall;
 
 /// A group's clock with the clocks of this machine. Clones share it.
@@ -34,8 +34,9 @@ struct LogClock {
     applied: Stamp,
     /// The log time of a leader, with its calendar clock.
     running: Option<(Reading, CalendarClock)>,
-    /// The leader's log time in its last message after which this node had the whole log.
+    /// The leader's log time in its last message after which this node had the whole log, and its term.
     caught_up_at: u64,
+    caught_up_in: u64,
 }
 
 /// The longest time between two entries. A start takes the time since the last entry for a stop.
@@ -65,9 +66,9 @@ impl SharedClock {
         self.clock.lock().follow_leader(stamp, Instant::now());
     }
 
-    pub fn catch_up(&self, log: u64) {
-        let mut clock = self.clock.lock();
-        clock.caught_up_at = clock.caught_up_at.max(log);
+    /// Records that this node has exactly the log of the leader of `term`, whose time is `stamp`.
+    pub fn catch_up(&self, stamp: Stamp, term: u64) {
+        self.clock.lock().catch_up(stamp, term, Instant::now());
     }
 
     /// Returns the time up to which this node has all entries.
@@ -107,7 +108,8 @@ impl SharedClock {
         self.synced().unwrap_or_else(|| {
             let clock = self.clock.lock();
             let walls = self.walls.borrow();
-            let until = walls.majority(Instant::now()).map_or_else(wall, |majority| majority.earliest);
+            let until =
+                walls.majority(Instant::now()).map_or_else(wall, |majority| clock.last.reached(majority));
             clock.after_stop(until, walls.level)
         })
     }
@@ -135,6 +137,18 @@ impl LogClock {
         self.running = Some((reading, stamp.calendar));
     }
 
+    fn catch_up(&mut self, stamp: Stamp, term: u64, now: Instant) {
+        // A former leader starts as leader, and may add a stop to log time that its successor has added only to calendar time. The
+        // successor's log has replaced those entries. If their time stayed, this node would count the stop twice.
+        let is_ahead = self.synced(now).is_some_and(|own| own.log > stamp.log.saturating_add(TOLERANCE));
+        if self.caught_up_in < term && is_ahead {
+            *self = LogClock { last: stamp, applied: self.applied, ..LogClock::default() };
+            self.follow_leader(stamp, now);
+        }
+        self.caught_up_in = self.caught_up_in.max(term);
+        self.caught_up_at = self.caught_up_at.max(stamp.log);
+    }
+
     fn stamp(&mut self, walls: &WallClocks, now: Instant) -> Stamp {
         let stamp = self.next(walls, now);
         debug_assert!(stamp.log >= self.last.log, "log time never goes back");
@@ -151,7 +165,7 @@ impl LogClock {
     fn next(&self, walls: &WallClocks, now: Instant) -> Stamp {
         let majority = walls.majority(now);
         let stamp = self.synced(now).unwrap_or_else(|| match majority {
-            Some(majority) => self.after_stop(majority.earliest, walls.level),
+            Some(majority) => self.after_stop(self.last.reached(majority), walls.level),
             // A new log has no other time, and managers of level 3 do not report their clocks.
             None if self.last.log == 0 || walls.level < TWO_CLOCKS_LEVEL => {
                 self.after_stop(wall(), walls.level)
@@ -251,6 +265,19 @@ mod tests {
         clock.follow_leader(at(5_010), start + ms(300));
 
         assert_eq!(clock.synced(start + ms(300)), Some(at(5_200)));
+    }
+
+    #[test]
+    fn a_former_leader_drops_the_time_of_its_overruled_entries() {
+        let (mut clock, start) = stopped_at(1_000);
+        clock.stamp(&clocks(1, &[DAY], start), start);
+
+        clock.catch_up(at(90_000), 2, start);
+        assert_eq!(clock.synced(start), Some(at(90_000)));
+
+        // A delayed message of the same leader.
+        clock.catch_up(at(2_000), 2, start);
+        assert_eq!(clock.synced(start), Some(at(90_000)));
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use proto::v1::CalendarClock;
 
 use super::wall_clocks::MajorityTime;
-use super::{DAY, PRECISION, TOLERANCE};
+use super::{DAY, MINUTE, PRECISION, TOLERANCE};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
@@ -20,6 +20,8 @@ pub struct Stamp {
 pub const MAX_STOP: u64 = DAY;
 /// For how long a jump can be undone. Every stop is a jump, so without an end their sum would let clocks in the past revive credentials.
 const UNDOABLE_FOR: u64 = 7 * DAY;
+/// The time from the last entry of an idle log to the end of a restart.
+const RESTART: u64 = 15 * MINUTE;
 
 impl Stamp {
     pub(crate) fn new(log: u64, calendar: Option<CalendarClock>) -> Stamp {
@@ -47,9 +49,11 @@ impl Stamp {
 
     /// Returns the stamp with the calendar time that the wall clocks call for.
     pub(super) fn following(self, majority: MajorityTime) -> Stamp {
-        let behind = majority.earliest.saturating_sub(self.calendar_time());
+        let behind = self.reached(majority).saturating_sub(self.calendar_time());
         let ahead = self.calendar_time().saturating_sub(majority.latest);
-        let is_undoable = ahead <= self.undoable().saturating_add(TOLERANCE) && self.undoable() > 0;
+        // One clock that lands within a real stop has more probably started in the past, so it has to return to where the jump began.
+        let is_credible = !majority.is_one_clock || self.calendar.last_jump <= ahead.saturating_add(RESTART);
+        let is_undoable = is_credible && !self.excludes(majority.latest);
         let mut stamp = if behind > PRECISION {
             self.forward(behind, 0)
         } else if ahead > TOLERANCE && (is_undoable || majority.is_confirmed) {
@@ -63,6 +67,16 @@ impl Stamp {
         stamp
     }
 
+    /// Returns the time that has certainly come. Of two clocks that disagree, the earlier one counts unless the log shows that it is wrong.
+    pub(super) fn reached(&self, majority: MajorityTime) -> u64 {
+        if self.excludes(majority.earliest) { majority.latest } else { majority.earliest }
+    }
+
+    /// Returns whether `wall` is in the past even if all recorded jumps were wrong.
+    fn excludes(&self, wall: u64) -> bool {
+        wall.saturating_add(TOLERANCE) < self.calendar_time().saturating_sub(self.undoable())
+    }
+
     /// Advances calendar time by `jump`, and log time by the part `of_log` of it.
     fn forward(self, jump: u64, of_log: u64) -> Stamp {
         let log = self.log.saturating_add(of_log);
@@ -72,6 +86,7 @@ impl Stamp {
             caught_up_at: log.saturating_add(backlog),
             jumped: self.undoable().saturating_add(jump),
             undoable_until: log.saturating_add(UNDOABLE_FOR),
+            last_jump: if jump > RESTART { jump } else { self.calendar.last_jump.min(self.undoable()) },
         };
         Stamp { log, calendar }
     }
@@ -134,6 +149,22 @@ mod tests {
     }
 
     #[test]
+    fn one_clock_undoes_a_jump_only_as_a_whole() {
+        let stamp = start().after_stop(NOW + DAY, MAX_STOP).after_stop(NOW + DAY + MINUTE, MAX_STOP);
+        let time =
+            |wall| stamp.following(MajorityTime { is_one_clock: true, ..clocks(wall) }).calendar_time();
+
+        assert_eq!([NOW + 2 * MINUTE, NOW + DAY / 2].map(time), [NOW + 2 * MINUTE, NOW + DAY + MINUTE]);
+    }
+
+    #[test]
+    fn a_clock_before_the_last_entry_does_not_hold_back_the_other_clock() {
+        let stamp = start().following(MajorityTime { earliest: NOW - YEARS, ..clocks(NOW + DAY) });
+
+        assert_eq!(stamp.calendar_time(), NOW + DAY);
+    }
+
+    #[test]
     fn an_old_jump_is_not_undone() {
         let stamp = run(start().after_stop(NOW + DAY, MAX_STOP), UNDOABLE_FOR);
 
@@ -190,7 +221,7 @@ mod tests {
     }
 
     fn clocks(wall: u64) -> MajorityTime {
-        MajorityTime { earliest: wall, latest: wall, is_confirmed: false }
+        MajorityTime { earliest: wall, latest: wall, is_one_clock: false, is_confirmed: false }
     }
 
     fn times(stamp: Stamp) -> [u64; 3] {

@@ -37,6 +37,8 @@ pub struct MajorityTime {
     pub earliest: u64,
     /// The earliest time that a majority of the clocks has not passed.
     pub latest: u64,
+    /// The cluster has a single manager.
+    pub is_one_clock: bool,
     pub is_confirmed: bool,
 }
 
@@ -83,7 +85,7 @@ impl WallClocks {
         let is_confirmed = self.confirmed.is_some_and(|confirmed| {
             confirmed.age(now) < CONFIRMED_FOR && confirmed.at(now).abs_diff(earliest) <= TOLERANCE
         });
-        Some(MajorityTime { earliest, latest, is_confirmed })
+        Some(MajorityTime { earliest, latest, is_one_clock: self.voters.len() == 1, is_confirmed })
     }
 
     /// Returns the nodes whose clocks differ from `time`, each with the milliseconds by which its clock is ahead.
@@ -111,6 +113,10 @@ impl WallClocks {
 }
 
 impl MajorityTime {
+    pub fn is_disputed(self) -> bool {
+        self.latest.abs_diff(self.earliest) > TOLERANCE
+    }
+
     /// Returns the time within the bounds that is nearest to `time`.
     pub fn nearest(self, time: u64) -> u64 {
         time.max(self.earliest).min(self.latest)

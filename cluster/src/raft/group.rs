@@ -262,8 +262,8 @@ impl RaftGroup {
                     group.0.clock.follow_leader(now);
                 }
             }
-            if matches!(response, AppendEntriesResponse::Success) && last >= report.log_end {
-                group.0.clock.catch_up(now.log);
+            if matches!(response, AppendEntriesResponse::Success) && last >= report.log_end && now.log > 0 {
+                group.0.clock.catch_up(now, report.leader_id.term);
             }
             Ok(match response {
                 AppendEntriesResponse::Success if turned_away => {

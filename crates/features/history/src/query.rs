@@ -73,6 +73,13 @@ impl Span {
         self.from <= at && at < self.to
     }
 
+    /// Returns the part up to about `now`, and the rest. Only wrong clocks give a change a date in the rest.
+    pub fn past_and_future(self, now: u64) -> [Span; 2] {
+        // The times of groups may differ by seconds.
+        let border = now.saturating_add(60_000);
+        [Span { to: self.to.min(border), ..self }, Span { from: self.from.max(border), ..self }]
+    }
+
     /// Returns whether a day has times of this span.
     pub fn touches(self, day: u32) -> bool {
         self.from < self.to && day_of(self.from) <= day && day <= day_of(self.to - 1)

@@ -38,16 +38,19 @@ fn fault(report: &ClockReport) -> Option<String> {
         let direction = if *ahead > 0 { "ahead" } else { "behind" };
         format!("the clock of {name} is {} {direction}", rounded(ahead.unsigned_abs()))
     };
+    let mut faults = Vec::new();
     if !report.wrong.is_empty() {
         let clocks: Vec<_> = report.wrong.iter().map(describe).collect();
-        return Some(format!("{}: check the time service (NTP) there", clocks.join(", ")));
+        let place = if report.is_disputed { "at all managers, because no majority agrees" } else { "there" };
+        faults.push(format!("{}: check the time service (NTP) {place}", clocks.join(", ")));
     }
-    (report.calendar_ahead > 0).then(|| {
-        format!(
+    if report.calendar_ahead > 0 {
+        faults.push(format!(
             "the cluster's time is {} ahead of the managers' clocks: set the clocks, or if they are right, run `vedette ctl clock confirm`",
             rounded(report.calendar_ahead)
-        )
-    })
+        ));
+    }
+    (!faults.is_empty()).then(|| faults.join("; "))
 }
 
 fn jump(report: &ClockReport) -> Option<String> {

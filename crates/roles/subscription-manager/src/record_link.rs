@@ -55,11 +55,13 @@ impl ApiLink {
         let mut changes: Vec<_> = in_memory.iter().map(|entry| change(&key, entry, group.0)).collect();
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
+        let [past, future] = span.past_and_future(self.api()?.roster_time());
         if let Some(record) = self.api()?.record.as_ref().filter(|_| !has_all) {
             // The changes of a group at other managers arrive once a second.
             self.ask(group, Input::ReportRecord).await?;
             let (_, deleted) = self.document(group, key.clone(), Fact::HistoryDeleted).await?;
-            let recorded = record.latest(key.as_str(), span, limit).await?;
+            let mut recorded = record.latest(key.as_str(), past, limit).await?;
+            recorded.extend(record.latest(key.as_str(), future, limit).await?);
             changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
             incomplete = record.with(|recorder| !recorder.store().gaps().is_empty()).await?;
         }
@@ -68,8 +70,13 @@ impl ApiLink {
         changes.iter_mut().for_each(|change| change.group = group.0);
         changes.sort_unstable();
         changes.dedup();
-        let skipped = changes.len().saturating_sub(limit);
-        let changes = changes.into_iter().skip(skipped).map(codec::recorded_change).collect();
+        // Changes that wrong clocks have dated ahead must not displace the later ones, nor pass for the newest.
+        changes.sort_by_key(|change| past.contains(change.at));
+        changes.drain(..changes.len().saturating_sub(limit));
+        if changes.iter().any(|change| future.contains(change.at)) {
+            changes.sort_by_key(|change| change.position);
+        }
+        let changes = changes.into_iter().map(codec::recorded_change).collect();
         Ok(HistoryResponse { changes, incomplete })
     }
 }

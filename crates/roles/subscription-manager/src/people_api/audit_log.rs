@@ -35,9 +35,10 @@ pub async fn read(link: &ApiLink, request: AuditRequest) -> Result<Pieces<AuditP
     }
     let warning = if is_complete { String::new() } else { INCOMPLETE.to_owned() };
     let state = api.roster()?;
+    let now = api.roster_time();
     let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited, warning };
     let pieces = record.stream_with(place, first, move |recorder, send| {
-        newest_first(recorder, &state.served, &request, |lines| {
+        newest_first(recorder, &state.served, &request, now, |lines| {
             send(AuditPiece { lines, ..AuditPiece::default() })
         })
     });
@@ -48,12 +49,12 @@ fn newest_first(
     recorder: &Recorder,
     served: &Served,
     request: &AuditRequest,
+    now: u64,
     mut send: impl FnMut(Vec<AuditLine>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let query = Query::new(
-        Who::Presentity(people::audit_key().as_str().into()),
-        codec::span(request.from, request.to),
-    );
+    // Entries that wrong clocks have dated ahead come last, so that they do not hide the newest ones.
+    let spans = codec::span(request.from, request.to).past_and_future(now);
+    let queries = spans.map(|span| Query::new(Who::Presentity(people::audit_key().as_str().into()), span));
     let (rights, search) = (request.rights.clone().unwrap_or_default(), people::Words::of(&request.search));
     let since: BTreeMap<_, _> =
         rights.domains.iter().map(|domain| (domain, served.owned_since(domain))).collect();
@@ -77,9 +78,12 @@ fn newest_first(
     };
     let mut left = if request.limit == 0 { usize::MAX } else { request.limit as usize };
     recorder.sync();
-    let days = recorder.store().days(query.span);
-    for day in days.into_iter().rev() {
-        let mut merge = recorder.store().day(day, &query)?;
+    let days = queries.iter().flat_map(|query| {
+        let days = recorder.store().days(query.span);
+        days.into_iter().rev().map(move |day| (day, query))
+    });
+    for (day, query) in days {
+        let mut merge = recorder.store().day(day, query)?;
         let changes: Vec<_> = merge.by_ref().collect();
         merge.finish()?;
         let mut lines = changes

@@ -39,6 +39,7 @@ fn clocks_that_are_all_ahead_destroy_nothing_and_the_right_time_heals_the_cluste
 
     assert_eq!(office.days_ahead(), 0);
     office.assert_whole();
+    assert_eq!(days_until(&office.run(&["audit"])["entries"][0]["at"]), 0);
     until("the date of the backup to be dropped", || {
         !office.run(&["status"])["work"].to_string().contains("backup")
     });
@@ -85,7 +86,7 @@ fn days_until(date: &Value) -> i64 {
 struct Office {
     cluster: Cluster,
     faketime: PathBuf,
-    users: usize,
+    changes: usize,
 }
 
 impl Office {
@@ -98,7 +99,7 @@ impl Office {
             test_inputs::skip("libfaketime is not installed");
             return None;
         };
-        let office = Office { cluster: Cluster::start(), faketime, users: 0 };
+        let office = Office { cluster: Cluster::start(), faketime, changes: 0 };
         office.run(&["publish", "alice@vedette.test", "away", "--note", "on holiday", "--expires", "14d"]);
         office.run(&["token", "add", "crm", "--role", "operator", "--expires", "90d"]);
         Some(office)
@@ -132,12 +133,12 @@ impl Office {
         });
     }
 
-    /// Makes a change, and returns how far its recorded date is ahead.
+    /// Makes a change, and returns how far the last date in the history is ahead.
     fn days_ahead(&mut self) -> i64 {
-        self.users += 1;
-        let user = format!("user-{}@vedette.test", self.users);
-        self.run(&["publish", &user, "busy"]);
-        days_until(&self.run(&["history", &user])["changes"][0]["at"])
+        self.changes += 1;
+        self.run(&["publish", "bob@vedette.test", "busy", "--note", &self.changes.to_string()]);
+        let history = self.run(&["history", "bob@vedette.test"]);
+        days_until(&history["changes"].as_array().and_then(|changes| changes.last()).expect("a change")["at"])
     }
 
     fn assert_whole(&self) {

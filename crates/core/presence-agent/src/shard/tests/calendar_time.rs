@@ -10,6 +10,7 @@ const JUMPED: CalendarClock = CalendarClock {
     offset: 29 * DAY as i64,
     caught_up_at: 31 * DAY,
     jumped: 30 * DAY,
+    last_jump: 30 * DAY,
     undoable_until: 8 * DAY,
 };
 
