@@ -233,20 +233,6 @@ impl LocalAddresses {
         }
     }
 
-    /// Returns the listener that takes the place of `listener` towards the upstream for the phones of the listener `of_phone`. Their IP
-    /// address may be virtual, and then only that address still leads to them after this host has failed. An address in another network
-    /// is not used, because the upstream may have no route to it.
-    pub fn at_address_of(&self, listener: usize, of_phone: usize) -> Option<usize> {
-        let address = self.listener_address(of_phone).ip();
-        if !is_same_network(address, self.listener_address(listener).ip()) {
-            return None;
-        }
-        let transport = self.stream(listener);
-        self.listeners
-            .iter()
-            .position(|other| other.address.ip() == address && other.speaks(transport) && other.is_present())
-    }
-
     pub fn speaks(&self, listener: usize, transport: Transport) -> bool {
         self.listeners[listener].speaks(transport)
     }
@@ -427,15 +413,6 @@ fn scope(address: SocketAddr) -> (bool, bool) {
     match address.ip() {
         IpAddr::V4(ip) => (ip.is_loopback(), ip.is_private()),
         IpAddr::V6(ip) => (ip.is_loopback(), ip.is_unique_local()),
-    }
-}
-
-/// The settings have no netmasks, so this assumes the usual /24 and /64.
-fn is_same_network(one: IpAddr, other: IpAddr) -> bool {
-    match (one, other) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => one.octets()[..3] == other.octets()[..3],
-        (IpAddr::V6(one), IpAddr::V6(other)) => one.octets()[..8] == other.octets()[..8],
-        _ => false,
     }
 }
 

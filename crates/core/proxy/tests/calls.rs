@@ -400,21 +400,6 @@ fn a_response_leaves_from_the_dispatcher_to_which_the_address_has_moved() {
 }
 
 #[test]
-fn among_the_addresses_of_one_network_the_upstream_gets_the_address_that_the_phone_uses() {
-    let listeners = ["192.0.2.1:5060", "192.0.2.99:5060", "192.0.2.99:5080", "198.51.100.1:5060"];
-    for (listener, expected) in [(0, 0), (1, 1), (2, 1), (3, 0)] {
-        let mut lab = Lab::listening(1, Settings { has_upstream: true, ..Settings::default() }, &listeners);
-        lab.proxy.set_servers(servers(PBX));
-
-        let (register, _) = lab.register(Flow { listener, ..udp("198.51.100.7:40000") });
-
-        for name in [Name::Via, Name::Path] {
-            assert!(register.text(name).unwrap().contains(listeners[expected]), "{listener}");
-        }
-    }
-}
-
-#[test]
 fn an_upstream_that_reaches_contacts_over_the_connection_of_the_dispatcher_is_reported_once() {
     let connection = Flow { transport: Transport::Tcp, connection: 7, ..udp(PBX) };
     for (from, reports) in [(udp(PBX), 0), (connection, 1)] {

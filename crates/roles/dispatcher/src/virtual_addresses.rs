@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use tokio::time::sleep;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use crate::receiver::Receiver;
 
@@ -31,6 +31,16 @@ pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
                     info!(%address, "This host has the address of a listener");
                 } else {
                     info!(%address, "This host lacks the address of a listener. A dispatcher that has the address serves its phones");
+                    if let Some(first) =
+                        listed_before(bound, address).filter(|_| !receiver.upstreams.is_empty())
+                    {
+                        warn!(
+                            %address,
+                            %first,
+                            "A virtual address is not first in `dispatcher.listen`. The upstream may send calls to the first address, \
+                             and lose them when that host fails: list the virtual address first"
+                        );
+                    }
                 }
             }
             // A lack of descriptors, for instance, says nothing about the address.
@@ -39,6 +49,12 @@ pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
             }
         }
     }
+}
+
+/// Returns the first listener of the same family, if it has another IP address.
+fn listed_before<'a>(bound: &'a [SocketAddr], address: &SocketAddr) -> Option<&'a SocketAddr> {
+    let first = bound.iter().find(|other| can_move(other) && other.is_ipv4() == address.is_ipv4());
+    first.filter(|first| first.ip() != address.ip())
 }
 
 /// Returns whether the address of a listener may move to another host, which needs `ip_nonlocal_bind`.
@@ -125,6 +141,14 @@ mod tests {
             ip(&format!("address delete dev here {shared}"));
             assert!(!is_present(listener).unwrap(), "{family}");
         }
+    }
+
+    #[test]
+    fn a_virtual_address_is_out_of_order_only_behind_another_address_of_its_family() {
+        let bound = ["[2001:db8::1]:5060", "192.0.2.1:5060", "192.0.2.1:5061", "192.0.2.9:5060"]
+            .map(|text| text.parse().unwrap());
+
+        assert_eq!(bound.map(|address| listed_before(&bound, &address)), [None, None, None, Some(&bound[1])]);
     }
 
     #[tokio::test]

@@ -102,7 +102,6 @@ impl Relay {
     ) -> Option<(usize, Bytes)> {
         let (request, from, NextHop { target, attempt }) = (&relayed.request, &relayed.from, next_hop);
         let listener = local.listener_for(target.address, target.transport)?;
-        let listener = local.at_address_of(listener, from.listener).unwrap_or(listener);
         let (back, named) = (answered_at(request, from), self.hops.own_parameter());
         let branch =
             RelayBranch { key, towards: Towards::Upstream, attempt, back }.text(local, &self.branch_key);

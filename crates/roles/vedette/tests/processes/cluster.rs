@@ -588,8 +588,11 @@ fn number(manager: &Value) -> Option<Number> {
 
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
     let deadline = Instant::now() + STEP_TIME;
+    let mut pause = Duration::from_millis(20);
     while !done() {
         assert!(Instant::now() < deadline, "waited for {what}");
-        std::thread::sleep(Duration::from_millis(20));
+        std::thread::sleep(pause);
+        // Most checks start a process, which takes the cores from the cluster.
+        pause = (pause * 5 / 4).min(Duration::from_millis(250));
     }
 }
