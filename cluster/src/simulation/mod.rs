@@ -86,10 +86,14 @@ fn groups_that_are_split_during_the_faults_keep_the_promises() {
 
 #[test]
 fn groups_that_move_during_the_faults_keep_the_promises() {
-    let (result, report) = play(MOVES_FROM, None);
+    // A run that removes too many hosts has no place for the copies of an absent host.
+    let has_both_cases = (MOVES_FROM..MOVES_FROM + USUAL_SEEDS).any(|seed| {
+        let (result, report) = play(seed, None);
+        assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
+        !result.contains(" 0 copies removed") && report.contains("is away without copies")
+    });
 
-    assert!(result.starts_with("ok") && !result.contains(" 0 copies removed"), "{report}");
-    assert!(report.contains("is away without copies"), "{report}");
+    assert!(has_both_cases, "no run has removed a copy and replaced an absent host");
 }
 
 #[test]
@@ -212,7 +216,8 @@ fn play(seed: u64, planted: Option<Planted>) -> (String, String) {
         .env("TMPDIR", folder.path())
         .output()
         .expect("this program starts");
-    let printed = String::from_utf8_lossy(&output.stdout);
+    let on_busy_machine = "test simulation::one_run has been running for over 60 seconds\n";
+    let printed = String::from_utf8_lossy(&output.stdout).replace(on_busy_machine, "");
     let (before, result) =
         printed.split_once(&format!("\n{RESULT}")).unwrap_or_else(|| panic!("seed {seed}: {output:?}"));
     let result = result.lines().next().unwrap_or_default();

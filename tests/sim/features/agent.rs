@@ -23,7 +23,6 @@ pub struct Replica {
     followers: Vec<GroupId>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "the large variant is the usual one")]
 pub enum Call {
     Input(Input),
     Entry(LogEntry),

@@ -439,12 +439,7 @@ struct Lab {
 impl Lab {
     /// All dispatchers have the same public address.
     fn new(number: u8, settings: Settings) -> Lab {
-        Lab::listening(number, settings, &["192.0.2.1:5060"])
-    }
-
-    fn listening(number: u8, settings: Settings, addresses: &[&str]) -> Lab {
-        let listeners: Vec<_> =
-            addresses.iter().map(|address| (address.parse().unwrap(), ListenerProtocol::UdpAndTcp)).collect();
+        let listeners = [("192.0.2.1:5060".parse().unwrap(), ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(inner(number), &listeners, &["lab.test".into(), "other.test".into()]);
         let local = Arc::new(local);
         let (mut proxy, mut sent) =
