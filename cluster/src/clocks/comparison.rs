@@ -6,7 +6,7 @@ use std::time::Duration;
 use placement::GroupId;
 use tokio::time::Instant;
 
-use super::{MINUTE, SharedClock, TOLERANCE, TWO_CLOCKS_LEVEL};
+use super::{MINUTE, SharedClock, Stamp, TOLERANCE, TWO_CLOCKS_LEVEL};
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::open_groups::OpenGroups;
@@ -76,14 +76,18 @@ impl Clocks {
     }
 
     pub fn report(&self) -> ClockReport {
-        let stamps: Vec<_> = self.groups.all().iter().filter_map(|group| group.clock().synced()).collect();
+        // The system group dates nothing, and a restore begins its log by the clock of one machine.
+        let with_users = self.groups.all().into_iter().filter(|group| group.id() != GroupId::SYSTEM);
+        let stamps: Vec<_> = with_users.filter_map(|group| group.clock().synced()).collect();
         let directory = self.local.directory();
         let time = self.wall_time();
         let walls = self.local.wall_clocks().borrow();
         let wrong = walls.differing_from(time, Instant::now());
         let wrong =
             wrong.filter_map(|(node, ahead)| Some((directory.members.get(&node)?.name.clone(), ahead)));
-        let ahead = stamps.iter().map(|stamp| stamp.calendar_time().saturating_sub(time));
+        let date =
+            |stamp: &Stamp| if walls.level < TWO_CLOCKS_LEVEL { stamp.log } else { stamp.calendar_time() };
+        let ahead = stamps.iter().map(|stamp| date(stamp).saturating_sub(time));
         ClockReport {
             wrong: wrong.collect(),
             is_disputed: walls.majority(Instant::now()).is_some_and(|majority| majority.is_disputed()),

@@ -82,6 +82,12 @@ impl SharedClock {
         self.clock.lock().stamp(&self.walls.borrow(), Instant::now())
     }
 
+    /// Returns whether this node has the time of a leader, or of a majority of the wall clocks.
+    pub fn has_shared_time(&self) -> bool {
+        let is_synced = self.clock.lock().running.is_some();
+        is_synced || self.walls.borrow().majority(Instant::now()).is_some()
+    }
+
     /// Returns whether a leader must write an entry although it has no command, to record the time.
     pub fn needs_entry(&self) -> bool {
         self.clock.lock().needs_entry(&self.walls.borrow(), Instant::now())

@@ -9,11 +9,14 @@ use std::time::Duration;
 use placement::NodeId;
 use tokio::time::Instant;
 
+use crate::machine;
 use crate::membership::members::Members;
 use crate::membership::succession::{has_majority, successor};
 
 /// Longer than the founder needs.
 const AGREEMENT: Duration = Duration::from_secs(600);
+/// In milliseconds. The founder's clock alone decides the length of the outage, and the first positions and epochs.
+const MAX_CLOCK_ERROR: u64 = 300_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotPromoted {
@@ -23,6 +26,11 @@ pub enum NotPromoted {
     NoCopy(String),
     #[error("a majority of the managers of the serving site answers: stop them first")]
     StillServes,
+    #[error(
+        "the clock of {0} differs from the serving site by over 5 minutes, so watchers would lose their subscriptions: set that \
+         clock, or stop {0}. If its clock is right, restart {0}"
+    )]
+    WrongClock(String),
     #[error("this site has been promoted already")]
     Done,
     #[error(
@@ -45,6 +53,11 @@ impl Members {
         }
         if me == founder {
             self.votes_here().map_err(NotPromoted::NoCopy)?;
+            let time = machine::wall();
+            let majority = self.local.wall_clocks().borrow().majority(Instant::now());
+            if majority.is_some_and(|majority| majority.nearest(time).abs_diff(time) > MAX_CLOCK_ERROR) {
+                return Err(NotPromoted::WrongClock(directory.name_of(me)));
+            }
         }
         let answers = self.discovery.ask_members(&self.local).await;
         if successor(directory.cluster, &answers).is_some() {

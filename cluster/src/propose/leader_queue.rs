@@ -108,6 +108,9 @@ struct Flight {
     since: Instant,
 }
 
+/// The interval at which a leader without a time checks again.
+const AWAIT_TIME: Duration = Duration::from_millis(50);
+
 impl Proposer {
     /// Ends when the group does.
     pub async fn run(mut self) {
@@ -120,7 +123,8 @@ impl Proposer {
         loop {
             let is_idle = gathered.is_empty() && in_flight.is_empty() && self.items.is_empty();
             self.proposals.is_writing.store(!is_idle, Ordering::Relaxed);
-            let room = in_flight.len() < self.limits.entries_in_flight.max(1);
+            let has_time = self.has_time();
+            let room = has_time && in_flight.len() < self.limits.entries_in_flight.max(1);
             let full = gathered.len() >= self.limits.entry_commands;
             let until = gather.until(gathered.len(), Instant::now()).filter(|_| !full);
             let is_ready = !gathered.is_empty() && until.is_none();
@@ -156,10 +160,17 @@ impl Proposer {
                 }
                 more = receive(&mut self.items, &mut gathered), if gathered.is_empty() || room => if !more { return },
                 Ok(()) = readings.changed(), if leadership.mine => records_time = self.clock.needs_entry(),
+                () = async { tokio::time::sleep(AWAIT_TIME).await }, if !has_time && !gathered.is_empty() => {}
                 () = sleep_until(until), if room && !gathered.is_empty() => {}
             }
             self.top_up(&mut gathered);
         }
+    }
+
+    /// Returns whether an entry can get a stamp. A former leader starts as leader, perhaps alone, and its own clock must not decide how
+    /// long the stop was. With a lease it has met the other nodes, so it has read all clocks that it can.
+    fn has_time(&self) -> bool {
+        self.clock.has_shared_time() || self.raft.leader_state().lease_until(u64::MAX).is_some()
     }
 
     /// Takes the commands that are there, up to the limit of one entry.

@@ -26,6 +26,19 @@ fn after_a_stop_of_all_nodes_each_has_the_same_log_again() {
 }
 
 #[test]
+fn a_former_leader_that_starts_alone_does_not_set_the_time() {
+    let mut cluster = Cluster::start(1, Limits::default());
+    let leader = cluster.leader(GROUP);
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.run(leader);
+
+    cluster.propose(leader, GROUP, 0..1);
+    cluster.ledger(leader, GROUP).until("an outcome", |page| page.outcomes.contains_key(&0));
+
+    assert_eq!(cluster.group(leader, GROUP).leaders_time(), None);
+}
+
+#[test]
 fn after_a_kill_of_all_nodes_each_recovers_from_its_snapshot_and_log() {
     let mut cluster = Cluster::start(1, often());
     // A snapshot needs many entries, so each command waits for the one before.

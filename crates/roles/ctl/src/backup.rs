@@ -170,12 +170,13 @@ fn taken_at(begin: &BackupBegin) -> Timestamp {
         .unwrap_or_default()
 }
 
-/// Removes all but `keep` backups and returns their names. `new` and other files stay; after a wrong clock others have later names.
+/// Removes all but `keep` backups and returns their names. `new` and other files stay. A backup with a later name stays and does not count,
+/// because one of the two dates comes from a wrong clock.
 fn remove_old(folder: &Path, new: &Path, keep: usize) -> io::Result<Vec<String>> {
     let mut backups = Vec::new();
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name().into_string().unwrap_or_default();
-        if DateTime::strptime(NAME, &name).is_ok() && folder.join(&name) != new {
+        if DateTime::strptime(NAME, &name).is_ok() && *folder.join(&name) < *new {
             backups.push(name);
         }
     }
@@ -242,23 +243,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keep_removes_the_oldest_backups_but_never_the_new_one() {
+    fn keep_removes_the_oldest_backups_but_neither_the_new_one_nor_one_that_is_dated_ahead() {
         let folder = tempfile::tempdir().unwrap();
         let taken = |day: u64| {
             let taken_at = 1_772_335_020_000 + day * 86_400_000;
             name(&BackupBegin { taken_at, ..BackupBegin::default() })
         };
         let others = ["vedette-notes.backup", "vedette.backup", "vedette-20260301T031700Z.backup.zst"];
-        for name in [0, 3, 1, 2].map(taken).iter().map(String::as_str).chain(others) {
+        for name in [0, 3, 1, 2, 700].map(taken).iter().map(String::as_str).chain(others) {
             fs::write(folder.path().join(name), "").unwrap();
         }
 
-        let new = folder.path().join(taken(1));
+        let new = folder.path().join(taken(3));
 
         let removed = remove_old(folder.path(), &new, 2).unwrap();
 
-        assert_eq!(removed, ["vedette-20260301T031700Z.backup", "vedette-20260303T031700Z.backup"]);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2 + others.len());
+        assert_eq!(removed, ["vedette-20260301T031700Z.backup", "vedette-20260302T031700Z.backup"]);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 3 + others.len());
         assert!(remove_old(folder.path(), &new, 14).unwrap().is_empty());
     }
 

@@ -215,7 +215,8 @@ impl Readers for ApiLink {
 
     async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
         let (api, id) = (self.api()?, session_id(&request.get_ref().id)?);
-        let (key, now) = (sessions_key(id), api.system.now().deletion_time() / 1_000);
+        let key = sessions_key(id);
+        let now = api.roster_stamp().deletion_time() / 1_000;
         let add = |stored: &Bytes, _| {
             let mut ended: Vec<_> = ended_sessions(stored)
                 .into_iter()

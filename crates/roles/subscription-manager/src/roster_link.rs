@@ -68,7 +68,11 @@ impl Api {
 
     /// Returns the calendar time of the roster in milliseconds, by which passes end.
     pub fn roster_time(&self) -> u64 {
-        self.demux.group(self.home()).as_ref().unwrap_or(&self.system).now().calendar_time()
+        self.roster_stamp().calendar_time()
+    }
+
+    pub fn roster_stamp(&self) -> cluster::Stamp {
+        self.demux.group(self.home()).as_ref().unwrap_or(&self.system).now()
     }
 
     /// Returns the list of a department or a tenant as a stored list; empty if the address has none.

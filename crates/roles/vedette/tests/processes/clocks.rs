@@ -13,7 +13,7 @@ const BEHIND: &str = "-730d";
 
 #[test]
 fn one_wrong_clock_is_named_and_changes_no_date() {
-    let Some(mut office) = Office::start() else { return };
+    let Some(mut office) = Office::start(Cluster::start) else { return };
 
     for (error, direction) in [(AHEAD, "ahead"), (BEHIND, "behind")] {
         office.restart([error, RIGHT, RIGHT]);
@@ -26,7 +26,7 @@ fn one_wrong_clock_is_named_and_changes_no_date() {
 
 #[test]
 fn clocks_that_are_all_ahead_destroy_nothing_and_the_right_time_heals_the_cluster_and_its_backup() {
-    let Some(mut office) = Office::start() else { return };
+    let Some(mut office) = Office::start(Cluster::start) else { return };
     office.restart([AHEAD; 3]);
     office.until_clock("ok", "deletion by age is 730 days behind");
     assert_eq!(office.days_ahead(), 730);
@@ -53,7 +53,7 @@ fn clocks_that_are_all_ahead_destroy_nothing_and_the_right_time_heals_the_cluste
 
 #[test]
 fn a_cluster_that_is_ahead_without_a_recorded_jump_says_so_until_an_operator_confirms_the_time() {
-    let Some(mut office) = Office::start() else { return };
+    let Some(mut office) = Office::start(Cluster::start) else { return };
     office.cluster.lose();
     office.restart([AHEAD; 3]);
     office.restart([RIGHT; 3]);
@@ -68,13 +68,29 @@ fn a_cluster_that_is_ahead_without_a_recorded_jump_says_so_until_an_operator_con
 
 #[test]
 fn an_api_server_with_a_wrong_clock_uses_the_time_of_the_cluster() {
-    let Some(mut office) = Office::start() else { return };
+    let Some(mut office) = Office::start(Cluster::start) else { return };
     office.set_clock("dispatcher", BEHIND);
     office.restart([RIGHT; 3]);
 
     let token = office.run(&["token", "add", "brief", "--role", "operator", "--expires", "1h"]);
 
     assert_eq!(days_until(&token["ends"]), 0);
+}
+
+#[test]
+fn a_standby_with_a_wrong_clock_founds_no_cluster() {
+    let Some(mut office) = Office::start(|| Cluster::start_with_second_site(1)) else { return };
+    for standby in 4..=6 {
+        office.cluster.kill(standby);
+        office.set_clock(&format!("manager-{standby}"), AHEAD);
+        office.cluster.start_manager(standby);
+    }
+    office.cluster.until_standby(4..=6);
+    (1..=3).for_each(|manager| office.cluster.kill(manager));
+
+    let refusal = office.cluster.promote().unwrap_err();
+
+    assert!(refusal.contains("differs from the serving site"), "{refusal}");
 }
 
 fn days_until(date: &Value) -> i64 {
@@ -90,7 +106,7 @@ struct Office {
 }
 
 impl Office {
-    fn start() -> Option<Office> {
+    fn start(cluster: fn() -> Cluster) -> Option<Office> {
         let folders = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
         let folders = folders.chain(["/usr/lib", "/usr/lib64"].map(PathBuf::from));
         let Some(faketime) =
@@ -99,7 +115,7 @@ impl Office {
             test_inputs::skip("libfaketime is not installed");
             return None;
         };
-        let office = Office { cluster: Cluster::start(), faketime, changes: 0 };
+        let office = Office { cluster: cluster(), faketime, changes: 0 };
         office.run(&["publish", "alice@vedette.test", "away", "--note", "on holiday", "--expires", "14d"]);
         office.run(&["token", "add", "crm", "--role", "operator", "--expires", "90d"]);
         Some(office)
