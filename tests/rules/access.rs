@@ -315,6 +315,59 @@ fn the_forwards_of_a_blocked_or_removed_account_do_not_apply_until_billing_allow
 }
 
 #[test]
+fn the_first_call_to_a_blocked_account_is_not_forwarded_although_billing_is_late() {
+    for restarts in [true, false] {
+        let mut server = Server::with_digest();
+        for user in ["alice@lab.test", "carol@lab.test"] {
+            server.store(user, "call-rules", r#"{"forward":{"default":{"always":"0088213000000"}}}"#);
+        }
+        server.advance(1_000);
+        server.billing = Box::new(|subject, answer| {
+            if subject.account == "alice@lab.test" {
+                answer.decision = Billing::Deny;
+            }
+        });
+
+        if restarts {
+            server.restart(config(false));
+        } else {
+            server.handle(Input::Invalidated(Invalidated::All));
+        }
+        server.advance(1_000);
+        server.billing = Box::new(|_, answer| answer.decision = Billing::Unavailable);
+
+        let forwards =
+            ["alice", "carol"].map(|user| asked(&mut server, "INVITE", user, "bob").contains(" 302 "));
+        assert_eq!(forwards, [false, true], "restarts: {restarts}");
+    }
+}
+
+#[test]
+fn billing_is_asked_ahead_once_about_each_user_with_call_rules_although_one_account_fails() {
+    let mut server = Server::with_digest();
+    let users: Vec<_> = (100..200).map(|number| format!("{number}@lab.test")).collect();
+    for user in &users {
+        server.store(user, "call-rules", r#"{"forward":{"default":{"always":"0088213000000"}}}"#);
+    }
+    let accounts = Rc::new(RefCell::new(Vec::new()));
+    let recorded = accounts.clone();
+    server.billing = Box::new(move |subject, answer| {
+        recorded.borrow_mut().push(subject.account.clone());
+        if subject.account == "150@lab.test" {
+            answer.decision = Billing::Unavailable;
+        }
+    });
+
+    server.handle(Input::Invalidated(Invalidated::All));
+    for _ in 0..20 {
+        server.advance(500);
+    }
+
+    accounts.borrow_mut().sort();
+    assert_eq!(*accounts.borrow(), users);
+}
+
+#[test]
 fn a_caller_rings_through_under_each_of_its_addresses() {
     for (listed, caller) in [("202", "boss"), ("sip:boss@lab.test", "202")] {
         let mut server = Server::with_digest();

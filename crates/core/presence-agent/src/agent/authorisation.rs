@@ -213,10 +213,10 @@ impl Agent {
         if let Some(authorisation) = roster::answer(&self.config, asked).or_else(cached) {
             return self.use_authorisation(purpose, &question, &authorisation, now);
         }
-        use AuthorisationPurpose::{Address, Call, Explain, PbxName, Report, Resolve};
+        use AuthorisationPurpose::{Address, Call, Explain, Forwards, PbxName, Report, Resolve};
         let is_optional = matches!(
             purpose,
-            Address(_) | Call(_) | Explain { .. } | PbxName(_) | Report { .. } | Resolve { .. }
+            Address(_) | Call(_) | Explain { .. } | Forwards | PbxName(_) | Report { .. } | Resolve { .. }
         );
         let is_full = self.outbox.pending.requests() >= self.config.limits.pending;
         if is_optional && (is_full || self.authoriser.is_billing_silent(now.monotonic)) {
@@ -284,7 +284,10 @@ impl Agent {
         let authorisation = of_peer.as_ref().unwrap_or(authorisation);
         let denial = self.denial_of_outsider(question, authorisation);
         let authorisation = denial.as_ref().unwrap_or(authorisation);
-        if matches!(purpose, AuthorisationPurpose::Address(_) | AuthorisationPurpose::Call(_)) {
+        if matches!(
+            purpose,
+            AuthorisationPurpose::Address(_) | AuthorisationPurpose::Call(_) | AuthorisationPurpose::Forwards
+        ) {
             self.decisions.denials.note(&context!(self, now), question, authorisation);
         }
         match purpose {
@@ -332,6 +335,8 @@ impl Agent {
             AuthorisationPurpose::Call(id) => {
                 self.decisions.handle_answer(&mut context!(self, now), id, authorisation)
             }
+            // `denials` has recorded the answer.
+            AuthorisationPurpose::Forwards => {}
             AuthorisationPurpose::Recheck { id, epoch, .. } => {
                 let cx = &mut context!(self, now);
                 self.addresses.note_watcher(cx, question, authorisation);

@@ -159,7 +159,7 @@ impl Agent {
             return;
         }
         self.notifier.tick(cx);
-        self.addresses.tick(cx);
+        self.addresses.tick(cx, self.authoriser.is_billing_silent(now.monotonic));
         self.roster_copies.set_erased(cx.config, cx.config.group, cx.shard.erased());
         let erases = leading.is_some() && now.has_lease() && !is_taking_over;
         self.erasure.tick(cx, erases, self.roster_copies.erased_elsewhere(cx.config));

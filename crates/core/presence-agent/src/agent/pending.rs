@@ -125,6 +125,8 @@ pub(crate) enum AuthorisationPurpose {
     /// The owner of an address, to correct its copy.
     Address(PresentityKey),
     Call(QuestionId),
+    /// Whether the forwards of a user apply, ahead of a call.
+    Forwards,
     /// The owner and the further addresses of an address at a PBX.
     PbxName(PresentityKey),
     /// An entry of a list to which there is a subscription.
@@ -242,7 +244,9 @@ impl Pending {
         match waiting {
             Waiting::Authorisation { purpose, .. } => match purpose {
                 AuthorisationPurpose::Recheck { .. } => Some(&mut self.rechecks),
-                AuthorisationPurpose::Address(_) => Some(&mut self.address_checks),
+                AuthorisationPurpose::Address(_) | AuthorisationPurpose::Forwards => {
+                    Some(&mut self.address_checks)
+                }
                 AuthorisationPurpose::ListEntry(_) => None,
                 _ => Some(&mut self.requests),
             },
@@ -254,9 +258,9 @@ impl Pending {
 
 impl AuthorisationPurpose {
     pub fn priority(&self) -> Priority {
-        use AuthorisationPurpose::{Address, ListEntry, PbxName, Recheck};
+        use AuthorisationPurpose::{Address, Forwards, ListEntry, PbxName, Recheck};
         match self {
-            Address(_) | ListEntry(_) | PbxName(_) | Recheck { .. } => Priority::Background,
+            Address(_) | Forwards | ListEntry(_) | PbxName(_) | Recheck { .. } => Priority::Background,
             _ => Priority::Request,
         }
     }

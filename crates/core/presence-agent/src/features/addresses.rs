@@ -3,6 +3,9 @@
 //! The state of a user is stored under the main address. The log has a copy of billing's answer for each further address that a
 //! group has met. Rules find the addresses of a watcher there, and calls find their user there while billing does not answer.
 //! Each new answer corrects the copy, and a report of changed accounts causes new questions.
+//!
+//! The same question shows whether an account is blocked. A call does not wait for slow billing, so billing is asked ahead about
+//! the users with call rules.
 
 use std::collections::BTreeSet;
 
@@ -31,6 +34,8 @@ pub(crate) struct Addresses {
     unverified: BTreeSet<PresentityKey>,
     /// Those among them that billing reported as changed accounts, and that have phones, publications or call rules.
     reported: BTreeSet<PresentityKey>,
+    /// The users with call rules. `None` after a start or a report about all accounts, until the next tick lists the users.
+    with_call_rules: Option<Vec<PresentityKey>>,
 }
 
 /// Open questions. A start asks about all copies, and billing must keep room for the requests of phones.
@@ -74,6 +79,7 @@ impl Addresses {
 
     pub fn handle_invalidated(&mut self, cx: &Context<'_>, invalidated: &Invalidated) {
         let Invalidated::Accounts(accounts) = invalidated else {
+            self.with_call_rules = None;
             return self.verify(cx, cx.shard.all_further_addresses().cloned());
         };
         for account in accounts {
@@ -88,11 +94,27 @@ impl Addresses {
         }
     }
 
-    pub fn tick(&mut self, cx: &mut Context<'_>) {
+    pub fn tick(&mut self, cx: &mut Context<'_>, is_billing_silent: bool) {
         let room = MAX_OPEN.saturating_sub(cx.outbox.pending.address_checks());
+        let spare_room = room.saturating_sub(self.unverified.len());
         for address in std::iter::from_fn(|| self.unverified.pop_first()).take(room) {
             let question = AuthorisationRequest::of_address(&address);
             cx.outbox.authorise(AuthorisationPurpose::Address(address), question);
+        }
+        if !is_billing_silent && !cx.config.open {
+            self.ask_ahead(cx, spare_room);
+        }
+    }
+
+    /// Asks whether the next users with call rules are blocked. A failed question is not repeated: each failure makes billing count
+    /// as silent, so one account with broken data would suppress the questions of all calls for ever.
+    fn ask_ahead(&mut self, cx: &mut Context<'_>, room: usize) {
+        let users = self.with_call_rules.get_or_insert_with(|| {
+            let with_rules = cx.shard.presentities().filter(|(_, state)| rules::exist(Some(state)));
+            with_rules.map(|(user, _)| user.clone()).take(cx.config.limits.verdicts).collect()
+        });
+        for user in std::iter::from_fn(|| users.pop()).take(room) {
+            cx.outbox.authorise(AuthorisationPurpose::Forwards, AuthorisationRequest::of_address(&user));
         }
     }
 
