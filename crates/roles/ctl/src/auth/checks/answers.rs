@@ -2,6 +2,7 @@
 
 use placement::PresentityKey;
 use proto::v1::{AuthoriseResponse, Decision};
+use sip::digest::{self, Algorithm};
 
 use super::super::effect::{Answer, Effect, effect, ha1_by, has_ha1};
 use super::super::login::Login;
@@ -75,11 +76,31 @@ pub fn ha1_form(_: &Script, exchanges: &Exchanges) -> Outcome {
 }
 
 /// The HA1 of the account itself is allowed: then only a phone with the password gets the reason of the denial.
-pub fn denial_without_ha1(_: &Script, exchanges: &Exchanges) -> Outcome {
+pub fn denial_without_ha1(script: &Script, exchanges: &Exchanges) -> Outcome {
     all(denials(exchanges), "nothing was denied", |request, response| {
         let is_own = |login: &Login| login.matches(ha1_by(response, login.algorithm));
-        let is_right = !has_ha1(response) || request.login.as_ref().is_some_and(is_own);
+        let is_right = !has_ha1(response)
+            || request.login.as_ref().is_some_and(is_own)
+            || has_scripted_ha1s(script, request, response);
         is_right.then_some(()).ok_or_else(|| "a DENY with the HA1 of another account".to_owned())
+    })
+}
+
+/// Returns whether each HA1 is that of the requesting account, by its password in the script. The request may have no digest, or
+/// the digest of a wrong password.
+fn has_scripted_ha1s(script: &Script, request: &TestRequest, response: &AuthoriseResponse) -> bool {
+    let accounts =
+        [(&script.account.uri, &script.account.password), (&script.blocked.uri, &script.blocked.password)];
+    let sent_as = &request.fields.account;
+    let scripted = accounts.into_iter().find(|(uri, _)| {
+        let whole_address = format!("sip:{0}%40{1}@{1}", uri.user(), uri.host());
+        [uri.to_string(), whole_address].contains(sent_as)
+    });
+    let Some((uri, password)) = scripted else { return false };
+    let username = request.login.as_ref().map_or(uri.user(), |login| &login.username);
+    Algorithm::ALL.into_iter().all(|algorithm| {
+        let ha1 = ha1_by(response, algorithm);
+        ha1.is_empty() || ha1 == digest::ha1(algorithm, username, uri.host(), password)
     })
 }
 
@@ -142,7 +163,37 @@ fn all<'a>(
 
 #[cfg(test)]
 mod tests {
+    use proto::v1::Proof;
+
     use super::*;
+
+    #[test]
+    fn a_denial_may_have_the_ha1_of_its_own_account_whatever_the_proof() {
+        let script = "account = { uri = 'sip:alice@lab.test', password = 'pw' }\n\
+            blocked = { uri = 'sip:dave@lab.test', password = 'pw' }\n\
+            unknown = { uri = 'sip:x@lab.test' }";
+        let script = Script::parse(script).unwrap();
+        let passes = |request: &TestRequest, user| {
+            let ha1_md5 = digest::ha1(Algorithm::Md5, user, "lab.test", "pw");
+            let denial = AuthoriseResponse { decision: Decision::Deny.into(), ha1_md5, ..Default::default() };
+            matches!(denial_without_ha1(&script, &[(request.clone(), Ok(denial))]), Outcome::Passed(_))
+        };
+        let of = |account| TestRequest::new(account, "REGISTER", account);
+        let alice = &script.account.uri;
+        let wrong = of(alice).with_password(alice, "wrong", Algorithm::Md5);
+
+        for (request, owner) in [
+            (of(&script.blocked.uri).proven(Proof::Dialog), Some("dave")),
+            (of(alice).proven(Proof::Asserted), Some("alice")),
+            (wrong.clone(), Some("alice")),
+            (wrong.whole_address(), Some("alice@lab.test")),
+            (of(&script.unknown.uri).proven(Proof::Dialog), None),
+        ] {
+            for user in ["alice", "alice@lab.test", "dave"] {
+                assert_eq!(passes(&request, user), owner == Some(user), "{user}: {}", request.describe());
+            }
+        }
+    }
 
     #[test]
     fn an_invalid_address_is_reported_with_its_field() {
