@@ -37,6 +37,8 @@ struct LogClock {
     /// The leader's log time in its last message after which this node had the whole log, and its term.
     caught_up_at: u64,
     caught_up_in: u64,
+    /// The latest clock in the answers of followers before the first stamp.
+    followers_time: Option<u64>,
 }
 
 /// The longest time between two entries. A start takes the time since the last entry for a stop.
@@ -64,6 +66,12 @@ impl SharedClock {
     /// Records the leader's present time.
     pub fn follow_leader(&self, stamp: Stamp) {
         self.clock.lock().follow_leader(stamp, Instant::now());
+    }
+
+    /// Records the clock in a follower's answer, which was set by its wall clock at its start. Managers of level 3 report no other clock.
+    pub fn note_follower(&self, time: u64) {
+        let mut clock = self.clock.lock();
+        clock.followers_time = clock.followers_time.max(Some(time));
     }
 
     /// Records that this node has exactly the log of the leader of `term`, whose time is `stamp`.
@@ -172,9 +180,11 @@ impl LogClock {
         let majority = walls.majority(now);
         let stamp = self.synced(now).unwrap_or_else(|| match majority {
             Some(majority) => self.after_stop(self.last.reached(majority), walls.level),
-            // A new log has no other time, and managers of level 3 do not report their clocks.
+            // A new log has no other time, and managers of level 3 take no part in the comparison.
             None if self.last.log == 0 || walls.level < TWO_CLOCKS_LEVEL => {
-                self.after_stop(wall(), walls.level)
+                let credible =
+                    self.followers_time.filter(|time| time.saturating_add(TOLERANCE) >= self.last.log);
+                self.after_stop(wall().min(credible.unwrap_or(u64::MAX)), walls.level)
             }
             None => self.last,
         });
@@ -236,6 +246,16 @@ mod tests {
         let stamp = clock.stamp(&walls, start);
 
         assert_eq!([stamp.log, stamp.calendar_time(), stamp.deletion_time()], [900 * DAY, 900 * DAY, DAY]);
+    }
+
+    #[test]
+    fn beside_managers_of_level_3_a_stop_lasts_no_longer_than_the_followers_show() {
+        let clock = SharedClock::default();
+        clock.note_entry(at(DAY));
+
+        clock.note_follower(2 * DAY);
+
+        assert_eq!(clock.stamp().log, 2 * DAY);
     }
 
     #[test]

@@ -389,6 +389,9 @@ impl GroupLink {
             return Err(RPCError::Unreachable(Unreachable::new(&NotTaken::NoGroup)));
         }
         self.their_clock = Some((reply.clock_ms, Instant::now()));
+        if now.log == 0 {
+            self.network.clock.note_follower(reply.clock_ms);
+        }
         let response = read_append_reply(&rpc, reply).map_err(invalid_reply)?;
         let last = last_of(&rpc);
         if !rpc.entries.is_empty() {

@@ -53,13 +53,16 @@ fn newest_first(
     mut send: impl FnMut(Vec<AuditLine>) -> io::Result<()>,
 ) -> io::Result<()> {
     // Entries that wrong clocks have dated ahead come last, so that they do not hide the newest ones.
-    let spans = codec::span(request.from, request.to).past_and_future(now);
-    let queries = spans.map(|span| Query::new(Who::Presentity(people::audit_key().as_str().into()), span));
+    let [past, future] = codec::span(request.from, request.to).past_and_future(now);
+    let queries =
+        [past, future].map(|span| Query::new(Who::Presentity(people::audit_key().as_str().into()), span));
     let (rights, search) = (request.rights.clone().unwrap_or_default(), people::Words::of(&request.search));
     let since: BTreeMap<_, _> =
         rights.domains.iter().map(|domain| (domain, served.owned_since(domain))).collect();
     let shown = |at: u64, entry: AuditEntry| {
-        let is_covered = rights.is_operator || since.get(&entry.domain).is_some_and(|since| *since <= at);
+        // A date in the future does not show which tenant had the domain.
+        let is_own = |since: &u64| *since == 0 || *since <= at && past.contains(at);
+        let is_covered = rights.is_operator || since.get(&entry.domain).is_some_and(is_own);
         let name = |address: &str| {
             served
                 .roster
