@@ -46,7 +46,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Enough seeds for every line of the coverage table to be counted at least once.
 const SEEDS: u64 = 60;
 const SEEDS_BESIDE_PBX: u64 = 12;
-const SEEDS_WITH_SPLITS: u64 = 12;
+const SEEDS_WITH_SPLITS: u64 = 32;
 const SEEDS_WITH_RELAYS: u64 = 6;
 
 #[test]
