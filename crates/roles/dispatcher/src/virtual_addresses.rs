@@ -7,6 +7,8 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
+use proxy::local_addresses::LocalAddresses;
+use sip::Transport;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
@@ -31,14 +33,14 @@ pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
                     info!(%address, "This host has the address of a listener");
                 } else {
                     info!(%address, "This host lacks the address of a listener. A dispatcher that has the address serves its phones");
-                    if let Some(first) =
-                        listed_before(bound, address).filter(|_| !receiver.upstreams.is_empty())
+                    if let Some(first) = listed_before(bound, listener, &receiver.local)
+                        .filter(|_| !receiver.upstreams.is_empty())
                     {
                         warn!(
                             %address,
                             %first,
                             "A virtual address is not first in `dispatcher.listen`. The upstream may send calls to the first address, \
-                             and lose them when that host fails: list the virtual address first"
+                             and lose them when that host fails: list the virtual address first, unless both are virtual"
                         );
                     }
                 }
@@ -51,10 +53,16 @@ pub fn check(bound: &[SocketAddr], receiver: &Receiver) {
     }
 }
 
-/// Returns the first listener of the same family, if it has another IP address.
-fn listed_before<'a>(bound: &'a [SocketAddr], address: &SocketAddr) -> Option<&'a SocketAddr> {
-    let first = bound.iter().find(|other| can_move(other) && other.is_ipv4() == address.is_ipv4());
-    first.filter(|first| first.ip() != address.ip())
+/// Returns the first listener of the same family, if it has another IP address that may be the host's own.
+fn listed_before(bound: &[SocketAddr], listener: usize, local: &LocalAddresses) -> Option<SocketAddr> {
+    // `dispatcher.listen` has no listeners for TLS or WebSockets.
+    if !local.speaks(listener, Transport::Udp) {
+        return None;
+    }
+    let address = bound[listener];
+    let first = bound.iter().position(|other| can_move(other) && other.is_ipv4() == address.is_ipv4())?;
+    let is_other = bound[first].ip() != address.ip();
+    (is_other && local.is_present(first)).then_some(bound[first])
 }
 
 /// Returns whether the address of a listener may move to another host, which needs `ip_nonlocal_bind`.
@@ -107,7 +115,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::{Config, Dispatcher};
+    use crate::{Config, Dispatcher, ListenerProtocol};
 
     /// Set while the test runs in a network namespace of its own.
     const INSIDE: &str = "TEST_IN_OWN_NETWORK";
@@ -147,8 +155,26 @@ mod tests {
     fn a_virtual_address_is_out_of_order_only_behind_another_address_of_its_family() {
         let bound = ["[2001:db8::1]:5060", "192.0.2.1:5060", "192.0.2.1:5061", "192.0.2.9:5060"]
             .map(|text| text.parse().unwrap());
+        let local =
+            LocalAddresses::new(bound[0], &bound.map(|address| (address, ListenerProtocol::UdpAndTcp)), &[]);
 
-        assert_eq!(bound.map(|address| listed_before(&bound, &address)), [None, None, None, Some(&bound[1])]);
+        let before = [0, 1, 2, 3].map(|listener| listed_before(&bound, listener, &local));
+
+        assert_eq!(before, [None, None, None, Some(bound[1])]);
+    }
+
+    #[test]
+    fn a_virtual_address_is_in_order_for_websockets_and_behind_another_virtual_address() {
+        let bound = ["192.0.2.8:5060", "192.0.2.9:5060", "192.0.2.9:8088"].map(|text| text.parse().unwrap());
+        let mut listeners = bound.map(|address| (address, ListenerProtocol::UdpAndTcp));
+        listeners[2].1 = ListenerProtocol::Ws;
+        let local = LocalAddresses::new(bound[0], &listeners, &[]);
+
+        let before_websocket = listed_before(&bound, 2, &local);
+        local.set_present(0, false);
+        let before_second = listed_before(&bound, 1, &local);
+
+        assert_eq!([before_websocket, before_second], [None, None]);
     }
 
     #[tokio::test]
