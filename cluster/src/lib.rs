@@ -43,7 +43,7 @@ pub use backup::contents::RecordFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
 pub use backup::restore::{Founded, Founder, GroupStart, LostGroup, NotRestored, restore, restore_folder};
 pub use backup::take::{BackupInProgress, BackupOrder, Backups};
-pub use clocks::{ClockReport, Clocks, NotConfirmed, Stamp};
+pub use clocks::Stamp;
 pub use config::{
     BadConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, Limits, NodeConfig, Spread, Timings,
 };
@@ -52,6 +52,7 @@ pub use disk_space::{DiskSpace, keep_reserve};
 pub use events::{CaptureReply, Entry, Event, GroupEvents, SnapshotChunks, Submitted};
 pub use groups::{Group, GroupStatus, Leading, QueueFull, Role};
 pub use membership::bootstrap::StartRefusal;
+pub use membership::clock_comparison::{ClockReport, Clocks, NotConfirmed};
 pub use membership::data_folder::{BACKUP_HEALTH, RECORD, empty_folder, holds_a_member};
 pub use membership::member_changes::{MemberAction, NotChanged};
 pub use membership::members::{MemberState, MemberStatus, Members, MembersStatus};

@@ -10,10 +10,10 @@ use tokio::task::JoinHandle;
 use tracing::info;
 
 use crate::backup::take::Backups;
-use crate::clocks::Clocks;
 use crate::directory::DirectoryKeeper;
 use crate::events::GroupEvents;
 use crate::groups::Group;
+use crate::membership::clock_comparison::Clocks;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::members::Members;

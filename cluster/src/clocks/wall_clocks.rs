@@ -20,7 +20,7 @@ pub type SharedWallClocks = watch::Sender<WallClocks>;
 pub struct WallClocks {
     me: Option<NodeId>,
     /// The cluster's level.
-    pub(super) level: u32,
+    pub level: u32,
     /// The members of the serving site.
     voters: BTreeSet<NodeId>,
     readings: BTreeMap<NodeId, Reading>,

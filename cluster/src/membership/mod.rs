@@ -17,6 +17,7 @@
 //! | `upgrade` | raises the cluster's level when every member supports more |
 
 pub mod bootstrap;
+pub mod clock_comparison;
 pub mod data_folder;
 pub mod discovery_client;
 pub mod discovery_service;

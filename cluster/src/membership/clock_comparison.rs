@@ -6,7 +6,7 @@ use std::time::Duration;
 use placement::GroupId;
 use tokio::time::Instant;
 
-use super::{MINUTE, SharedClock, Stamp, TOLERANCE, TWO_CLOCKS_LEVEL};
+use crate::clocks::{MINUTE, SharedClock, Stamp, TOLERANCE, TWO_CLOCKS_LEVEL};
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::open_groups::OpenGroups;
