@@ -13,6 +13,7 @@
 //! | `reconfiguration` | changes the voters of each Raft group to match the directory |
 //! | `promotion` | whether a standby may found the next cluster |
 //! | `succession` | relates a restored or promoted cluster to the lost one |
+//! | `clock_comparison` | reads the clocks of the members, reports wrong ones, and confirms the time |
 //! | `releases` | refuses to run beside a release before the previous one |
 //! | `upgrade` | raises the cluster's level when every member supports more |
 
