@@ -1,5 +1,5 @@
 //! The SIP door: a dispatcher that asserts the identity of its phones, and copies a request to the next manager after a 503 or a
-//! second without a response. A manager passes each message to a group as `subscription-manager/src/demux.rs` does.
+//! second without a response. A manager passes each message to a group as `subscription-manager/src/groups/demux.rs` does.
 
 use std::collections::BTreeMap;
 

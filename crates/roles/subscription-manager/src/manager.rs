@@ -30,21 +30,21 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tracing::{error, info, warn};
 
-use crate::api_link::{Api, ApiLink};
-use crate::auth_link::AuthLink;
-use crate::backup_health::BackupHealth;
-use crate::boards::Boards;
+use crate::compat::known_connectors::KnownConnectors;
+use crate::compat::known_pbxs::KnownPbxs;
 use crate::config::{Auth, Config};
-use crate::demux::Demux;
-use crate::driver::{Driver, Neighbours};
-use crate::known_connectors::KnownConnectors;
-use crate::known_pbxs::KnownPbxs;
-use crate::people_api;
-use crate::record_gaps::GapFiller;
-use crate::record_reader::RecordReader;
-use crate::relay::{self, Relays};
-use crate::shortage;
-use crate::sip_link::Links;
+use crate::groups::boards::Boards;
+use crate::groups::demux::Demux;
+use crate::groups::driver::{Driver, Neighbours};
+use crate::groups::relay::{self, Relays};
+use crate::health::backups::BackupHealth;
+use crate::health::shortage;
+use crate::history::gaps::GapFiller;
+use crate::history::reader::RecordReader;
+use crate::links::billing::AuthLink;
+use crate::links::dispatchers::Links;
+use crate::services::people::MAX_REQUEST;
+use crate::services::presence::{Api, ApiLink};
 
 /// A manager whose ports are bound and whose data folder is locked.
 pub struct Manager {
@@ -149,9 +149,7 @@ impl Manager {
             .add_service(PresenceServer::new(self.api.clone()))
             .add_service(CallPolicyServer::new(self.api.clone()))
             .add_service(ReadersServer::new(self.api.clone()))
-            .add_service(
-                PeopleServer::new(self.api.clone()).max_decoding_message_size(people_api::MAX_REQUEST),
-            )
+            .add_service(PeopleServer::new(self.api.clone()).max_decoding_message_size(MAX_REQUEST))
             .add_service(LoginsServer::new(self.api.clone()))
             .add_service(RecordServer::new(self.api.clone()))
             .add_service(ConnectorsServer::new(self.api.clone()))
@@ -263,11 +261,11 @@ impl ActiveManager {
         let supplying = self
             .auth
             .clone()
-            .map(|auth| tokio::spawn(crate::supplier::run(self.api.clone(), auth, supplied)));
-        let collecting = tokio::spawn(crate::work::collect(self.api.clone(), supply, collected));
-        let copying = tokio::spawn(crate::domain_copies::keep_equal(self.api.clone()));
-        let adopting =
-            record.map(|record| tokio::spawn(crate::record_adoption::run(self.api.clone(), record, adopted)));
+            .map(|auth| tokio::spawn(crate::links::supplier::run(self.api.clone(), auth, supplied)));
+        let collecting = tokio::spawn(crate::health::work::collect(self.api.clone(), supply, collected));
+        let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
+        let adopting = record
+            .map(|record| tokio::spawn(crate::history::adoption::run(self.api.clone(), record, adopted)));
         let sharing =
             tokio::spawn(backup_health.share(self.node.members(), self.node.directory(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {
@@ -281,13 +279,17 @@ impl ActiveManager {
         let (mut peers, own_domain) =
             (JoinSet::new(), self.config.domains.first().cloned().unwrap_or_default());
         for server in self.config.peers.clone() {
-            peers.spawn(crate::peer_link::keep_located(server, own_domain.clone(), self.demux.clone()));
+            peers.spawn(crate::links::peers::keep_located(server, own_domain.clone(), self.demux.clone()));
         }
         let (sender, shortage) = watch::channel(None);
         tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.config.room, sender));
         let data = self.config.node.data.clone();
-        let vitals =
-            tokio::spawn(crate::vitals::record(self.api.clone(), data, links.reached(), shortage.clone()));
+        let vitals = tokio::spawn(crate::health::vitals::record(
+            self.api.clone(),
+            data,
+            links.reached(),
+            shortage.clone(),
+        ));
         let neighbours = Neighbours {
             directory: self.node.directory(),
             system: self.node.system(),
@@ -306,7 +308,7 @@ impl ActiveManager {
         let relaying = tokio::spawn(relays.run());
         let limit = self.config.limits.group_subscriptions;
         let splitting =
-            (limit > 0).then(|| tokio::spawn(crate::splits::split_outgrown(self.api.clone(), limit)));
+            (limit > 0).then(|| tokio::spawn(crate::groups::splits::split_outgrown(self.api.clone(), limit)));
         let (mut drivers, mut waiting) = (JoinSet::new(), groups);
         self.start_drivers(&mut waiting, &mut drivers, &neighbours, shutdown);
         let links = tokio::spawn(links.serve(sip, connections.clone()));

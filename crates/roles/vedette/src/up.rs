@@ -71,8 +71,8 @@ const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 /// The longest time until the cluster has elected its leaders and serves.
 const START: Duration = Duration::from_secs(30);
 /// Logs refused requests, which show new users what is wrong with the settings of a phone or a program.
-const LOG: &str = "warn,openraft=off,sled=error,h2=error,subscription_manager::refusals=info,\
-    subscription_manager::auth_link=info,web::refusals=info,vedette::up=info";
+const LOG: &str = "warn,openraft=off,sled=error,h2=error,subscription_manager::links::refusals=info,\
+    subscription_manager::links::billing=info,web::refusals=info,vedette::up=info";
 
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let mut settings = config::load(args.config.as_ref(), &[])?;

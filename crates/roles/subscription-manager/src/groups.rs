@@ -1,0 +1,10 @@
+//! The groups at this manager: a driver for each group with a replica here, and the way to all others.
+
+pub(crate) mod boards;
+pub(crate) mod demux;
+pub(crate) mod driver;
+pub(crate) mod followers;
+pub(crate) mod relay;
+pub(crate) mod restore;
+pub(crate) mod roster_link;
+pub(crate) mod splits;

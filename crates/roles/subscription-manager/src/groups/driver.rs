@@ -1,0 +1,577 @@
+//! The driver of a group: owns its agent, passes inputs to it, and performs its outputs.
+
+mod placed;
+mod shell;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use anyhow::bail;
+use bytes::Bytes;
+use cluster::{CaptureReply, Event, Group, GroupEvents};
+use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
+use history::Recorder;
+use metrics::counter;
+use placement::{Directory, GroupId, PresentityKey, Slot, rendezvous};
+use presence::time::Timestamp;
+use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState, RosterState};
+use presence_agent::driver::{self, Shell};
+use presence_agent::shard::{Shard, ShardSnapshot};
+use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use self::shell::{Clock, ManagerShell};
+use crate::compat::known_connectors::KnownConnectors;
+use crate::compat::known_pbxs::KnownPbxs;
+use crate::config::Config;
+use crate::groups::boards::Boards;
+use crate::groups::demux::{Demux, Routes};
+use crate::groups::followers::{Followers, TooMany};
+use crate::groups::relay::holder::RelaySender;
+use crate::history::writer::RecordWriter;
+use crate::links::billing::AuthLink;
+use crate::links::dispatchers::Links;
+use crate::links::jobs::{Delivered, JobLink};
+use crate::links::pbxs::{FromAmi, PbxHealth, PbxLink};
+use crate::links::spans::Tracer;
+use crate::metrics::{FULL, Gauges, Meters};
+
+pub struct Driver {
+    agent: Agent,
+    shell: ManagerShell,
+    events: GroupEvents,
+    inputs: mpsc::Receiver<Input>,
+    directory: watch::Receiver<Arc<Directory>>,
+    routes: watch::Receiver<Routes>,
+    /// The connected dispatchers.
+    reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
+    /// The resource that is short, if any.
+    shortage: watch::Receiver<Option<Bound>>,
+    /// The deadlines of writes arrive in its log time.
+    system: Group,
+    /// Since when the agent serves, until it is ready.
+    serves_since: Option<tokio::time::Instant>,
+    last_ticket: ApiTicket,
+    gauges: Gauges,
+}
+
+enum Wakeup {
+    Log(Option<Event>),
+    Input(Option<Input>),
+    Seldom(Seldom),
+    Timer,
+}
+
+/// What wakes a driver besides its log, its inputs and the timeouts of its agent.
+#[derive(Clone, Copy, PartialEq)]
+enum Seldom {
+    Shutdown,
+    Directory,
+    Routes,
+    Dispatchers,
+    AddressReturned,
+    Shortage,
+    ShowCounts,
+}
+
+/// What a driver receives, except log events. A reply to a caller that no longer waits is dropped.
+pub enum Input {
+    Agent(driver::Input),
+    Api(ApiRequest, oneshot::Sender<ApiReply>),
+    /// Adds a program, given by its address, that follows a presentity. There is no reply while the agent does not serve.
+    Follow(PresentityKey, String, oneshot::Sender<Result<watch::Receiver<PresentityState>, TooMany>>),
+    /// Asks for the programs that follow a presentity.
+    Followers(PresentityKey, oneshot::Sender<Vec<String>>),
+    /// Asks for the deliveries of each connector.
+    Deliveries(oneshot::Sender<BTreeMap<String, Delivered>>),
+    /// Asks how the calendars at URLs are doing.
+    CalendarsHealth(oneshot::Sender<presence_agent::jobs::CalendarsHealth>),
+    Ami(FromAmi),
+    /// Asks for the state of each PBX.
+    PbxHealth(oneshot::Sender<PbxHealth>),
+    /// Starts a call at the PBX of a domain. The reply is whether this manager leads; otherwise nothing is done.
+    Call(String, pbx::CallOrder, oneshot::Sender<bool>),
+    /// Hands everything applied to the record.
+    ReportRecord(oneshot::Sender<()>),
+    /// Asks for the present state.
+    Snapshot(oneshot::Sender<ShardSnapshot>),
+    /// Adds the relay of another manager, whose record has this group up to this position.
+    AddRelay(RelaySender, u64),
+    /// The relay with this number asks for all lists again.
+    Introduce(GroupId),
+}
+
+/// What all drivers of a manager share.
+#[derive(Clone)]
+pub struct Neighbours {
+    pub directory: watch::Receiver<Arc<Directory>>,
+    pub system: Group,
+    pub links: Links,
+    pub shortage: watch::Receiver<Option<Bound>>,
+    pub auth: Option<AuthLink>,
+    pub demux: Demux,
+    pub connectors: KnownConnectors,
+    pub pbxs: KnownPbxs,
+    pub recorder: Option<Recorder>,
+    pub rosters: watch::Sender<Option<RosterState>>,
+    pub boards: Boards,
+}
+
+/// The longest time that a snapshot waits for the record.
+const RECORD_SYNC: Duration = Duration::from_secs(60);
+/// How long a shutdown waits for pending requests, and for deleted histories to leave the files.
+const DRAIN: Duration = Duration::from_secs(3);
+/// The number of inputs that are handled before the outputs are performed, so that log events are not delayed.
+const BATCH: usize = 64;
+/// The NOTIFYs between two looks at the queues of the dispatchers.
+const NOTIFIES: usize = 256;
+/// The time between those looks while a dispatcher lags.
+const LAG_CHECK: Duration = Duration::from_millis(2);
+/// After working for this long a driver lets the runtime read its sockets. tokio counts polls and not time, so a few busy drivers would delay
+/// the heartbeats of all groups.
+const TURN: Duration = Duration::from_millis(10);
+
+impl Driver {
+    /// Returns `None` if the manager has no queue for this group, or has a driver for it.
+    pub fn new(
+        config: &Config,
+        agent: presence_agent::Config,
+        (group, events): (Group, GroupEvents),
+        neighbours: Neighbours,
+    ) -> Option<Driver> {
+        let Neighbours {
+            directory,
+            system,
+            links,
+            shortage,
+            auth,
+            demux,
+            connectors,
+            pbxs,
+            recorder,
+            rosters,
+            boards,
+        } = neighbours;
+        let (clock, id) = (Clock::start(), group.id());
+        let mut agent = Agent::new(agent, clock.now(&group, 0));
+        agent.trace(config.traces.sampling());
+        let (own, mut routes) = (demux.driver(id)?, demux.routes());
+        let (inputs, known) = (own.take_queue()?, routes.borrow().clone());
+        own.set_started(&group);
+        // Only the queue of a group that a split has just made counts as served before its driver starts. A standby gets no
+        // requests, and no lease that would end the wait.
+        if own.serves() && !directory.borrow().standby.contains(&group.node()) {
+            agent.await_opening(clock.now(&group, 0));
+        }
+        routes.mark_changed();
+        let mut reached = links.reached();
+        reached.mark_changed();
+        let shell = ManagerShell {
+            clock,
+            jobs: JobLink::new(group.clone(), connectors),
+            pbxs: PbxLink::new(group.clone(), &known.slots, pbxs, own.inputs.clone()),
+            group,
+            routes: known,
+            relays: BTreeMap::new(),
+            own,
+            unsent: BTreeMap::new(),
+            links,
+            auth,
+            demux,
+            replies: BTreeMap::new(),
+            followers: Followers::new(config.limits.followers),
+            rosters,
+            boards,
+            record: RecordWriter::new(recorder, id),
+            tracer: Tracer::new(config.traces.clone(), id),
+            meters: Meters::registered(),
+        };
+        let (last_ticket, gauges) = (ApiTicket(0), Gauges::registered(id));
+        Some(Driver {
+            agent,
+            shell,
+            events,
+            inputs,
+            directory,
+            routes,
+            reached,
+            shortage,
+            system,
+            serves_since: None,
+            last_ticket,
+            gauges,
+        })
+    }
+
+    /// Serves until `shutdown`, then until no request is pending. Ending earlier is a failure, unless the group has moved away. Returns the events,
+    /// which must be read for as long as the group runs.
+    pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<GroupEvents> {
+        let group = self.shell.group.id();
+        let mut stop_at = None;
+        let mut seldom = self.seldom_events(shutdown);
+        let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
+        self.follow_directory();
+        self.follow_routes();
+        let mut lag_check = self.allow_notifies();
+        let (mut woken_at, mut worked) = (tokio::time::Instant::now(), Duration::ZERO);
+        loop {
+            if self.agent.allowed_notifies() == 0 || lag_check.is_some_and(|at| at <= self.now().monotonic) {
+                lag_check = self.allow_notifies();
+            }
+            self.perform();
+            for input in
+                self.shell.jobs.inputs(&self.agent).into_iter().chain(self.shell.pbxs.inputs(&self.agent))
+            {
+                self.agent.handle(driver::Input::Job(input), self.now());
+            }
+            if self.agent.is_stopped() {
+                self.shell.own.set_serving(false);
+                bail!("group {group} stopped at this manager; the log has the reason");
+            }
+            let is_done = || self.agent.is_idle() && self.shell.group.is_erased();
+            if stop_at.is_some_and(|at| is_done() || tokio::time::Instant::now() >= at) {
+                return Ok(self.events);
+            }
+            worked += woken_at.elapsed();
+            if worked >= TURN {
+                worked = Duration::ZERO;
+                tokio::task::yield_now().await;
+            }
+            let timeout = match self.agent.allowed_notifies() {
+                0 => self.now().monotonic,
+                _ => lag_check.into_iter().fold(self.agent.poll_timeout(), Ord::min),
+            };
+            if timer_at.replace(timeout) != Some(timeout) || timer.is_elapsed() {
+                timer.as_mut().reset(tokio::time::Instant::now() + self.shell.clock.until(timeout));
+            }
+            let wakeup = tokio::select! {
+                event = self.events.next() => Wakeup::Log(event),
+                input = self.inputs.recv() => Wakeup::Input(input),
+                Some(event) = seldom.next() => Wakeup::Seldom(event),
+                () = &mut timer => Wakeup::Timer,
+            };
+            woken_at = tokio::time::Instant::now();
+            match wakeup {
+                Wakeup::Log(Some(event)) => self.take_events(event).await,
+                Wakeup::Log(None) if self.shell.group.has_left() => return Ok(self.leave()),
+                Wakeup::Log(None) => {
+                    bail!("the log of group {group} failed; the messages before this one have the reason")
+                }
+                Wakeup::Input(Some(input)) => self.take_inputs(input),
+                Wakeup::Input(None) => return Ok(self.events),
+                Wakeup::Seldom(event) => {
+                    if event == Seldom::Shutdown {
+                        stop_at = Some(woken_at + DRAIN);
+                    }
+                    self.take_seldom(event);
+                }
+                Wakeup::Timer => {}
+            }
+            let now = self.now();
+            if now.monotonic >= self.agent.poll_timeout() {
+                self.handle_timeout(now);
+            }
+        }
+    }
+
+    /// Allows further NOTIFYs through the dispatchers that keep up. Returns when to look at the others again.
+    fn allow_notifies(&mut self) -> Option<sip::Instant> {
+        let (lagging, now) = (self.shell.links.lagging(), self.now());
+        let check_at = (!lagging.is_empty()).then(|| now.monotonic + LAG_CHECK);
+        self.agent.allow_notifies(NOTIFIES, lagging, now);
+        check_at
+    }
+
+    /// Returns one stream for all these events. It polls only the sources that have woken it, so they cost the loop nothing.
+    fn seldom_events(&self, shutdown: CancellationToken) -> SelectAll<BoxStream<'static, Seldom>> {
+        fn changes<T: Send + Sync + 'static>(
+            of: &watch::Receiver<T>,
+            event: Seldom,
+        ) -> BoxStream<'static, Seldom> {
+            let next = move |mut of: watch::Receiver<T>| async move {
+                of.changed().await.ok().map(|()| (event, of))
+            };
+            stream::unfold(of.clone(), next).boxed()
+        }
+        let mut ticks = tokio::time::interval(Gauges::EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        stream::select_all([
+            stream::once(shutdown.cancelled_owned()).map(|()| Seldom::Shutdown).boxed(),
+            changes(&self.directory, Seldom::Directory),
+            changes(&self.routes, Seldom::Routes),
+            changes(&self.reached, Seldom::Dispatchers),
+            changes(&self.shell.links.regained(), Seldom::AddressReturned),
+            changes(&self.shortage, Seldom::Shortage),
+            stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Seldom::ShowCounts))).boxed(),
+        ])
+    }
+
+    fn take_seldom(&mut self, event: Seldom) {
+        match event {
+            Seldom::Shutdown => {
+                self.agent.drain();
+                self.shell.group.hurry_erasure();
+            }
+            Seldom::Directory => self.follow_directory(),
+            Seldom::Routes => self.follow_routes(),
+            Seldom::Dispatchers => {
+                let reached = self.reached.borrow().clone();
+                self.agent.handle_dispatchers(reached, self.now());
+            }
+            Seldom::AddressReturned => {
+                let next_hops = self.shell.links.regained().borrow().clone();
+                for next_hop in next_hops {
+                    self.agent.retry_notifies(next_hop, self.now());
+                }
+            }
+            Seldom::Shortage => self.agent.set_shortage(*self.shortage.borrow()),
+            Seldom::ShowCounts => self.show_counts(),
+        }
+    }
+
+    fn now(&self) -> Now {
+        self.shell.now(self.agent.applied())
+    }
+
+    /// Passes the level of the cluster and the drained state of this manager to the agent.
+    fn follow_directory(&mut self) {
+        let directory = self.directory.borrow();
+        let node = self.shell.group.node();
+        let is_withdrawn = match directory.is_placed() {
+            // Its users have no other manager to go to, and pings reach the group of the roster.
+            true if directory.holders_of(self.shell.group.id()).is_some()
+                && !self.holds(&people::roster_key()) =>
+            {
+                false
+            }
+            is_placed => {
+                placed::may_withdraw(&directory, self.shell.group.id(), node)
+                    || is_placed && !self.shell.own.is_ready()
+            }
+        };
+        self.agent.set_withdrawn(is_withdrawn || directory.standby.contains(&node));
+        self.agent.set_level(directory.level);
+    }
+
+    /// Passes the groups after a split or a move to the agent.
+    fn follow_routes(&mut self) {
+        if self.routes.has_changed().unwrap_or_default() {
+            self.shell.routes = self.routes.borrow_and_update().clone();
+            self.shell.pbxs.set_slots(&self.shell.routes.slots);
+            self.agent.set_slots(&self.shell.routes.slots, self.now());
+            if self.shell.routes.is_placed {
+                self.follow_placement();
+            }
+        }
+    }
+
+    fn handle_timeout(&mut self, now: Now) {
+        let Some(leading) = self.shell.group.leading() else { return self.agent.handle_timeout(now, None) };
+        let directory = self.directory.borrow().clone();
+        let silence = |(node, lasted)| {
+            let member = directory.members.get(&node);
+            let incarnation = member.map_or(0, |member| member.incarnation);
+            let rank = member.map_or(node, |member| rendezvous::rank_of(&member.name));
+            Silence { node, lasted, incarnation, rank }
+        };
+        let silences: Vec<_> = leading.silences.into_iter().map(silence).collect();
+        let withdrawn: Vec<_> = directory.withdrawn_from(self.shell.group.id()).collect();
+        let leading = Leading { term: leading.term, silences: &silences, withdrawn: &withdrawn };
+        self.agent.handle_timeout(now, Some(leading));
+    }
+
+    async fn take_events(&mut self, first: Event) {
+        let mut first = Some(first);
+        for _ in 0..=BATCH {
+            let next = first.take().or_else(|| self.events.try_next());
+            // A stopped agent must not be asked for a snapshot: it would lack the commands that the agent could not
+            // apply.
+            let Some(event) = next.filter(|_| !self.agent.is_stopped()) else { return };
+            self.take_event(event).await;
+        }
+    }
+
+    async fn take_event(&mut self, event: Event) {
+        let now = self.now();
+        match event {
+            Event::Committed(entry) => self.apply(entry, now),
+            Event::Failed { ticket } => self.agent.handle_failed(Ticket(ticket), now),
+            Event::Lost { ticket } => self.agent.handle_lost(Ticket(ticket), now),
+            Event::Restore { index, chunks, .. } => {
+                self.perform();
+                self.restore(chunks, index).await;
+            }
+            Event::Capture(reply) => self.capture(reply),
+            Event::Split { entry, split, reply } => {
+                self.apply(entry, now);
+                self.shell.demux.split(&split);
+                reply.send(Box::new(in_place(|| self.agent.split(&split, now)).chunks()));
+                self.perform();
+            }
+            // The leaders of several groups are different managers.
+            Event::Leadership { mine, .. } => {
+                self.agent.set_leads(mine && self.shell.routes.slots.groups().len() == 1)
+            }
+        }
+    }
+
+    fn apply(&mut self, entry: cluster::Entry, now: Now) {
+        let entry = self.entry(entry);
+        self.shell.meters.committed(&entry);
+        let agent = &mut self.agent;
+        self.shell.tracer.timed(entry.index, || agent.handle_entry(entry, now));
+    }
+
+    /// Replaces the state by a snapshot. It is decoded and searched on another thread, so that the other groups of this manager go on.
+    async fn restore(&mut self, chunks: Vec<Bytes>, index: u64) {
+        let decode = move || {
+            let shard = Shard::restore(chunks, index);
+            let deleted = shard.as_ref().map(Shard::deleted_histories).unwrap_or_default();
+            (shard, deleted)
+        };
+        let decoded = allocator::spawn_large(decode).await;
+        let (shard, deleted) = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
+        let before = self.agent.replace(shard, index, self.now());
+        allocator::spawn_large(move || drop(before));
+        if !self.agent.is_stopped() {
+            // A presentity that came from another group has a position of that group's log.
+            self.shell.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
+            self.shell.record.restore(index, self.agent.born_at(), deleted);
+        }
+        self.shell.jobs.forget_stored();
+        self.shell.pbxs.forget_stored();
+        // Followers of slots that have left end first.
+        self.perform();
+        self.update_all_followers();
+    }
+
+    /// Converts a log entry. Commands proposed by this start of this node get their tickets.
+    fn entry(&self, entry: cluster::Entry) -> LogEntry {
+        let (me, start) = (self.shell.group.node(), self.shell.group.incarnation());
+        let commands = entry.commands.into_iter().map(|submitted| {
+            let mine = submitted.origin == me && submitted.incarnation == start;
+            (mine.then_some(Ticket(submitted.ticket)), submitted.command)
+        });
+        LogEntry {
+            index: entry.index,
+            term: entry.term,
+            stamp: Timestamp(entry.stamp.log),
+            calendar: entry.stamp.calendar,
+            commands: commands.collect(),
+        }
+    }
+
+    /// The entries up to a snapshot leave the log, so their changes must be on the disk before it is written. If the
+    /// record fails, the next start finds the gap.
+    fn capture(&mut self, reply: CaptureReply) {
+        self.perform();
+        let snapshot = self.agent.snapshot();
+        self.shell.record.report(self.agent.applied());
+        let Some(recorder) = self.shell.record.recorder().cloned() else {
+            return reply.send(Box::new(snapshot.chunks()));
+        };
+        tokio::spawn(async move {
+            let synced = tokio::task::spawn_blocking(move || recorder.sync());
+            let _ = tokio::time::timeout(RECORD_SYNC, synced).await;
+            reply.send(Box::new(snapshot.chunks()));
+        });
+    }
+
+    /// Handles a batch of inputs with one reading of the clocks, because no entry is applied between them.
+    fn take_inputs(&mut self, first: Input) {
+        let now = self.now();
+        self.take_input(first, now);
+        for _ in 0..BATCH {
+            let Ok(input) = self.inputs.try_recv() else { return };
+            self.take_input(input, now);
+        }
+    }
+
+    fn take_input(&mut self, input: Input, now: Now) {
+        // Another group may have sent the input after its split.
+        self.follow_routes();
+        match input {
+            Input::Agent(input) => self.agent.handle(input, now),
+            Input::Api(mut request, reply) => {
+                if let Some(Timestamp(deadline)) = request.deadline_mut() {
+                    *deadline = deadline
+                        .saturating_add(self.shell.group.now().log)
+                        .saturating_sub(self.system.now().log)
+                        .max(1);
+                }
+                self.last_ticket.0 += 1;
+                self.shell.replies.insert(self.last_ticket, reply);
+                self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
+            }
+            Input::Follow(key, program, reply) if self.agent.is_serving() && self.holds(&key) => {
+                let followed = self.shell.followers.add(self.agent.presentity(&key), program);
+                let followed = followed.inspect_err(|_| counter!(FULL, "bound" => "followers").increment(1));
+                drop(reply.send(followed));
+            }
+            Input::Follow(..) => {}
+            Input::Followers(key, reply) => drop(reply.send(self.shell.followers.of(&key))),
+            Input::Deliveries(reply) => drop(reply.send(self.shell.jobs.delivered())),
+            Input::Ami(event) => {
+                if let Some(input) = self.shell.pbxs.handle_ami(event) {
+                    self.agent.handle(driver::Input::Job(input), now);
+                }
+            }
+            Input::CalendarsHealth(reply) => drop(reply.send(self.agent.calendars_health())),
+            Input::PbxHealth(reply) => drop(reply.send(self.shell.pbxs.health())),
+            Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
+            Input::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),
+            Input::AddRelay(relay, recorded) => self.add_relay(relay, recorded),
+            Input::Introduce(relay) if self.shell.relays.contains_key(&relay) => self.agent.introduce(relay),
+            Input::Introduce(_) => {}
+            Input::ReportRecord(reply) => {
+                self.shell.record.report(self.agent.applied());
+                let _ = reply.send(());
+            }
+        }
+    }
+
+    fn holds(&self, key: &PresentityKey) -> bool {
+        self.agent.slots().group_of(Slot::of(key)) == self.shell.group.id()
+    }
+
+    fn update_all_followers(&mut self) {
+        for key in self.shell.followers.keys() {
+            let state = self.agent.presentity(&key);
+            self.shell.followers.update(state);
+        }
+    }
+
+    fn show_counts(&mut self) {
+        self.shell.record.report(self.agent.applied());
+        self.shell.record.follow_time(&self.shell.group);
+        self.shell.followers.drop_disconnected();
+        self.drop_closed_relays();
+        self.shell.pbxs.show_gauges();
+        self.gauges.show(&self.agent.counts(), self.shell.followers.len());
+    }
+
+    fn perform(&mut self) {
+        self.shell.send_waiting();
+        self.agent.drive(&mut self.shell);
+        self.shell.record.flush(self.agent.applied());
+        self.shell.own.set_serving(self.agent.is_serving() || self.agent.is_opening());
+        self.shell.own.set_opening(self.agent.is_opening());
+        self.shell.own.erased.store(self.agent.erased(), Ordering::Release);
+        self.note_readiness();
+    }
+}
+
+/// Does work of up to seconds while another thread takes over the tasks and sockets of this one, if the runtime has several.
+fn in_place<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}

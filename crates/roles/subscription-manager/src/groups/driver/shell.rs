@@ -1,0 +1,261 @@
+//! The surroundings of an agent at a manager: where each of its outputs goes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::Group;
+use facts::Fact;
+use metrics::counter;
+use placement::{GroupId, PresentityKey, Slot};
+use presence::time::Timestamp;
+use presence_agent::api::{ApiReply, ApiTicket, RosterState};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
+use presence_agent::driver::{self, Shell};
+use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
+use sip::Instant;
+use tls::LogLimit;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{oneshot, watch};
+use tracing::{error, warn};
+
+use super::Input;
+use crate::groups::boards::Boards;
+use crate::groups::demux::{Demux, DriverHandle, Routes};
+use crate::groups::followers::Followers;
+use crate::groups::relay::holder::RelaySender;
+use crate::history::writer::RecordWriter;
+use crate::links::billing::{self, AuthLink};
+use crate::links::dispatchers::Links;
+use crate::links::jobs::JobLink;
+use crate::links::pbxs::PbxLink;
+use crate::links::refusals;
+use crate::links::spans::Tracer;
+use crate::metrics::{
+    ASKED_AGAIN, DIVERGED, FULL, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED, UNREADABLE,
+};
+
+pub struct ManagerShell {
+    pub clock: Clock,
+    pub group: Group,
+    pub routes: Routes,
+    /// The relays of other managers that follow this group.
+    pub relays: BTreeMap<GroupId, RelaySender>,
+    pub own: Arc<DriverHandle>,
+    /// Inputs for other groups whose queues were full, in order. The dispatchers limit the requests without a response.
+    pub unsent: BTreeMap<GroupId, VecDeque<Input>>,
+    pub links: Links,
+    /// `None` if authorisation is disabled.
+    pub auth: Option<AuthLink>,
+    pub demux: Demux,
+    /// The API requests without a reply yet.
+    pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
+    pub followers: Followers,
+    pub boards: Boards,
+    pub rosters: watch::Sender<Option<RosterState>>,
+    pub jobs: JobLink,
+    pub pbxs: PbxLink,
+    pub record: RecordWriter,
+    pub tracer: Tracer,
+    pub meters: Meters,
+}
+
+/// Provides the time for an agent.
+#[derive(Clone, Copy)]
+pub struct Clock {
+    started: std::time::Instant,
+}
+
+impl Shell for ManagerShell {
+    fn now(&self, applied: u64) -> Now {
+        self.clock.now(&self.group, applied)
+    }
+
+    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+        self.meters.proposed(ticket);
+        self.group.propose(ticket.0, command).inspect_err(|_| counter!(PROPOSALS_FULL).increment(1)).is_ok()
+    }
+
+    fn authorise(
+        &mut self,
+        ticket: Ticket,
+        question: AuthorisationRequest,
+        source: String,
+        priority: Priority,
+    ) -> Option<Authorisation> {
+        let Some(auth) = &self.auth else { return Some(Authorisation::allowed()) };
+        auth.ask(ticket, question, source, priority, self.own.inputs.clone());
+        None
+    }
+
+    fn perform(&mut self, agent: &mut Agent, output: Output) {
+        match output {
+            Output::Respond { link, bytes } => {
+                self.meters.responded(&bytes);
+                refusals::log(&bytes);
+                self.links.respond(link, bytes);
+            }
+            Output::Send { next_hop, bytes } => {
+                self.meters.notifies.increment(1);
+                self.links.send(next_hop, bytes);
+            }
+            Output::Reply { ticket, reply } => {
+                if let Some(waiting) = self.replies.remove(&ticket) {
+                    // The caller may have gone.
+                    let _ = waiting.send(reply);
+                }
+            }
+            // The presentity has another key now. The client gets it when it repeats the request.
+            Output::Changed(key) if key.renamed().is_some() && !agent.holds(&key) => {
+                self.followers.end(&key);
+            }
+            Output::SlotsMoved(slots) => {
+                self.demux.set_slots(&slots);
+                self.routes.clone_from(&self.demux.routes().borrow());
+                // The clients repeat their requests, which then reach the new group.
+                let moved = self
+                    .followers
+                    .keys()
+                    .into_iter()
+                    .filter(|key| slots.group_of(Slot::of(key)) != self.group.id());
+                moved.for_each(|key| self.followers.end(&key));
+            }
+            Output::Roster(state) => drop(self.rosters.send_replace(Some(*state))),
+            Output::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
+            Output::Changed(key) => {
+                self.boards.handle_change(&key);
+                if self.followers.is_followed(&key) {
+                    let state = agent.presentity(&key);
+                    self.followers.update(state);
+                }
+            }
+            Output::Unreadable(key, fact) => unreadable(&key, fact),
+            Output::Hidden { address, main } => {
+                warn!(%address, %main, "What is stored under a further address does not apply; set it again for the main address");
+            }
+            Output::Job(output) => {
+                self.pbxs.perform(&output, agent);
+                self.jobs.perform(output, agent, &self.own.inputs);
+            }
+            Output::PeerHealth { peer, health, is_news } => {
+                crate::links::peers::show(self.group.id(), &peer, &health, is_news)
+            }
+            Output::Recorded(key, entry) => self.record.add(&key, &entry),
+            Output::HistoryDeleted(key, position) => {
+                self.record.delete(&key, position);
+                self.group.erase(position.entry());
+            }
+            Output::Traced(step) => self.tracer.note(step),
+            Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
+            Output::Metric(MetricEvent::ChangeNotified(delay)) => self.meters.publish_to_notify.record(delay),
+            Output::Metric(note) => count(note),
+            Output::LoginRefused(refused) => billing::login_refused(&refused),
+            Output::Diverged { index, slot, nodes: [one, other] } => {
+                counter!(DIVERGED).increment(1);
+                self.demux.note_diverged([one, other]);
+                error!(group = %self.group.id(), index, slot, %one, %other, "Two replicas have different states. Report this as a bug");
+            }
+            Output::Stop(why) => error!(group = %self.group.id(), why, "Stopped serving a group"),
+            // `Agent::drive` has performed these.
+            Output::Authorise { .. }
+            | Output::Propose { .. }
+            | Output::Forward { .. }
+            | Output::PassOn { .. }
+            | Output::Move { .. }
+            | Output::Imported { .. } => {}
+        }
+    }
+
+    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
+        let Routes { groups, relays, .. } = &self.routes;
+        let groups = groups.keys().chain(relays.keys().filter(|group| !groups.contains_key(group)));
+        let followers =
+            self.relays.iter().filter(|(_, relay)| relay.has_room()).map(|(follower, _)| follower);
+        groups
+            .filter(|group| **group != self.group.id() && !self.unsent.contains_key(group))
+            .chain(followers)
+            .copied()
+    }
+
+    fn pass(&mut self, group: GroupId, input: driver::Input) {
+        let (is_relayed, is_muted) = (self.routes.relays.contains_key(&group), self.is_relayed());
+        let inputs = match (input, self.relays.get(&group)) {
+            (driver::Input::FromGroup(news), Some(follower)) => return follower.send_news(news),
+            (driver::Input::FromGroup(mut message), None) if is_relayed || is_muted => {
+                let questions = message.take_questions().map(driver::Input::FromGroup);
+                [questions, (!is_muted).then_some(driver::Input::FromGroup(message))]
+            }
+            (input, _) => [Some(input), None],
+        };
+        self.unsent.entry(group).or_default().extend(inputs.into_iter().flatten().map(Input::Agent));
+        self.send_waiting();
+    }
+}
+
+impl ManagerShell {
+    /// Returns whether the other agents of this manager get the reports of this group from another holder. Two sources would overtake each other.
+    pub fn is_relayed(&self) -> bool {
+        self.routes.relays.contains_key(&self.group.id())
+    }
+
+    /// Sends the inputs for other groups as far as their queues have room. Those for a group without a driver are dropped.
+    pub fn send_waiting(&mut self) {
+        self.unsent.retain(|group, inputs| {
+            while let Some(input) = inputs.pop_front() {
+                if let Some(driver) = self.routes.destination(*group, &input)
+                    && let Err(TrySendError::Full(input)) = driver.inputs.try_send(input)
+                {
+                    inputs.push_front(input);
+                    break;
+                }
+            }
+            !inputs.is_empty()
+        });
+    }
+}
+
+impl Clock {
+    pub fn start() -> Clock {
+        Clock { started: std::time::Instant::now() }
+    }
+
+    /// Returns the time for an agent that has applied the entries of `group` up to `applied`.
+    pub fn now(&self, group: &Group, applied: u64) -> Now {
+        let since_start =
+            |at: std::time::Instant| at.saturating_duration_since(self.started).as_millis() as u64;
+        Now {
+            monotonic: Instant(since_start(std::time::Instant::now())),
+            log: Timestamp(group.now().log),
+            unix: group.wall_time() / 1_000,
+            lease: Instant(group.lease_until(applied).map_or(0, since_start)),
+        }
+    }
+
+    pub fn until(&self, instant: Instant) -> Duration {
+        // One millisecond more, because `now` rounds down.
+        Duration::from_millis(instant.0 + 1).saturating_sub(self.started.elapsed())
+    }
+}
+
+/// Counts and logs a stored document that cannot be parsed.
+fn unreadable(owner: &PresentityKey, fact: Fact) {
+    static LOGGED: LogLimit<(PresentityKey, &str)> = LogLimit::new();
+    counter!(UNREADABLE, "document" => fact.name()).increment(1);
+    if LOGGED.admits((owner.clone(), fact.name())) {
+        error!(%owner, document = fact.name(), "A stored document cannot be parsed; store it again");
+    }
+}
+
+/// Increments the counter of an event. Those of NOTIFYs are in [`Meters`].
+fn count(note: MetricEvent) {
+    match note {
+        MetricEvent::NotifyDone(_) | MetricEvent::ChangeNotified(_) => return,
+        MetricEvent::Pending => counter!(PENDING),
+        MetricEvent::QuotaUsedUp => counter!(QUOTA_USED_UP),
+        MetricEvent::Rejected => counter!(REJECTED),
+        MetricEvent::AskedAgain => counter!(ASKED_AGAIN),
+        MetricEvent::Full(bound) => counter!(FULL, "bound" => bound.as_str()),
+    }
+    .increment(1);
+}

@@ -1,0 +1,84 @@
+//! Converts a group of a lost cluster for the new one: applies the log after its snapshot, and brings the record to the same position.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::Context;
+use cluster::{GroupStart, LostGroup, SnapshotChunks};
+use history::{Applied, Limits, Store};
+use presence::position::Position;
+use presence::time::Timestamp;
+use presence_agent::shard::{Effect, Founding, Shard};
+
+use crate::history::writer::change;
+use crate::services::admin::RECORD_GAPS;
+
+const DAMAGED: &str = "the journal of its record of changes is damaged, so recent changes are missing from histories; a backup may have them";
+
+/// Converts the groups of one restore.
+#[derive(Default)]
+pub struct GroupConverter {
+    /// Opened with the first group, if the backup has a record.
+    record: Option<Store>,
+    has_gaps: bool,
+    /// If the journal has lost its end: for each group the position up to which the record is complete.
+    cut_at: Option<BTreeMap<u32, u64>>,
+    /// The log does not reach back to that position.
+    is_damaged: bool,
+}
+
+impl GroupConverter {
+    /// Returns the state of the group in the new cluster. Blocks.
+    pub fn convert(&mut self, lost: LostGroup, start: &GroupStart<'_>) -> anyhow::Result<SnapshotChunks> {
+        let LostGroup { id, index, chunks, entries, moved } = lost;
+        let mut shard = if chunks.is_empty() { Shard::default() } else { Shard::restore(chunks, index)? };
+        let mut changes = Vec::new();
+        for (entry, split) in entries {
+            let commands = entry.commands.into_iter().map(|submitted| submitted.command);
+            for effect in shard.replay(
+                entry.index,
+                entry.term,
+                Timestamp(entry.stamp.log),
+                entry.stamp.calendar,
+                commands,
+            )? {
+                if let Effect::Recorded(key, entry) = effect {
+                    changes.push(change(&key, &entry, id.0));
+                }
+            }
+            split.iter().for_each(|split| shard.forget_slots(split.moves()));
+        }
+        shard.forget_slots(moved);
+        if let Some(folder) = start.record {
+            let deleted = shard.deleted_histories().into_iter().map(|(key, at)| (key.as_str().into(), at.0));
+            let upto = Position::last_of(start.index).0;
+            let applied = Applied { group: id.0, after: 0, upto, changes, deleted: deleted.collect() };
+            let written = self.open_record(folder, start).and_then(|record| record.carry_over(applied));
+            written.context("cannot write the record of changes")?;
+            let complete = self.cut_at.as_ref().map(|all| all.get(&id.0).copied().unwrap_or(0));
+            self.is_damaged |= complete.is_some_and(|complete| Position(complete).entry() < index);
+        }
+        let GroupStart { founder, index, founded_at, since_backup, restores, .. } = *start;
+        let founding = Founding { founder, index, at: founded_at, since_backup, restores };
+        let carry_over = move |chunk| founding.carry_over(chunk).expect("the shard has encoded this chunk");
+        Ok(Box::new(shard.snapshot().chunks().map(carry_over)))
+    }
+
+    /// Returns what the record lacks, for an operator.
+    pub fn lack(&self) -> Option<&'static str> {
+        self.is_damaged.then_some(DAMAGED).or(self.has_gaps.then_some(RECORD_GAPS))
+    }
+
+    fn open_record(&mut self, folder: &Path, start: &GroupStart<'_>) -> std::io::Result<&mut Store> {
+        let record = match self.record.take() {
+            Some(record) => record,
+            None => {
+                // The manager applies its own limits when it starts.
+                let lost = Store::open(folder, start.lost.0, Limits::default())?;
+                (self.has_gaps, self.cut_at) = (!lost.gaps().is_empty(), lost.cut_at());
+                Store::open(folder, start.cluster.0, Limits::default())?
+            }
+        };
+        Ok(self.record.insert(record))
+    }
+}

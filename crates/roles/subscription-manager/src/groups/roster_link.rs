@@ -1,0 +1,309 @@
+//! Reads and changes the roster for the services and jobs of a manager.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use people::{BadChange, BadChangeKind, Editor, RosterRefusal, Served};
+use placement::{GroupId, PresentityKey};
+use presence::format::resource_lists::MAX_ENTRIES;
+use presence_agent::api::{ApiReply, ApiRequest, Cause, ChangeRoster, RosterState};
+use presence_agent::shard::CommandRefusal;
+use prost::Message as _;
+use proto::v1::roster_change::Kind;
+use proto::v1::{self, AuditEntry, ConnectorRights, Person, RosterChange};
+use ring::rand::{SecureRandom, SystemRandom};
+use tonic::{Code, Status};
+
+use crate::services::presence::{Api, ApiLink, call, failure};
+
+/// A record to store, with the names of the fields that change; none for a new person.
+pub type PersonChange = (Person, Vec<&'static str>);
+
+/// The bytes of the people and audit entries in one command, which has at most 60 KiB.
+const BATCH_BYTES: usize = 40 * 1024;
+/// The new people of an import who are sorted at a time; see [`batches`].
+const SORTED_TOGETHER: usize = 4_096;
+/// How long a manager waits for a version that another one has committed.
+const REACH: Duration = Duration::from_secs(2);
+/// How often a change is planned while others change the same record.
+const ATTEMPTS: usize = 5;
+
+/// Returns the slot that every manager needs.
+pub fn roster_slot() -> placement::Slot {
+    placement::Slot::of(&people::roster_key())
+}
+
+impl Api {
+    /// Returns the group that stores the roster.
+    pub fn home(&self) -> GroupId {
+        self.demux.group_of(&people::roster_key())
+    }
+
+    /// Returns the served domains: those of the settings, and those of the roster.
+    pub fn domains(&self) -> Result<Arc<[String]>, Status> {
+        self.roster.borrow().as_ref().map(|state| state.served.domains().clone()).ok_or_else(not_serving)
+    }
+
+    /// Returns the roster of this replica. A manager without a majority has none, because it would accept revoked tokens.
+    pub fn roster(&self) -> Result<RosterState, Status> {
+        let state = self.roster.borrow().clone().ok_or_else(not_serving)?;
+        match self.demux.serves(self.home()) {
+            true => Ok(state),
+            false => Err(Status::unavailable(
+                "this manager reaches no majority of the managers, or is starting or stopping; nothing was changed",
+            )),
+        }
+    }
+
+    /// Returns the last roster of this replica, also without a majority.
+    pub fn known_roster(&self) -> Served {
+        self.roster.borrow().as_ref().map(|state| state.served.clone()).unwrap_or_default()
+    }
+
+    pub fn editor<'a>(&self, served: &'a Served, rights: &'a ConnectorRights) -> Editor<'a> {
+        Editor { served, rights, has_accounts: self.has_accounts }
+    }
+
+    /// Returns the calendar time of the roster in milliseconds, by which passes end.
+    pub fn roster_time(&self) -> u64 {
+        self.roster_stamp().calendar_time()
+    }
+
+    pub fn roster_stamp(&self) -> cluster::Stamp {
+        self.demux.group(self.home()).as_ref().unwrap_or(&self.system).now()
+    }
+
+    /// Returns the list of a department or a tenant as a stored list; empty if the address has none.
+    pub fn list_of_roster(&self, address: &PresentityKey) -> Result<Bytes, Status> {
+        let people =
+            self.roster()?.served.list(address.as_str(), address.as_str(), usize::MAX).unwrap_or_default();
+        if people.len() > MAX_ENTRIES {
+            let fault =
+                format!("{address} has {} people, and a list has at most {MAX_ENTRIES}", people.len());
+            return Err(refusal(BadChangeKind::Conflict.because(
+                fault,
+                "use smaller lists, or page through the people, as the reception page does",
+            )));
+        }
+        Ok(people.iter().map(PresentityKey::as_str).collect::<Vec<_>>().join(" ").into())
+    }
+
+    /// Refuses to add so many people if they would exceed the limit.
+    pub fn check_room(&self, served: &Served, added: usize) -> Result<(), Status> {
+        match added > 0 && served.roster.len() + added > self.limits.people {
+            true => Err(full("people", self.limits.people)),
+            false => Ok(()),
+        }
+    }
+}
+
+impl ApiLink {
+    /// Returns the roster with every change that was committed before.
+    pub(crate) async fn served(&self) -> Result<Served, Status> {
+        self.catch_up(self.api()?.home()).await?;
+        Ok(self.api()?.roster()?.served)
+    }
+
+    /// Returns the version with the changes, once this manager has it. ABORTED if a record has changed since it was read.
+    pub(crate) async fn change_roster(
+        &self,
+        changes: Vec<RosterChange>,
+        audit: Vec<AuditEntry>,
+    ) -> Result<u64, Status> {
+        match self.call(self.api()?.home(), ApiRequest::ChangeRoster(ChangeRoster { changes, audit })).await?
+        {
+            ApiReply::RosterAt(version) => self.reach_roster(version).await.map(|()| version),
+            ApiReply::Refused(CommandRefusal::Roster(changed @ RosterRefusal::Changed)) => {
+                Err(Status::aborted(format!("{changed}; retry")))
+            }
+            reply => Err(failure(reply)),
+        }
+    }
+
+    /// Makes the change that `plan` derives from the newest roster, again if another change came between. Returns the version.
+    pub(crate) async fn edit_roster(
+        &self,
+        plan: impl Fn(&Served) -> Result<Option<(Kind, Option<AuditEntry>)>, Status>,
+    ) -> Result<u64, Status> {
+        for _ in 0..ATTEMPTS {
+            let served = self.served().await?;
+            let Some((kind, audit)) = plan(&served)? else { return Ok(served.roster.version()) };
+            match self.change_roster(vec![people::change(kind)], audit.into_iter().collect()).await {
+                Err(status) if status.code() == Code::Aborted => {}
+                result => return result,
+            }
+        }
+        Err(Status::unavailable("other requests change this record at the same time; retry"))
+    }
+
+    pub(crate) async fn stored_lists(&self) -> Result<BTreeSet<PresentityKey>, Status> {
+        Ok(call!(self, self.api()?.home(), ApiRequest::Lists, Addresses(lists)).into_iter().collect())
+    }
+
+    /// Returns the present and former further addresses of a person, without those that another person, an account or a list has by now.
+    pub(crate) async fn addresses_to_erase(
+        &self,
+        served: &Served,
+        person: &Person,
+    ) -> Result<Vec<String>, Status> {
+        let (has_accounts, mut own) = (self.api()?.has_accounts, Vec::new());
+        let lists = self.stored_lists().await?;
+        for address in person
+            .addresses
+            .iter()
+            .chain(&person.former_addresses)
+            .filter(|address| !lists.contains(address.as_str()))
+        {
+            let is_free = served.roster.person(address).is_none_or(|owner| owner.address == person.address);
+            let account = self.resolve(PresentityKey::restored(address)).await?;
+            let is_foreign = !has_accounts && account.is_account && account.main.as_str() != person.address;
+            own.extend((is_free && !is_foreign && !own.contains(address)).then(|| address.clone()));
+        }
+        Ok(own)
+    }
+
+    /// Refuses a further address of a person that billing gives to another account, because the request may mean either of the two.
+    pub(crate) async fn refuse_moved(&self, served: &Served, address: &PresentityKey) -> Result<(), Status> {
+        let person =
+            served.roster.present(address.as_str()).filter(|person| person.address != address.as_str());
+        let Some(person) = person.filter(|_| self.api().is_ok_and(|api| !api.has_accounts)) else {
+            return Ok(());
+        };
+        let account = self.resolve(address.clone()).await?;
+        if account.is_account && account.main.as_str() != person.address {
+            return Err(refusal(BadChangeKind::Invalid.because(
+                format!(
+                    "{address} belongs to {} in the directory, and to another account in billing",
+                    person.address
+                ),
+                "name the person's main address, and correct the further addresses in the directory",
+            )));
+        }
+        Ok(())
+    }
+
+    /// Stores people in as few commands as possible. `progress` gets the number of stored people and the version after each command;
+    /// `may_continue` is asked before each.
+    pub(crate) async fn store_people(
+        &self,
+        people: Vec<PersonChange>,
+        actor: &AuditEntry,
+        mut progress: impl FnMut(usize, u64),
+        mut may_continue: impl FnMut() -> bool,
+    ) -> Result<(), Status> {
+        let (actor, mut stored) = (actor.clone(), 0);
+        let batches = allocator::spawn_large(move || batches(people, &actor)).await;
+        for batch in batches.map_err(|error| Status::internal(error.to_string()))? {
+            let unreadable = |error: prost::DecodeError| Status::internal(error.to_string());
+            let v1::ChangeRoster { changes, audit, .. } =
+                v1::ChangeRoster::decode(&*batch).map_err(unreadable)?;
+            let audit = v1::AuditEntries::decode(audit).map_err(unreadable)?.entries;
+            stored += changes.len();
+            if !may_continue() {
+                return Err(Status::aborted("the managers paused for several seconds"));
+            }
+            progress(stored, self.change_roster(changes, audit).await?);
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn reach_roster(&self, version: u64) -> Result<(), Status> {
+        let mut roster = self.api()?.roster.clone();
+        let has_version = |state: &Option<RosterState>| {
+            state.as_ref().is_some_and(|state| state.served.roster.version() >= version)
+        };
+        match tokio::time::timeout(REACH, roster.wait_for(has_version)).await {
+            Ok(Ok(_)) => Ok(()),
+            _ => Err(not_serving()),
+        }
+    }
+}
+
+/// Encodes the commands. Decoded people take three times the memory, and the growing roster would settle in the pages between them.
+fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
+    // A command copies the parts of the indexes that it changes, so its people should be neighbours by department as well as by their
+    // lines. Only new people can be stored in any order.
+    let added = people.chunk_by_mut(|(one, _), (next, _)| one.revision == 0 && next.revision == 0);
+    for part in added.flat_map(|people| people.chunks_exact_mut(SORTED_TOGETHER)) {
+        part.sort_by_cached_key(|(person, _)| (person.department.clone(), person.name.clone()));
+    }
+    let (mut people, mut batches) = (people.into_iter().peekable(), Vec::new());
+    while people.peek().is_some() {
+        let (mut changes, mut entries, mut bytes) = (Vec::new(), Vec::new(), 0);
+        while let Some(change) = people.next_if(|_| bytes < BATCH_BYTES) {
+            let entry = of_person(actor, &change);
+            bytes += change.0.encoded_len() + entry.encoded_len() + 8;
+            changes.push(people::change(Kind::SetPerson(change.0)));
+            entries.push(entry);
+        }
+        let audit = v1::AuditEntries { entries }.encode_to_vec().into();
+        batches.push(v1::ChangeRoster { changes, audit, ..Default::default() }.encode_to_vec());
+    }
+    batches
+}
+
+/// Refuses a new address of a person that a stored list has: phones would get the list, and an erasure would remove it.
+pub fn refuse_lists(served: &Served, lists: &BTreeSet<PresentityKey>, person: &Person) -> Result<(), Status> {
+    match people::names(person).find(|name| lists.contains(*name) && served.roster.person(name).is_none()) {
+        Some(list) => Err(refusal(BadChangeKind::Conflict.because(
+            format!("{list} is the address of a list"),
+            "choose another address, or remove the list first",
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the audit entry for the change of a person. It has the names of fields, and of their values only the role.
+pub fn of_person(actor: &AuditEntry, (person, fields): &PersonChange) -> AuditEntry {
+    let what = match (person.erasure, person.revision) {
+        (1.., _) => "person erased",
+        (0, 0) => "person added",
+        (0, _) if person.is_missing => "person hidden",
+        (0, _) => "person changed",
+    };
+    let role = format!("role {}", people::role_name(person.role()));
+    let has_new_role = person.revision == 0 && person.role != 0;
+    let fields = fields
+        .iter()
+        .map(|field| if *field == "role" { &role } else { *field })
+        .chain(has_new_role.then_some(&*role));
+    AuditEntry {
+        what: what.to_owned(),
+        whom: person.address.clone(),
+        detail: fields.collect::<Vec<_>>().join(", "),
+        domain: people::domain_of(&person.address).to_owned(),
+        ..actor.clone()
+    }
+}
+
+pub fn refusal(BadChange { kind, fault, remedy }: BadChange) -> Status {
+    let code = match kind {
+        BadChangeKind::Invalid => Code::InvalidArgument,
+        BadChangeKind::Forbidden => Code::PermissionDenied,
+        BadChangeKind::Missing => Code::NotFound,
+        BadChangeKind::Conflict => Code::FailedPrecondition,
+    };
+    Status::with_details(code, fault, remedy.into())
+}
+
+/// Counts and refuses a request at the limit with this key.
+pub fn full(key: &'static str, max: usize) -> Status {
+    metrics::counter!(crate::metrics::FULL, "bound" => key).increment(1);
+    refusal(BadChangeKind::Conflict.because(
+        format!("the limit of {max} {key} is reached"),
+        format!("remove some, or ask the operator to raise `limits.{key}`"),
+    ))
+}
+
+/// Returns the id of a new person.
+pub fn new_id() -> u64 {
+    let mut id = [0; 8];
+    SystemRandom::new().fill(&mut id).expect("the system has random numbers");
+    u64::from_le_bytes(id)
+}
+
+fn not_serving() -> Status {
+    failure(ApiReply::Unavailable(Cause::NotServing))
+}

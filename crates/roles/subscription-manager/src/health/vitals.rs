@@ -1,0 +1,262 @@
+//! The last hour at this manager, for `Admin.Vitals`: samples of ten seconds, and recent events.
+//!
+//! The drivers only add to the counters of a [`Tally`]. Events are found by comparing the conditions of the manager once a
+//! second, so no other code reports them. Everything is in memory and begins anew with the process.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::{DiskSpace, Group, MemberState, MemberStatus};
+use parking_lot::Mutex;
+use placement::Directory;
+use presence_agent::{Bound, LinkId};
+use proto::v1::{NodeEvent, NodeVitals, VitalsSample, Work};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::health::work::now;
+use crate::metrics::Tally;
+use crate::services::presence::{Api, ApiLink};
+
+const SAMPLE_SECONDS: u64 = 10;
+const MAX_SAMPLES: usize = 360;
+const MAX_EVENTS: usize = 200;
+const COMPARE_EVERY: Duration = Duration::from_secs(1);
+/// The other members are asked over the network, so less often.
+const ASK_MEMBERS_EVERY: Duration = Duration::from_secs(5);
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Clones share their state.
+#[derive(Clone, Default)]
+pub struct Vitals {
+    pub tally: Arc<Tally>,
+    recent: Arc<Mutex<Recent>>,
+}
+
+#[derive(Default)]
+struct Recent {
+    samples: VecDeque<VitalsSample>,
+    events: VecDeque<NodeEvent>,
+    dispatchers: Vec<String>,
+    disk: Option<DiskSpace>,
+}
+
+/// What holds for some time, such as "manager m2 does not answer". Its begin and its end are events.
+struct Condition {
+    begin: String,
+    is_bad: bool,
+    /// The end of a bad condition is good, and the other way round. `None` if the next condition says enough.
+    end: Option<String>,
+}
+
+/// By a key that stays the same while the condition holds.
+type Conditions = BTreeMap<String, Condition>;
+
+type Dispatchers = watch::Receiver<BTreeMap<SocketAddr, LinkId>>;
+
+impl Vitals {
+    /// Returns the last hour. The last sample is not complete.
+    pub fn report(&self, name: &str) -> NodeVitals {
+        let recent = self.recent.lock();
+        let (disk_size, disk_free) = recent.disk.as_ref().map_or((0, 0), |disk| (disk.size, disk.free));
+        NodeVitals {
+            name: name.to_owned(),
+            version: VERSION.to_owned(),
+            disk_size,
+            disk_free,
+            dispatchers: recent.dispatchers.clone(),
+            samples: recent.samples.iter().copied().collect(),
+            events: recent.events.iter().cloned().collect(),
+        }
+    }
+}
+
+/// Records the vitals of a member. Never returns while the manager is a member.
+pub async fn record(
+    link: ApiLink,
+    data: PathBuf,
+    dispatchers: Dispatchers,
+    shortage: watch::Receiver<Option<Bound>>,
+) {
+    let (Ok(api), Vitals { tally, recent }) = (link.api(), &link.vitals) else { return };
+    recent.lock().add_event(now(), format!("Manager {} started with version {VERSION}", api.name), false);
+    let locally = async {
+        let mut known = Conditions::new();
+        loop {
+            // The first comparison waits too, so that an election at the start is no event.
+            sleep(COMPARE_EVERY).await;
+            let connected: Vec<_> = dispatchers.borrow().keys().map(ToString::to_string).collect();
+            let present = local_conditions(api, &connected, *shortage.borrow());
+            let mut recent = recent.lock();
+            recent.add_counts(now() / 1_000, tally);
+            recent.compare(now(), &mut known, present);
+            recent.dispatchers = connected;
+        }
+    };
+    let of_members_and_disk = async {
+        let mut known = Conditions::new();
+        loop {
+            let data = data.clone();
+            let disk = tokio::task::spawn_blocking(move || DiskSpace::of(&data).ok()).await;
+            recent.lock().disk = disk.ok().flatten();
+            sleep(ASK_MEMBERS_EVERY).await;
+            let members = api.members.status().await.members;
+            recent.lock().compare(now(), &mut known, members.iter().filter_map(of_member).collect());
+        }
+    };
+    tokio::join!(locally, of_members_and_disk);
+}
+
+impl Recent {
+    /// Moves the counts of the tally to the sample of a time, in seconds since 1970. Samples begin at multiples of their
+    /// length, so that those of several managers can be added.
+    fn add_counts(&mut self, seconds: u64, tally: &Tally) {
+        let at = seconds - seconds % SAMPLE_SECONDS;
+        // After the clock was set back, the counts go to the newest sample.
+        if self.samples.back().is_none_or(|newest| newest.at < at) {
+            if self.samples.len() == MAX_SAMPLES {
+                self.samples.pop_front();
+            }
+            self.samples.push_back(VitalsSample { at, ..VitalsSample::default() });
+        }
+        self.samples.back_mut().into_iter().for_each(|sample| tally.move_to(sample));
+    }
+
+    /// Adds an event for each condition that has ended or begun, and replaces `known`.
+    fn compare(&mut self, now: u64, known: &mut Conditions, present: Conditions) {
+        for (_, ended) in known.iter().filter(|(key, _)| !present.contains_key(*key)) {
+            ended.end.iter().for_each(|text| self.add_event(now, text.clone(), !ended.is_bad));
+        }
+        for (_, begun) in present.iter().filter(|(key, _)| !known.contains_key(*key)) {
+            self.add_event(now, begun.begin.clone(), begun.is_bad);
+        }
+        *known = present;
+    }
+
+    fn add_event(&mut self, at: u64, text: String, is_bad: bool) {
+        if self.events.len() == MAX_EVENTS {
+            self.events.pop_front();
+        }
+        self.events.push_back(NodeEvent { at, text, is_bad });
+    }
+}
+
+impl Condition {
+    fn keyed(begin: String, is_bad: bool, end: Option<String>) -> (String, Condition) {
+        (begin.clone(), Condition { begin, is_bad, end })
+    }
+}
+
+fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) -> Conditions {
+    let directory = api.directory.borrow().clone();
+    let mut all: Conditions = api
+        .demux
+        .groups()
+        .iter()
+        .filter(|_| !api.members.is_standby())
+        // Requests wait out a handover or an election.
+        .filter(|group| group.status().leader.is_some() || !api.demux.serves(group.id()))
+        .map(|group| of_group(group, &directory))
+        .collect();
+    all.extend(dispatchers.iter().map(|address| {
+        let end = format!("The connection of dispatcher {address} was lost");
+        Condition::keyed(format!("Dispatcher {address} connected"), false, Some(end))
+    }));
+    all.extend(api.work.borrow().iter().filter_map(of_work));
+    all.extend(shortage.map(|bound| {
+        let (name, resource) = (&api.name, if bound == Bound::Disk { "disk space" } else { "memory" });
+        let begin = format!("Manager {name} is short of {resource} and refuses new state");
+        Condition::keyed(begin, true, Some(format!("The shortage of {resource} at manager {name} ended")))
+    }));
+    all
+}
+
+fn of_group(group: &Group, directory: &Directory) -> (String, Condition) {
+    let Some(leader) = group.status().leader else {
+        return Condition::keyed(format!("Group {} has no leader", group.id()), true, None);
+    };
+    let name =
+        directory.members.get(&leader).map_or_else(|| leader.to_string(), |member| member.name.clone());
+    Condition::keyed(format!("Manager {name} leads group {}", group.id()), false, None)
+}
+
+/// The calendars and connectors of tenants are left out, because their failures would displace all other events.
+fn of_work(work: &Work) -> Option<(String, Condition)> {
+    let health = work.health.as_ref().filter(|health| health.is_failing())?;
+    let subject = match &*work.kind {
+        "pbx" => format!("The PBX of {}", work.name),
+        _ if work.is_of_tenant => return None,
+        "billing" => "Billing".to_owned(),
+        kind => format!("The {kind} {}", work.name).trim_end().to_owned(),
+    };
+    let (begin, end) =
+        (format!("{subject} fails: {}", health.last_error), format!("{subject} stopped failing"));
+    Some((subject, Condition { begin, is_bad: true, end: Some(end) }))
+}
+
+fn of_member(member: &MemberStatus) -> Option<(String, Condition)> {
+    let name = &member.name;
+    let (begin, is_bad, end) = match member.state {
+        MemberState::Leaving => (format!("Manager {name} leaves the cluster"), false, None),
+        _ if member.error.is_some() => (
+            format!("Manager {name} does not answer"),
+            true,
+            Some(format!("Manager {name} is back or removed")),
+        ),
+        MemberState::Learner => (format!("Manager {name} joins the cluster"), false, None),
+        MemberState::Drained => (format!("Manager {name} is drained"), false, None),
+        MemberState::Voter | MemberState::Standby => return None,
+    };
+    Some(Condition::keyed(begin, is_bad, end))
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::Health;
+
+    use super::*;
+    use crate::metrics::Meters;
+
+    #[test]
+    fn samples_cover_the_last_hour_and_leave_out_the_pings_of_dispatchers() {
+        let (mut recent, tally) = (Recent::default(), Arc::<Tally>::default());
+        let meters = tally.counting(Meters::registered);
+
+        for second in 0..4_000 {
+            for (status, branch) in [(200, "a1"), (503, "a2"), (503, "ping-7"), (100, "a3")] {
+                let via = format!("Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK{branch}");
+                meters.responded(format!("SIP/2.0 {status} Reason\r\n{via}\r\n\r\n").as_bytes());
+            }
+            recent.add_counts(second, &tally);
+        }
+
+        let oldest = recent.samples[0];
+        assert_eq!((recent.samples.len(), oldest.at), (MAX_SAMPLES, 400));
+        assert_eq!((oldest.responses, oldest.refusals), (20, 10));
+    }
+
+    #[test]
+    fn a_failure_is_one_event_whatever_its_reasons_and_its_end_is_another() {
+        let (mut recent, mut known) = (Recent::default(), Conditions::new());
+        let billing = |last_failure, last_error: &str| Work {
+            kind: "billing".into(),
+            health: Some(Health {
+                last_success: 1,
+                last_failure,
+                last_error: last_error.into(),
+                ..Health::default()
+            }),
+            ..Work::default()
+        };
+
+        for work in [billing(0, ""), billing(2, "refused"), billing(3, "timed out"), billing(0, "")] {
+            recent.compare(0, &mut known, of_work(&work).into_iter().collect());
+        }
+
+        let events: Vec<_> = recent.events.iter().map(|event| (&*event.text, event.is_bad)).collect();
+        assert_eq!(events, [("Billing fails: refused", true), ("Billing stopped failing", false)]);
+    }
+}

@@ -1,0 +1,132 @@
+//! Collects the health of all work in the background at this manager, for `Admin.Status` and the metrics.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::future::join_all;
+use metrics::gauge;
+use proto::v1::{Health, Work};
+use tokio::sync::watch;
+
+use crate::groups::driver::Input;
+use crate::health::clocks::ClockHealth;
+use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
+use crate::services::presence::{Api, ApiLink};
+
+/// This manager's part of the gauges, by kind and name: the number of failing things, and the last success.
+#[derive(Default)]
+struct Gauges(BTreeMap<(String, String), (u64, u64)>);
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The name in metrics of all that was ordered through the API, so that tenants add no time series.
+const OF_TENANTS: &str = "(tenants)";
+
+/// Never returns while the manager is a member.
+pub async fn collect(
+    link: ApiLink,
+    supply: watch::Receiver<Option<Health>>,
+    collected: watch::Sender<Vec<Work>>,
+) {
+    let (mut gauges, mut billing) = (Gauges::default(), Health::default());
+    let mut clock = ClockHealth::default();
+    while let Ok(api) = link.api() {
+        let time = api.clocks.wall_time();
+        let mut all = vec![work("clock", "", clock.update(&api.clocks.report(), time))];
+        if let Some(auth) = &api.auth {
+            match auth.billing_health().await {
+                Ok(health) => billing = health,
+                Err(reason) => billing.failed(now(), reason),
+            }
+            all.push(work("billing", "", billing.clone()));
+        }
+        all.extend(supply.borrow().clone().map(|health| work("people", "", health)));
+        all.extend(connectors(&link, api).await);
+        all.extend(pbxs(&link, api).await);
+        all.extend(api.backup_health.work());
+        all.extend(calendars(&link, api).await);
+        let all = Work::merged(all);
+        gauges.show(&all, time);
+        collected.send_replace(all);
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Returns the milliseconds since 1970.
+pub fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+}
+
+async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
+    let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::Deliveries))).await;
+    let running = groups.into_iter().flatten().flatten().map(|(name, delivered)| (name, delivered.health));
+    let stopped = api
+        .connectors
+        .stored()
+        .into_iter()
+        .filter_map(|(name, known)| Some((name, failing(known.connector.err()?))));
+    let of = |(name, health): (String, Health)| Work {
+        is_of_tenant: !api.connectors.is_in_file(&name),
+        ..work("connector", &name, health)
+    };
+    running.chain(stopped).map(of).collect()
+}
+
+async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
+    let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::PbxHealth))).await;
+    let groups: Vec<_> = groups.into_iter().flatten().collect();
+    let of_domain = api.pbxs.all().into_iter().map(|(domain, known)| {
+        let mut health = known.checked.err().map(failing).unwrap_or_default();
+        let links = groups.iter().filter_map(|group| group.get(&domain)).flatten();
+        links.flat_map(|link| &link.health).for_each(|of_link| health.add(of_link));
+        Work { is_of_tenant: known.stored.is_some(), ..work("pbx", &domain, health) }
+    });
+    of_domain.collect()
+}
+
+async fn calendars(link: &ApiLink, api: &Api) -> Vec<Work> {
+    let groups =
+        join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::CalendarsHealth))).await;
+    let with_urls = groups.into_iter().flatten().filter(|group| group.by_url > 0);
+    let of_group = with_urls.map(|group| Work {
+        is_of_tenant: true,
+        count: group.by_url,
+        failing: group.failing,
+        ..work("calendars", "", group.health)
+    });
+    of_group.collect()
+}
+
+fn work(kind: &str, name: &str, health: Health) -> Work {
+    Work { kind: kind.to_owned(), name: name.to_owned(), health: Some(health), ..Work::default() }
+}
+
+fn failing(reason: String) -> Health {
+    let mut health = Health::default();
+    health.failed(now(), reason);
+    health
+}
+
+impl Gauges {
+    /// The managers of one process share the gauges, so only changes are written.
+    fn show(&mut self, all: &[Work], now: u64) {
+        let mut values: BTreeMap<_, _> = self.0.keys().map(|labels| (labels.clone(), (0, 0))).collect();
+        for work in all {
+            let name = if work.is_of_tenant && !work.name.is_empty() { OF_TENANTS } else { &work.name };
+            let (failing, last_success) = values.entry((work.kind.clone(), name.to_owned())).or_default();
+            *failing += work.failing.max(work.is_failing().into());
+            *last_success = work.health.as_ref().map_or(0, |health| health.last_success).max(*last_success);
+        }
+        for ((kind, name), (failing, last_success)) in values {
+            let labels = [("kind", kind.clone()), ("name", name.clone())];
+            let shown = self.0.entry((kind, name)).or_default();
+            gauge!(WORK_FAILING, &labels).increment(failing as f64 - shown.0 as f64);
+            let seconds = gauge!(WORK_LAST_SUCCESS, &labels);
+            // The clocks may have been set back.
+            if last_success > shown.1 || shown.1 > now {
+                seconds.set((last_success / 1_000) as f64);
+                shown.1 = last_success;
+            }
+            shown.0 = failing;
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Hands the changes of a group to the permanent record, and to the managers that do not hold the group.
+
+use std::collections::VecDeque;
+
+use cluster::Group;
+use history::{Applied, Change, ChangeKind, Recorder};
+use placement::{GroupId, PresentityKey};
+use presence::position::Position;
+use presence_agent::shard::{HistoryEntry, SourceEventKind};
+use proto::v1::RecordPart;
+use proto::v1::from_holder::Kind;
+
+use crate::groups::relay::holder::RelaySender;
+use crate::services::codec;
+
+/// Changes that are handed over at once.
+const MANY: usize = 1_024;
+/// Parts that are kept for relays that connect again. With an earlier end their record has a gap.
+const RECENT: usize = 64;
+
+/// The changes of one group that are not handed over yet.
+pub struct RecordWriter {
+    /// `None` if nothing is recorded.
+    recorder: Option<Recorder>,
+    /// Begins where the last part ended.
+    next: Applied,
+    /// `None` while every manager holds the group.
+    recent: Option<VecDeque<RecordPart>>,
+    relays: Vec<RelaySender>,
+}
+
+impl RecordWriter {
+    pub fn new(recorder: Option<Recorder>, group: GroupId) -> RecordWriter {
+        RecordWriter {
+            recorder,
+            next: Applied { group: group.0, ..Applied::default() },
+            recent: None,
+            relays: Vec::new(),
+        }
+    }
+
+    pub fn keep_recent(&mut self) {
+        self.recent.get_or_insert_default();
+    }
+
+    /// Sends a relay all deletions, the parts above the position `recorded`, and from then on each new part.
+    pub fn add_relay(&mut self, relay: RelaySender, recorded: u64, deleted: Vec<(PresentityKey, Position)>) {
+        let Applied { group, after, .. } = self.next;
+        let deleted = deleted.into_iter().map(|(key, position)| (key.as_str().into(), position.0)).collect();
+        relay.send(Kind::Record(codec::record_part(Applied { group, deleted, ..Applied::default() })));
+        if self.recorder.is_some() {
+            let missed = self
+                .recent
+                .iter()
+                .flatten()
+                .filter(|part| part.span.is_some_and(|span| span.upto > recorded));
+            let end = codec::record_part(Applied { group, after, upto: after, ..Applied::default() });
+            missed.cloned().chain([end]).for_each(|part| relay.send(Kind::Record(part)));
+            self.relays.push(relay);
+        }
+    }
+
+    fn share(&mut self, part: &Applied) {
+        self.relays.retain(|relay| !relay.is_closed());
+        let Some(recent) =
+            self.recent.as_mut().filter(|_| part.after < part.upto || !part.deleted.is_empty())
+        else {
+            return;
+        };
+        let part = codec::record_part(part.clone());
+        self.relays.iter().for_each(|relay| relay.send(Kind::Record(part.clone())));
+        if recent.len() == RECENT {
+            recent.pop_front();
+        }
+        recent.push_back(part);
+    }
+
+    pub fn add(&mut self, key: &PresentityKey, entry: &HistoryEntry) {
+        if self.recorder.is_some() {
+            self.next.changes.push(change(key, entry, self.next.group));
+        }
+    }
+
+    pub fn delete(&mut self, key: &PresentityKey, position: Position) {
+        if self.recorder.is_some() {
+            self.next.deleted.push((key.as_str().into(), position.0));
+        }
+    }
+
+    /// Hands over what there is if that is much; `applied` is the last log entry of which all changes were added. The driver hands
+    /// over the rest every second: each part wakes the thread of the record. After a crash the log has what is missing.
+    pub fn flush(&mut self, applied: u64) {
+        if self.next.changes.len() >= MANY || !self.next.deleted.is_empty() {
+            self.report(applied);
+        }
+    }
+
+    /// Hands over all changes up to an entry, and that there were no others.
+    pub fn report(&mut self, applied: u64) {
+        let Some(recorder) = self.recorder.clone() else { return };
+        let (group, upto) = (self.next.group, Position::last_of(applied).0);
+        let next = Applied { group, after: upto, ..Applied::default() };
+        let part = Applied { upto, ..std::mem::replace(&mut self.next, next) };
+        self.share(&part);
+        self.next.deleted = recorder.apply(part);
+    }
+
+    /// Continues after a snapshot as of an entry. If the record ends before, it has a gap, but not below `born_at`,
+    /// where the log of the group begins. `deleted` has the deleted histories of the snapshot.
+    pub fn restore(&mut self, entry: u64, born_at: u64, deleted: Vec<(PresentityKey, Position)>) {
+        if self.next.after < Position::last_of(born_at).0 && born_at > 0 {
+            self.report(born_at);
+        }
+        let deleted = deleted.into_iter().map(|(key, position)| (key.as_str().into(), position.0));
+        self.next.after = Position::last_of(entry).0;
+        self.next.deleted.extend(deleted);
+        self.report(entry);
+    }
+
+    pub fn follow_time(&self, group: &Group) {
+        if let (Some(recorder), Some(now)) = (&self.recorder, group.leaders_time()) {
+            // All groups share the record, so a log that is ahead of the wall clocks must not age it.
+            recorder.set_time(now.calendar_time(), now.deletion_time().min(group.wall_time()));
+        }
+    }
+
+    pub fn recorder(&self) -> Option<&Recorder> {
+        self.recorder.as_ref()
+    }
+}
+
+/// Returns an entry of the history as the record has it.
+pub fn change(key: &PresentityKey, entry: &HistoryEntry, group: u32) -> Change {
+    Change {
+        presentity: key.as_str().into(),
+        at: entry.at.0,
+        group,
+        position: entry.position.0,
+        source: entry.event.source.clone(),
+        kind: match &entry.event.kind {
+            SourceEventKind::Published(summary) => ChangeKind::Published(summary.clone()),
+            SourceEventKind::Removed => ChangeKind::Removed,
+            SourceEventKind::Expired => ChangeKind::Expired,
+        },
+    }
+}

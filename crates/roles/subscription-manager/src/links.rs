@@ -1,0 +1,13 @@
+//! The neighbours of a manager: dispatchers, billing, PBXs, peers, connectors and calendars.
+
+pub(crate) mod billing;
+pub(crate) mod billing_codec;
+pub(crate) mod calendars;
+pub(crate) mod dispatchers;
+pub(crate) mod jobs;
+pub(crate) mod pbxs;
+pub(crate) mod peers;
+pub(crate) mod refusals;
+pub(crate) mod spans;
+pub(crate) mod stand_in;
+pub(crate) mod supplier;

@@ -1,0 +1,216 @@
+//! The I/O of the agent's jobs: the tasks that deliver reports to connectors (crate `connectors`).
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cluster::Group;
+use connectors::{Description, Outcomes, State};
+use facts::Fact;
+use placement::Slot;
+use presence::time::Timestamp;
+use presence_agent::Agent;
+use presence_agent::jobs::{JobInput, JobOutput, Report, Room};
+use proto::v1::Health;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::compat::known_connectors::{Known, KnownConnectors, Runnable};
+use crate::groups::driver::Input;
+use crate::links::calendars::read_calendar;
+
+/// The link of one group. Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
+pub struct JobLink {
+    group: Group,
+    known: KnownConnectors,
+    changes: watch::Receiver<BTreeMap<String, Known>>,
+    /// Whether `known` has the stored connectors of this group.
+    is_complete: bool,
+    /// The term of the running connectors.
+    term: Option<u64>,
+    /// By name. Empty unless this manager leads.
+    running: BTreeMap<String, Running>,
+}
+
+struct Running {
+    document: Bytes,
+    connections: usize,
+    states: mpsc::Sender<State>,
+    description: watch::Receiver<Description>,
+    /// The room as the agent knows it.
+    room: Room,
+    /// The states that wait in the agent.
+    in_agent: usize,
+    _stops: DropGuard,
+}
+
+/// The deliveries of one connector for one group.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Delivered {
+    /// States that are not delivered.
+    pub waiting: usize,
+    pub last: Timestamp,
+    /// Why the last delivery failed.
+    pub failure: Option<String>,
+    pub health: Health,
+}
+
+/// States on their way to a connector. The others wait in the agent.
+const QUEUE: usize = 256;
+
+impl JobLink {
+    pub fn new(group: Group, known: KnownConnectors) -> JobLink {
+        JobLink {
+            group,
+            changes: known.follow(),
+            known,
+            is_complete: false,
+            term: None,
+            running: BTreeMap::new(),
+        }
+    }
+
+    /// Performs an output of the agent. The result of a calendar goes to `driver`.
+    pub fn perform(&mut self, output: JobOutput, agent: &Agent, driver: &mpsc::Sender<Input>) {
+        match output {
+            JobOutput::Term(term) => {
+                self.term = term;
+                self.running.clear();
+                self.changes.mark_changed();
+            }
+            JobOutput::ReadCalendar(order) => {
+                tokio::spawn(read_calendar(self.known.calendar_client(), order, driver.clone()));
+            }
+            JobOutput::ConnectorChanged(key) => {
+                let document = agent.document(&key, Fact::Connector).unwrap_or_default().0;
+                if let Some(name) = facts::connector_name(&key) {
+                    self.known.set(self.group.id(), name, document);
+                }
+            }
+            JobOutput::Report { connector, report } => {
+                if let Some(running) = self.running.get_mut(&connector) {
+                    running.room.reports = running.room.reports.saturating_sub(1);
+                    // The agent keeps to the room.
+                    let _ = running.states.try_send(state(report));
+                }
+            }
+            // See `pbx_link`.
+            JobOutput::PbxChanged(_) | JobOutput::PbxHealth { .. } => {}
+            JobOutput::Waiting { connector, states } => {
+                self.running.get_mut(&connector).into_iter().for_each(|running| running.in_agent = states);
+            }
+        }
+    }
+
+    /// Returns what the agent does not know yet: the changes of connectors, and their room.
+    pub fn inputs(&mut self, agent: &Agent) -> Vec<JobInput> {
+        if !self.is_complete && agent.is_serving() {
+            self.is_complete = true;
+            let stored = Slot::all().flat_map(|slot| agent.documents_named(slot, Fact::Connector));
+            let named = stored
+                .filter_map(|(key, document)| Some((facts::connector_name(&key)?.to_owned(), document)));
+            self.known.set_all(self.group.id(), named.collect());
+        }
+        let mut inputs = Vec::new();
+        if let Some(term) = self.term.filter(|_| self.changes.has_changed().unwrap_or_default()) {
+            self.follow_connectors(term, &mut inputs);
+        }
+        for (name, running) in &mut self.running {
+            let is_idle =
+                running.queued() == 0 && running.description.borrow().in_progress < running.connections;
+            let room = Room { reports: running.states.capacity(), is_idle };
+            if std::mem::replace(&mut running.room, room) != room {
+                inputs.push(JobInput::Room { connector: name.clone(), room });
+            }
+        }
+        inputs
+    }
+
+    /// The state of the group was replaced by a snapshot, so its stored connectors are read again.
+    pub fn forget_stored(&mut self) {
+        self.is_complete = false;
+    }
+
+    /// Returns the deliveries of each running connector.
+    pub fn delivered(&self) -> BTreeMap<String, Delivered> {
+        let delivered = |running: &Running| {
+            let Description { waiting, in_progress, last_delivery, last_failure, outcomes, .. } =
+                running.description.borrow().clone();
+            let last = last_delivery.map_or(Timestamp(0), |at| Timestamp(at.0));
+            Delivered {
+                waiting: running.in_agent + running.queued() + waiting + in_progress,
+                last,
+                failure: last_failure,
+                health: health(&outcomes, last),
+            }
+        };
+        self.running.iter().map(|(name, running)| (name.clone(), delivered(running))).collect()
+    }
+
+    /// Starts new and changed connectors, and stops removed ones. The others continue.
+    fn follow_connectors(&mut self, term: u64, inputs: &mut Vec<JobInput>) {
+        self.changes.mark_unchanged();
+        let mut wanted = self.known.runnable();
+        self.running.retain(|name, running| {
+            let is_same = wanted.get(name).is_some_and(|wanted| wanted.document == running.document);
+            match is_same {
+                true => drop(wanted.remove(name)),
+                false => inputs.push(JobInput::RemoveConnector(name.clone())),
+            }
+            is_same
+        });
+        for (name, runnable) in wanted {
+            inputs.push(JobInput::SetConnector {
+                name: name.clone(),
+                domains: runnable.connector.domains().to_vec(),
+            });
+            self.running.insert(name, Running::start(runnable, self.group.clone(), term));
+        }
+    }
+}
+
+impl Running {
+    fn start(Runnable { connector, document }: Runnable, group: Group, term: u64) -> Running {
+        let (states, received) = mpsc::channel(QUEUE);
+        let (descriptions, description) = watch::channel(Description::default());
+        let (stop, connections) = (CancellationToken::new(), connector.connections());
+        let clocks = group.clone();
+        let clock = move || Timestamp(clocks.wall_time()).date();
+        let has_lease = move || group.leads_with_lease(term);
+        let connector = connector.with_descriptions(descriptions).with_clock(clock);
+        tokio::spawn(connectors::run(connector, received, has_lease, stop.clone()));
+        Running {
+            document,
+            connections,
+            states,
+            description,
+            room: Room::default(),
+            in_agent: 0,
+            _stops: stop.drop_guard(),
+        }
+    }
+
+    fn queued(&self) -> usize {
+        self.states.max_capacity() - self.states.capacity()
+    }
+}
+
+fn health(outcomes: &Outcomes, last_delivery: Timestamp) -> Health {
+    let mut health = Health::default();
+    let fail =
+        |health: &mut Health| outcomes.failure.iter().for_each(|(at, reason)| health.failed(at.0, reason));
+    // The order of these calls decides the status.
+    if !outcomes.is_failing {
+        fail(&mut health);
+    }
+    if last_delivery > Timestamp(0) {
+        health.succeeded(last_delivery.0, outcomes.passed_over());
+    }
+    if outcomes.is_failing {
+        fail(&mut health);
+    }
+    health
+}
+
+fn state(Report { presentity, name, status, note, position, at, origin }: Report) -> State {
+    State { presentity: presentity.uri(), name, status, note, position: position.to_string(), at, origin }
+}

@@ -1,0 +1,312 @@
+//! Connectors over gRPC, for the HTTP role: it knows whose token a client has, and this manager which URLs an operator permits.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use connectors::guard::Forbidden;
+use connectors::{Author, BadConnectors, BadRequest, BadSettings, Flaw, Settings, StoredConnector};
+use facts::Fact;
+use futures_util::future::join_all;
+use metrics::counter;
+use presence::position::Position;
+use presence_agent::shard::Level;
+use proto::v1::connectors_server::Connectors;
+use proto::v1::{
+    Connector, ConnectorList, ConnectorRemoved, ConnectorRights, ListConnectorsRequest,
+    RemoveConnectorRequest, SetConnectorRequest,
+};
+use tonic::{Code, Request, Response, Status};
+
+use crate::compat::known_connectors::{Known, KnownConnectors};
+use crate::groups::driver::Input;
+use crate::links::jobs::Delivered;
+use crate::metrics::FULL;
+use crate::services::codec::refused;
+use crate::services::presence::{ApiLink, WriteId};
+
+/// How long a listing waits for the changes that other managers have acknowledged.
+const CATCH_UP: Duration = Duration::from_millis(500);
+
+#[tonic::async_trait]
+impl Connectors for ApiLink {
+    async fn list(&self, request: Request<ListConnectorsRequest>) -> Result<Response<ConnectorList>, Status> {
+        let rights = request.into_inner().rights.unwrap_or_default();
+        let (api, mut delivered) = (self.api()?, BTreeMap::new());
+        // Without a majority the answer has what this manager knows.
+        let _ = tokio::time::timeout(
+            CATCH_UP,
+            join_all(api.demux.ids().into_iter().map(|group| self.catch_up(group))),
+        )
+        .await;
+        let groups = api.demux.ids().into_iter().map(|group| self.ask(group, Input::Deliveries));
+        for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
+            add(delivered.entry(name).or_default(), of_group);
+        }
+        Ok(Response::new(ConnectorList { connectors: listed(&api.connectors, &rights, &delivered) }))
+    }
+
+    async fn set(&self, request: Request<SetConnectorRequest>) -> Result<Response<Connector>, Status> {
+        let write = WriteId::of(&request).for_tenant(request.get_ref().rights.as_ref());
+        let SetConnectorRequest { rights, name, settings } = request.into_inner();
+        let (api, rights) = (self.api()?, rights.unwrap_or_default());
+        if api.connectors.is_in_file(&name) {
+            let error = format!("the settings file of the managers has a connector {name:?}, which wins");
+            return Err(refused(Code::FailedPrecondition, error, "choose another name, or remove it there"));
+        }
+        let _turn = api.connectors.changes.lock().await;
+        let replace = |stored: &Bytes, _| {
+            let before = StoredConnector::read(stored);
+            if !stored.is_empty() && !before.as_ref().is_some_and(|before| opens(&rights, before)) {
+                let error = format!("the name {name:?} is taken");
+                return Err(refused(Code::FailedPrecondition, error, "choose another one"));
+            }
+            let stored = checked(&name, &settings, before.as_ref(), &rights, api)?;
+            Ok(stored.document().into())
+        };
+        let document = self.change_connector(&name, write, replace).await?;
+        let settings = StoredConnector::read(&document).and_then(|stored| stored.settings().ok());
+        let settings = settings.ok_or_else(|| Status::internal("the connector cannot be read"))?;
+        Ok(Response::new(shown(&settings, false, String::new(), None)))
+    }
+
+    async fn remove(
+        &self,
+        request: Request<RemoveConnectorRequest>,
+    ) -> Result<Response<ConnectorRemoved>, Status> {
+        let write = WriteId::of(&request).for_tenant(request.get_ref().rights.as_ref());
+        let RemoveConnectorRequest { rights, name } = request.into_inner();
+        let (api, rights) = (self.api()?, rights.unwrap_or_default());
+        self.change_connector(&name, write, |stored, _| {
+            if StoredConnector::read(stored)
+                .map_or(rights.is_operator && !stored.is_empty(), |stored| opens(&rights, &stored))
+            {
+                return Ok(Bytes::new());
+            }
+            if rights.is_operator && api.connectors.is_in_file(&name) {
+                let error = format!("the connector {name:?} is in the settings file of the managers");
+                return Err(refused(Code::FailedPrecondition, error, "remove it there"));
+            }
+            let hint = "`GET /v1/connectors` lists them";
+            Err(refused(Code::NotFound, format!("there is no connector {name:?}"), hint))
+        })
+        .await?;
+        Ok(Response::new(ConnectorRemoved {}))
+    }
+}
+
+impl ApiLink {
+    /// Changes a stored connector. `change` makes the new document from the present one, again if another change came between.
+    async fn change_connector(
+        &self,
+        name: &str,
+        write: WriteId,
+        change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
+    ) -> Result<Bytes, Status> {
+        let key = facts::connector_key(name);
+        let group = self.api()?.demux.group_of(&key);
+        let (_, document) = self.change_document(group, &key, Fact::Connector, write, change).await?;
+        Ok(document)
+    }
+}
+
+/// Checks the settings that a client sent.
+fn checked(
+    name: &str,
+    settings: &[u8],
+    before: Option<&StoredConnector>,
+    rights: &ConnectorRights,
+    api: &crate::services::presence::Api,
+) -> Result<StoredConnector, Status> {
+    let author = if rights.is_operator { Author::Operator } else { Author::Tenant(&rights.domains) };
+    let stored = StoredConnector::new(name, settings, before, author).map_err(bad_request)?;
+    let typed = stored.settings().map_err(bad_request)?;
+    if !stored.runs_at_level_2() && Level::new(api.directory.borrow().level) < Level::THIRD {
+        let error = "`success` needs level 3, and the upgrade of the cluster is not finished".to_owned();
+        let hint = "leave it out, or ask the operator to run `vedette ctl upgrade finish`";
+        return Err(refused(Code::FailedPrecondition, error, hint));
+    }
+    let served = api.domains()?;
+    let is_served = |domain: &&String| !served.contains(&connectors::normalized(domain));
+    if let Some(foreign) = typed.domains.iter().find(is_served).filter(|_| rights.is_operator) {
+        let served = served.join(", ");
+        let error = format!("`domains`: {foreign:?} is not served here; use {served}");
+        return Err(Status::invalid_argument(error));
+    }
+    api.connectors.check(&stored).map_err(|bad| match bad {
+        BadConnectors::Settings(BadSettings { flaw: Flaw::Url(Forbidden::Address(address)), .. }) => {
+            let hint = match rights.is_operator {
+                true => "use another one, or add its network to `manager.connector_networks`",
+                false => "use another one, or ask the operator to set this connector",
+            };
+            refused(Code::InvalidArgument, format!("`url`: the address {address} is not public"), hint)
+        }
+        BadConnectors::Settings(bad) => Status::invalid_argument(bad.flaw.to_string()),
+        BadConnectors::NoCa => Status::failed_precondition(bad.to_string()),
+        bad => Status::invalid_argument(bad.to_string()),
+    })?;
+    if let Some(full) = full(&api.connectors.stored(), &typed, api.limits.connectors) {
+        counter!(FULL, "bound" => "connectors").increment(1);
+        let error = format!("there are {} connectors for {full}, the limit", api.limits.connectors);
+        let hint = "remove one, or ask the operator to raise `limits.connectors`";
+        return Err(refused(Code::FailedPrecondition, error, hint));
+    }
+    Ok(stored)
+}
+
+/// Returns the domain, or all domains, for which there are too many connectors to add this one.
+fn full(stored: &BTreeMap<String, Known>, new: &Settings, max: usize) -> Option<String> {
+    let others = || {
+        let others = stored.iter().filter(|(name, _)| **name != new.name);
+        others.filter_map(|(_, known)| known.stored.as_ref()?.settings().ok())
+    };
+    let domains = |settings: &Settings| -> Vec<String> {
+        settings.domains.iter().map(|domain| connectors::normalized(domain)).collect()
+    };
+    if new.domains.is_empty() {
+        let count = others().filter(|other| other.domains.is_empty()).count();
+        return (count >= max).then(|| "all domains".to_owned());
+    }
+    let is_full = |domain: &String| others().filter(|other| domains(other).contains(domain)).count() >= max;
+    domains(new).into_iter().find(is_full)
+}
+
+/// Returns whether a client with these rights may see and change a connector.
+fn opens(rights: &ConnectorRights, stored: &StoredConnector) -> bool {
+    let is_own = |domain: &String| rights.domains.contains(&connectors::normalized(domain));
+    let is_covered = |settings: Settings| !settings.domains.is_empty() && settings.domains.iter().all(is_own);
+    rights.is_operator || stored.settings().is_ok_and(is_covered)
+}
+
+fn listed(
+    known: &KnownConnectors,
+    rights: &ConnectorRights,
+    delivered: &BTreeMap<String, Delivered>,
+) -> Vec<Connector> {
+    let in_file = known.in_file().filter(|_| rights.is_operator);
+    let in_file =
+        in_file.map(|(settings, _)| shown(settings, true, String::new(), delivered.get(&settings.name)));
+    let stored = known.stored();
+    let stored = stored.iter().filter_map(|(name, known_one)| {
+        let stored = known_one.stored.as_ref().filter(|stored| opens(rights, stored))?;
+        let is_hidden = known.is_in_file(name);
+        let problem = match &known_one.connector {
+            _ if is_hidden => "the settings file of the managers has a connector with this name".to_owned(),
+            Err(reason) => reason.clone(),
+            Ok(_) => String::new(),
+        };
+        Some(shown(&stored.settings().ok()?, false, problem, delivered.get(name).filter(|_| !is_hidden)))
+    });
+    in_file.chain(stored).collect()
+}
+
+fn shown(settings: &Settings, is_in_file: bool, problem: String, delivered: Option<&Delivered>) -> Connector {
+    let Delivered { waiting, last, failure, mut health } = delivered.cloned().unwrap_or_default();
+    if !problem.is_empty() {
+        health.failed(crate::health::work::now(), &problem);
+    }
+    Connector {
+        name: settings.name.clone(),
+        settings: serde_json::to_vec(settings).unwrap_or_default().into(),
+        is_in_file,
+        problem,
+        waiting: waiting as u64,
+        last_delivery: last.0,
+        last_error: failure.unwrap_or_default(),
+        health: Some(health),
+    }
+}
+
+/// Adds the deliveries of another group.
+fn add(sum: &mut Delivered, other: Delivered) {
+    sum.waiting += other.waiting;
+    sum.last = sum.last.max(other.last);
+    sum.failure = other.failure.or(sum.failure.take());
+    sum.health.follow(&other.health);
+}
+
+fn bad_request(bad: BadRequest) -> Status {
+    match bad {
+        BadRequest::Domain(..) => Status::permission_denied(bad.to_string()),
+        bad => Status::invalid_argument(bad.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use placement::GroupId;
+
+    use super::*;
+    use crate::compat::known_connectors::tests::known;
+
+    fn operator() -> ConnectorRights {
+        ConnectorRights { is_operator: true, domains: Vec::new() }
+    }
+
+    fn tenant(domains: &[&str]) -> ConnectorRights {
+        let domains = domains.iter().map(ToString::to_string).collect();
+        ConnectorRights { is_operator: false, domains }
+    }
+
+    fn add(known: &KnownConnectors, name: &str, domains: &[&str]) {
+        let sent = serde_json::json!({
+            "kind": "webhook",
+            "url": "https://a.test",
+            "secret": "whsec_aHVudGVyMmh1bnRlcjJodW50ZXIyaHVudGVy",
+            "domains": domains,
+        });
+        let stored = StoredConnector::new(name, sent.to_string().as_bytes(), None, Author::Operator);
+        known.set(GroupId(1), name, stored.ok().unwrap().document().into());
+    }
+
+    #[test]
+    fn a_tenant_sees_the_connectors_that_report_its_domains_alone() {
+        let known = known(&["file"]);
+        add(&known, "acme", &["acme.test"]);
+        add(&known, "both", &["Acme.test", "globex.test"]);
+        add(&known, "all", &[]);
+        let seen = |rights: &ConnectorRights| -> Vec<String> {
+            listed(&known, rights, &BTreeMap::new()).into_iter().map(|one| one.name).collect()
+        };
+
+        assert_eq!(seen(&operator()), ["file", "acme", "all", "both"]);
+        assert_eq!(seen(&tenant(&["acme.test"])), ["acme"]);
+        assert_eq!(seen(&tenant(&["acme.test", "globex.test"])), ["acme", "both"]);
+        assert_eq!(seen(&tenant(&[])), [] as [&str; 0]);
+    }
+
+    #[test]
+    fn a_name_in_the_settings_file_is_explained() {
+        let known = known(&["helpdesk"]);
+        add(&known, "helpdesk", &["acme.test"]);
+        let delivered = [("helpdesk".to_owned(), Delivered { waiting: 2, ..Delivered::default() })].into();
+
+        let [stored] = &listed(&known, &tenant(&["acme.test"]), &delivered)[..] else {
+            panic!("there is one")
+        };
+
+        assert!(stored.problem.contains("the settings file") && stored.waiting == 0, "{stored:?}");
+        assert!(stored.health.as_ref().is_some_and(|health| health.is_failing()), "{stored:?}");
+        let all = listed(&known, &operator(), &delivered);
+        assert_eq!(all.iter().map(|one| one.waiting).collect::<Vec<_>>(), [2, 0]);
+    }
+
+    #[test]
+    fn each_domain_has_a_limit_of_connectors() {
+        let known = known(&[]);
+        add(&known, "a", &["acme.test"]);
+        add(&known, "b", &["acme.test", "globex.test"]);
+        add(&known, "c", &[]);
+        let full = |name: &str, domains: &[&str]| {
+            let sent = serde_json::json!({ "kind": "http", "url": "https://a.test", "domains": domains });
+            let new = StoredConnector::new(name, sent.to_string().as_bytes(), None, Author::Operator);
+            full(&known.stored(), &new.ok().unwrap().settings().unwrap(), 2)
+        };
+
+        assert_eq!(full("d", &["globex.test", "ACME.test"]).as_deref(), Some("acme.test"));
+        assert_eq!(full("a", &["acme.test"]), None, "it replaces one");
+        assert_eq!((full("d", &["globex.test"]), full("d", &[])), (None, None));
+        add(&known, "e", &[]);
+        assert_eq!(full("d", &[]).as_deref(), Some("all domains"));
+    }
+}

@@ -1,0 +1,165 @@
+//! The gRPC service of the permanent record: exports, deletion, and changes for other managers.
+
+use bytes::Bytes;
+use facts::Fact;
+use futures_util::future::join_all;
+use futures_util::stream::BoxStream;
+use history::{Query, Who};
+use people::Served;
+use placement::GroupId;
+use presence_agent::api::ApiRequest;
+use proto::v1::record_server::Record;
+use proto::v1::{
+    DeleteHistoryRequest, DeleteHistoryResponse, ExportPiece, ExportRequest, FillPiece, HistoryRequest,
+    HistoryResponse, RecordGap,
+};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Request, Response, Status};
+
+use crate::groups::driver::Input;
+use crate::history::reader::{MAX_CHANGES, RecordReader};
+use crate::history::writer::change;
+use crate::services::codec::{self, refused};
+use crate::services::presence::{ApiLink, WriteId, call};
+
+/// The changes of an answer without a limit.
+const LATEST: usize = 32;
+
+type Pieces<T> = BoxStream<'static, Result<T, Status>>;
+
+impl ApiLink {
+    pub(crate) fn record(&self) -> Result<&RecordReader, Status> {
+        let api = self.api()?;
+        api.record.as_ref().ok_or_else(|| match api.keeps_record {
+            true => Status::unavailable("this manager cannot open its record; its log has the reason"),
+            false => {
+                let error = "this manager keeps no record: `history.keep_days` is 0".to_owned();
+                refused(Code::Unimplemented, error, "set it to a number of days, and restart the managers")
+            }
+        })
+    }
+
+    /// Returns the latest changes of a presentity, from memory and from the record.
+    pub(crate) async fn read_history(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
+        let after = codec::position(&request.after).map_err(Status::invalid_argument)?.unwrap_or_default();
+        let limit = if request.limit == 0 { LATEST } else { MAX_CHANGES.min(request.limit as usize) };
+        let (key, group) = self.key(&request.presentity).await?;
+        let span =
+            codec::span(request.from.max(self.api()?.known_roster().owned_since(key.domain())), request.to);
+        // It may just have been deleted at another manager.
+        self.catch_up(group).await?;
+
+        let in_memory = call!(self, group, ApiRequest::History(key.clone()), History(entries));
+        let has_all = in_memory.len() >= limit && request.to == 0
+            || in_memory.first().is_some_and(|first| first.position <= after || first.at.0 < span.from);
+        let mut changes: Vec<_> = in_memory.iter().map(|entry| change(&key, entry, group.0)).collect();
+        changes.retain(|change| span.contains(change.at));
+        let mut incomplete = false;
+        let [past, future] = span.past_and_future(self.api()?.roster_time());
+        if let Some(record) = self.api()?.record.as_ref().filter(|_| !has_all) {
+            // The changes of a group at other managers arrive once a second.
+            self.ask(group, Input::ReportRecord).await?;
+            let (_, deleted) = self.document(group, key.clone(), Fact::HistoryDeleted).await?;
+            let mut recorded = record.latest(key.as_str(), past, limit).await?;
+            recorded.extend(record.latest(key.as_str(), future, limit).await?);
+            changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
+            incomplete = record.with(|recorder| !recorder.store().gaps().is_empty()).await?;
+        }
+        changes.retain(|change| change.position > after.0);
+        // The record has the changes from before a split under the former group.
+        changes.iter_mut().for_each(|change| change.group = group.0);
+        changes.sort_unstable();
+        changes.dedup();
+        // Changes that wrong clocks have dated ahead must not displace the later ones, nor pass for the newest.
+        changes.sort_by_key(|change| past.contains(change.at));
+        changes.drain(..changes.len().saturating_sub(limit));
+        if changes.iter().any(|change| future.contains(change.at)) {
+            changes.sort_by_key(|change| change.position);
+        }
+        let changes = changes.into_iter().map(codec::recorded_change).collect();
+        Ok(HistoryResponse { changes, incomplete })
+    }
+}
+
+#[tonic::async_trait]
+impl Record for ApiLink {
+    type ExportStream = Pieces<ExportPiece>;
+    type FillStream = Pieces<FillPiece>;
+
+    async fn export(&self, request: Request<ExportRequest>) -> Result<Response<Self::ExportStream>, Status> {
+        let ExportRequest { domains, from, to } = request.into_inner();
+        let record = self.record()?;
+        let place = record.reserve()?;
+        let is_adopted = record.is_adopted().await;
+        let (groups, is_complete) = self.api()?.all_groups().await;
+        let reports = groups.into_iter().map(|group| self.ask(group, Input::ReportRecord));
+        let has_all_groups = join_all(reports).await.iter().all(Result::is_ok)
+            && is_complete
+            && !self.api()?.demux.has_lost_group();
+        let incomplete = record.with(|recorder| {
+            recorder.sync();
+            !recorder.store().gaps().is_empty()
+        });
+        let first = ExportPiece {
+            incomplete: incomplete.await? || !is_adopted || !has_all_groups,
+            changes: Vec::new(),
+        };
+        let served = if domains.is_empty() { Served::default() } else { self.api()?.known_roster() };
+        let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
+        let query = Query::new(who, codec::span(from, to));
+        let audit = people::audit_key();
+        let pieces = record.stream(place, query, first, move |mut changes| {
+            changes.retain(|change| *change.presentity != *audit.as_str());
+            // Only the export of everything has the changes of a domain's former tenant.
+            changes.retain(|change| served.owned_since(people::domain_of(&change.presentity)) <= change.at);
+            codec::export_piece(changes)
+        });
+        Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
+    }
+
+    async fn delete_history(
+        &self,
+        request: Request<DeleteHistoryRequest>,
+    ) -> Result<Response<DeleteHistoryResponse>, Status> {
+        let (key, group) = self.key(&request.get_ref().presentity).await?;
+        // An equal document would be taken for a repeated command.
+        let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
+        let write = WriteId::of(&request);
+        // A further address has a history if it was the main address earlier.
+        let further = self.resolve(key.clone()).await?.addresses;
+        let (position, _) =
+            self.change_document(group, &key, Fact::HistoryDeleted, write.clone(), document).await?;
+        for address in further.iter().filter(|address| **address != key) {
+            let group = self.api()?.demux.group_of(address);
+            let deleted = self
+                .change_document(group, address, Fact::HistoryDeleted, write.part(address), document)
+                .await;
+            deleted.map_err(|_| {
+                Status::deadline_exceeded("the history is partly deleted; send the request again")
+            })?;
+        }
+        Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
+    }
+
+    async fn fill(&self, request: Request<RecordGap>) -> Result<Response<Self::FillStream>, Status> {
+        let gap = codec::gap(request.into_inner());
+        let record = self.record()?;
+        let place = record.reserve()?;
+        self.ask(GroupId(gap.group), Input::ReportRecord).await?;
+        let known = record.with(move |recorder| {
+            recorder.sync();
+            let store = recorder.store();
+            (store.complete(gap.group), store.missing(gap))
+        });
+        let (complete, missing) = known.await?;
+        if complete < gap.upto {
+            return Err(Status::unavailable("this manager has not applied that part of the log yet"));
+        }
+        // The caller asks for the other parts one by one.
+        let query = if missing.is_empty() { Query::of_gap(gap) } else { Query::of_nothing() };
+        let first =
+            FillPiece { missing: missing.into_iter().map(codec::record_gap).collect(), changes: Vec::new() };
+        let pieces = record.stream(place, query, first, codec::fill_piece);
+        Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
+    }
+}

@@ -1,0 +1,121 @@
+//! Lists, adds and removes tokens, invitations and sessions.
+
+use people::{BadChangeKind, Served};
+use proto::v1::roster_change::Kind;
+use proto::v1::{self, AuditEntry, Pass, PassKind};
+use tonic::Status;
+
+use crate::groups::roster_link::{full, refusal};
+use crate::services::presence::{Api, ApiLink};
+
+pub fn find(api: &Api, served: &Served, request: &v1::FindPassesRequest) -> Result<Vec<Pass>, Status> {
+    let rights = request.rights.clone().unwrap_or_default();
+    let address =
+        (!request.address.is_empty()).then(|| api.editor(served, &rights).address(&request.address));
+    let address =
+        address.transpose().map_err(refusal)?.map(|address| address.to_string()).unwrap_or_default();
+    Ok(served.passes(&rights, request.kind(), &address, api.roster_time()))
+}
+
+pub async fn add(
+    link: &ApiLink,
+    actor: &AuditEntry,
+    request: v1::AddPassRequest,
+) -> Result<v1::PassAdded, Status> {
+    let (api, rights, mut typed) =
+        (link.api()?, request.rights.unwrap_or_default(), request.pass.unwrap_or_default());
+    if typed.kind() == PassKind::Invitation
+        || typed.kind() == PassKind::Token && typed.role() == v1::Role::User
+    {
+        let served = link.served().await?;
+        let named = if typed.kind() == PassKind::Token { &mut typed.scope } else { &mut typed.address };
+        if let Ok(address) = api.editor(&served, &rights).address(named) {
+            link.refuse_moved(&served, &address).await?;
+            // Only billing may know a further address.
+            if served.roster.person(address.as_str()).is_none() {
+                *named = link.resolve(address).await?.main.uri();
+            }
+        }
+    }
+    let plan = |served: &Served| {
+        let now = api.roster_time();
+        // The request was repeated.
+        if served.roster.pass(&typed.key, now).is_some() {
+            return Ok(None);
+        }
+        let pass = api.editor(served, &rights).new_pass(typed.clone(), now).map_err(refusal)?;
+        if pass.kind() == PassKind::Token
+            && !rights.is_operator
+            && served.passes(&rights, PassKind::Token, "", now).len() >= api.limits.tokens
+        {
+            return Err(full("tokens", api.limits.tokens));
+        }
+        let entry = entry(actor, served, &pass, ["token made", "person invited", "logged in"]);
+        let is_audited = pass.kind() != PassKind::Session || api.roster()?.is_audited;
+        Ok(Some((Kind::AddPass(pass), is_audited.then_some(entry))))
+    };
+    let version = link.edit_roster(plan).await?;
+    Ok(v1::PassAdded { version, pass: api.roster()?.served.roster.pass(&typed.key, 0).cloned() })
+}
+
+pub async fn remove(
+    link: &ApiLink,
+    actor: &AuditEntry,
+    request: v1::RemovePassRequest,
+) -> Result<v1::PassRemoved, Status> {
+    let (among, id, served) = (request.among.unwrap_or_default(), request.id.trim(), link.served().await?);
+    let mut passes = find(link.api()?, &served, &among)?;
+    let is_token = among.kind() == PassKind::Token;
+    passes.retain(|pass| people::pass_id(pass) == id || is_token && pass.name == id);
+    let pass = match <[Pass; 1]>::try_from(passes) {
+        Ok([pass]) => pass,
+        Err(none) if none.is_empty() => {
+            let what = if is_token { "token" } else { "session" };
+            return Err(refusal(
+                BadChangeKind::Missing
+                    .because(format!("there is no {what} {id:?}"), "list them, and use an id of the list"),
+            ));
+        }
+        Err(_) => {
+            return Err(refusal(
+                BadChangeKind::Invalid.because(format!("several tokens have the name {id:?}"), "use the id"),
+            ));
+        }
+    };
+    let entry = entry(actor, &served, &pass, ["token revoked", "invitation revoked", "session ended"]);
+    let is_audited = among.kind() != PassKind::Session || link.api()?.roster()?.is_audited;
+    let version = link
+        .change_roster(
+            vec![people::change(Kind::RemovePass(pass.key.clone()))],
+            is_audited.then_some(entry).into_iter().collect(),
+        )
+        .await?;
+    Ok(v1::PassRemoved { version, pass: Some(pass) })
+}
+
+fn entry(
+    actor: &AuditEntry,
+    served: &Served,
+    pass: &Pass,
+    [token, invitation, session]: [&str; 3],
+) -> AuditEntry {
+    let domain = served
+        .domains_of(&pass.scope)
+        .into_iter()
+        .next()
+        .unwrap_or_else(|| people::domain_of(&pass.address).to_owned());
+    let (what, whom, detail) = match pass.kind() {
+        PassKind::Token => {
+            (token, &pass.name, format!("{} {}{}", people::role_name(pass.role()), pass.scope, pass.address))
+        }
+        PassKind::Invitation => (invitation, &pass.address, String::new()),
+        PassKind::Session => (session, &pass.address, pass.name.clone()),
+    };
+    AuditEntry {
+        what: what.to_owned(),
+        whom: whom.clone(),
+        detail: detail.trim().to_owned(),
+        domain,
+        ..actor.clone()
+    }
+}

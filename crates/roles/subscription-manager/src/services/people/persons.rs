@@ -1,0 +1,277 @@
+//! Finds, changes and erases single people.
+
+use people::{BadChangeKind, Maker, PeopleQuery, Served};
+use placement::PresentityKey;
+use presence::status::Status as PresenceStatus;
+use presence_agent::api::{Admission, ApiRequest, BoardReader, Glance};
+use proto::v1::roster_change::Kind;
+use proto::v1::{self, AuditEntry, Person, SubscriptionState};
+use tonic::Status;
+
+use crate::groups::boards::MAX_PLACES;
+use crate::groups::roster_link::{new_id, of_person, refusal, refuse_lists};
+use crate::services::presence::{ApiLink, call};
+
+/// The people of an answer without a limit.
+const PAGE: usize = 100;
+/// Each page costs a pass over all people, so an export takes large pages.
+const MAX_PAGE: usize = 20_000;
+
+pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::FoundPeople, Status> {
+    let (served, rights) = (link.api()?.roster()?.served, request.rights.unwrap_or_default());
+    let reader = link.board_reader(request.reader.clone()).await?;
+    let own = match &reader {
+        BoardReader::User(user) => {
+            Some((served.roster.person(user.as_str()).unwrap_or_default(), served.tenant_of(user.domain())))
+        }
+        _ => None,
+    };
+    let is_open = |domain: &&String| match &own {
+        Some((_, tenant)) if rights.domains.is_empty() => served.tenant_of(domain) == *tenant,
+        _ => people::covers(&rights, domain),
+    };
+    let domains: Vec<_> = served.domains().iter().filter(is_open).cloned().collect();
+    let query = PeopleQuery {
+        domains: &domains,
+        addresses: &request.addresses,
+        search: &request.search,
+        department: &people::slug(&request.department),
+        billing_tenant: own.as_ref().map_or("", |(person, _)| &person.billing_tenant),
+        has_hidden: request.reader.is_none(),
+    };
+    let addresses =
+        || served.roster.find(query).map(|found| PresentityKey::restored(found.address())).collect();
+    let selected = match &*request.status {
+        "" => None,
+        status => Some(with_status(link, &reader, addresses(), status).await?),
+    };
+    let selects = |address: &str| selected.as_ref().is_none_or(|selected| selected.contains(address));
+    let first = request.offset as usize;
+    let limit = if request.limit == 0 { PAGE } else { MAX_PAGE.min(request.limit as usize) };
+    let page = served.roster.page(query, selects, first..first.saturating_add(limit));
+    let people = page.people.iter().map(|found| match found.person() {
+        person if request.reader.is_none() => people::shown(person),
+        Person { address, addresses, name, department, .. } => {
+            people::shown(Person { address, addresses, name, department, ..Person::default() })
+        }
+    });
+    let warning = match selected.is_some() && link.api()?.demux.has_lost_group() {
+        true => "some presence servers do not answer, so people with this status may be missing".to_owned(),
+        false => String::new(),
+    };
+    Ok(v1::FoundPeople {
+        people: people.collect(),
+        count: page.count as u32,
+        departments: page.departments,
+        warning,
+    })
+}
+
+/// Returns the people whom the reader sees with a status. Billing is asked only about those whom the rules alone would show so, and
+/// about no more than a board has.
+async fn with_status(
+    link: &ApiLink,
+    reader: &BoardReader,
+    addresses: Vec<PresentityKey>,
+    status: &str,
+) -> Result<std::collections::BTreeSet<PresentityKey>, Status> {
+    let unknown = || {
+        BadChangeKind::Invalid.because(
+            format!("{status:?} is no status"),
+            format!("use {}", PresenceStatus::names().collect::<Vec<_>>().join(", ")),
+        )
+    };
+    let status = PresenceStatus::parse(status).ok_or_else(|| refusal(unknown()))?;
+    let matching = async |watches: Vec<Admission>| {
+        let glances = link.glances(reader, &watches).await?;
+        let has_status =
+            |(watch, glance): (Admission, Glance)| (glance.status == Some(status)).then_some(watch.main);
+        Ok::<Vec<_>, Status>(watches.into_iter().zip(glances).filter_map(has_status).collect())
+    };
+    let granted = |main| Admission { main, billing: SubscriptionState::Active, addresses: Vec::new() };
+    let mut found = matching(addresses.into_iter().map(granted).collect()).await?;
+    if *reader != BoardReader::Token {
+        found.truncate(MAX_PLACES);
+        found = matching(link.admissions(reader, &found).await?).await?;
+    }
+    Ok(found.into_iter().collect())
+}
+
+pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1::PersonDetails, Status> {
+    let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
+    let served = api.roster()?.served;
+    let address = api.editor(&served, &rights).address(&request.address).map_err(refusal)?;
+    link.refuse_moved(&served, &address).await?;
+    let (main, group) = match served.roster.person(address.as_str()) {
+        // The address of a person without an account may be a further address of another account by now.
+        Some(person) if person.address == address.as_str() => (address.clone(), api.demux.group_of(&address)),
+        _ => link.kept(address.clone()).await?,
+    };
+    api.editor(&served, &rights).address(main.as_str()).map_err(refusal)?;
+    let (phones, messages) =
+        call!(link, group, ApiRequest::Belongings(main.clone()), Belongings(phones, messages));
+    let pbx = api.pbxs.all().remove(main.domain()).and_then(|known| known.checked.ok());
+    let calls = pbx.as_ref().and_then(|pbx| pbx.settings.ami.as_ref()?.calls.as_ref());
+    let person = served.roster.person(main.as_str()).or_else(|| served.roster.person(address.as_str()));
+    let options = served.options_of(main.domain()).cloned().unwrap_or_default();
+    Ok(v1::PersonDetails {
+        forbidden_targets: options.forbidden_targets,
+        allowed_targets: options.allowed_targets,
+        person: person.filter(|person| people::covers(&rights, people::domain_of(&person.address))).map(
+            |person| people::shown(Person { is_supplied: person.is_supplied && !api.has_accounts, ..person }),
+        ),
+        phones,
+        messages,
+        can_call: calls.is_some(),
+        can_pick_up: calls.is_some_and(|calls| calls.pickup.is_some()),
+        has_accounts: api.has_accounts,
+        tenant: served.tenant_of(main.domain()).unwrap_or_default().to_owned(),
+    })
+}
+
+pub async fn set(
+    link: &ApiLink,
+    actor: &AuditEntry,
+    request: v1::SetPersonRequest,
+) -> Result<v1::PersonChanged, Status> {
+    let (api, rights, mut fields) =
+        (link.api()?, request.rights.unwrap_or_default(), request.fields.unwrap_or_default());
+    let before = link.served().await?;
+    let typed = api.editor(&before, &rights).address(&fields.address).map_err(refusal)?;
+    let address = match before.roster.person(typed.as_str()) {
+        Some(person) if !request.is_new => PresentityKey::restored(&person.address),
+        _ => typed,
+    };
+    let owner = link.resolve(address.clone()).await?;
+    if owner.main != address && !api.has_accounts && before.roster.person(address.as_str()).is_none() {
+        return Err(refusal(BadChangeKind::Conflict.because(
+            format!("{address} is a further address of an account"),
+            "use the main address of that account",
+        )));
+    }
+    fields.address = address.uri();
+    let lists = link.stored_lists().await?;
+    let plan = |served: &Served| {
+        let stored = served.roster.person(address.as_str());
+        if request.is_new
+            && stored.as_ref().is_some_and(|person| person.address == address.as_str() && person.erasure == 0)
+        {
+            return Err(refusal(BadChangeKind::Conflict.because(
+                format!("a person has the address {address} already"),
+                "change that person, or erase the person first",
+            )));
+        }
+        api.check_room(served, stored.is_none().into())?;
+        let mut change = api.editor(served, &rights).change(&fields, new_id()).map_err(refusal)?;
+        change
+            .iter_mut()
+            .for_each(|(person, _)| person.login_needs_account |= owner.is_account && !api.has_accounts);
+        change.iter().try_for_each(|(person, _)| refuse_lists(served, &lists, person))?;
+        Ok(change.map(|change| (Kind::SetPerson(change.0.clone()), Some(of_person(actor, &change)))))
+    };
+    let mut version = link.edit_roster(plan).await?;
+    if fields.resets_login {
+        version = end_logins(link, &address).await?;
+    }
+    let person = api.roster()?.served.roster.person(address.as_str()).unwrap_or_default();
+    let has_other_addresses =
+        person.addresses.iter().any(|address| !owner.addresses.iter().any(|known| known.as_str() == address));
+    let texts = |person: &Person| [person.name.clone(), person.department.clone(), person.email.clone()];
+    let is_replaced = api.roster()?.is_supplied
+        && before
+            .roster
+            .present(address.as_str())
+            .is_some_and(|before| before.is_supplied && texts(&before) != texts(&person));
+    let warning = match api.auth.is_some() {
+        true if fields.is_blocked() => "the block closes the pages and ends forwards only; to refuse phones, block the account in billing or the accounts file".to_owned(),
+        true if !owner.is_account => {
+            format!("billing or the accounts file has no account {address} or refuses it, so no phone can register for it")
+        }
+        true if has_other_addresses => {
+            "phones use only the further addresses that billing or the accounts file has".to_owned()
+        }
+        true if is_replaced => "billing or the accounts file supplies this person, and its name, department and mail address win; change them there".to_owned(),
+        _ if person.is_missing => {
+            "the person stays hidden until billing or the accounts file lists the account again".to_owned()
+        }
+        _ => String::new(),
+    };
+    Ok(v1::PersonChanged { version, person: Some(people::shown(person)), warning })
+}
+
+/// Ends the invitation and the sessions of a person, also those that began with the SIP password, and the invitations that the
+/// person made. Returns the version.
+async fn end_logins(link: &ApiLink, address: &PresentityKey) -> Result<u64, Status> {
+    let roster = link.served().await?.roster;
+    let now = link.api()?.roster_time();
+    let open = roster.passes(now).filter(|pass| {
+        let is_own = pass.address == address.as_str();
+        match pass.kind() {
+            v1::PassKind::Token => false,
+            v1::PassKind::Invitation => is_own || Maker::of(pass) == Some(Maker::Person(address.as_str())),
+            v1::PassKind::Session => is_own,
+        }
+    });
+    match open.map(|pass| people::change(Kind::RemovePass(pass.key.clone()))).collect::<Vec<_>>() {
+        none if none.is_empty() => Ok(roster.version()),
+        removals => link.change_roster(removals, Vec::new()).await,
+    }
+}
+
+/// Also erases the holder of an address that the roster does not have.
+pub async fn erase(
+    link: &ApiLink,
+    actor: &AuditEntry,
+    request: v1::GetPersonRequest,
+) -> Result<v1::PersonErased, Status> {
+    let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
+    let before = link.served().await?;
+    let editor = api.editor(&before, &rights);
+    let typed = editor.address(&request.address).map_err(refusal)?;
+    let known = before.roster.person(typed.as_str()).map(|person| PresentityKey::restored(&person.address));
+    let owner = link.resolve(typed.clone()).await?;
+    let main = editor.address(known.as_ref().unwrap_or(&owner.main).as_str()).map_err(refusal)?;
+    let lists = link.stored_lists().await?;
+    if lists.contains(&typed) {
+        return Err(refusal(BadChangeKind::Conflict.because(
+            format!("{typed} is the address of a list, which the erasure would remove"),
+            "store the list under another address, and remove it here",
+        )));
+    }
+    // The number of a person who was erased may be a colleague's by the time that the request is repeated.
+    if main != typed {
+        return Err(refusal(BadChangeKind::Conflict.because(
+            format!("{typed} is a further address of {main}"),
+            format!("name {main} to erase that person, or else remove the address from that person first"),
+        )));
+    }
+    editor.check_role(&before.roster.person(main.as_str()).unwrap_or_default()).map_err(refusal)?;
+    let own =
+        link.addresses_to_erase(&before, &before.roster.person(main.as_str()).unwrap_or_default()).await?;
+    let plan = |served: &Served| {
+        let unlisted = || Person { id: new_id(), address: main.to_string(), ..Person::default() };
+        let mut person = served.roster.person(main.as_str()).unwrap_or_else(unlisted);
+        person.addresses.clone_from(&own);
+        let is_free = |address: &&PresentityKey| {
+            owner.main == main
+                && !lists.contains(*address)
+                && served.roster.person(address.as_str()).is_none()
+                && !own.contains(&address.to_string())
+        };
+        person.addresses.extend(owner.addresses.iter().filter(is_free).map(ToString::to_string));
+        let change = (person.erasure == 0).then(|| (Person { erasure: 1, ..person }, Vec::new()));
+        let entry = |change| match of_person(actor, change) {
+            entry if known.is_some() || owner.is_account => entry,
+            entry => AuditEntry { what: "address without a person erased".to_owned(), ..entry },
+        };
+        Ok(change.as_ref().map(|change| (Kind::SetPerson(change.0.clone()), Some(entry(change)))))
+    };
+    let version = link.edit_roster(plan).await?;
+    Ok(v1::PersonErased {
+        version,
+        address: main.to_string(),
+        has_account: (owner.is_account || owner.is_blocked) && owner.main == main && !api.has_accounts,
+        is_unchecked: api.auth.is_some() && !owner.is_account && !owner.is_denied,
+        has_pbx: api.pbxs.all().contains_key(main.domain()),
+    })
+}

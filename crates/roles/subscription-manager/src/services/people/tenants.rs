@@ -1,0 +1,125 @@
+//! Adds, changes and removes tenants.
+
+use people::{BadChangeKind, Served};
+use presence_agent::api::ApiRequest;
+use proto::v1::roster_change::Kind;
+use proto::v1::{self, AuditEntry};
+use tonic::Status;
+
+use crate::groups::roster_link::{full, refusal};
+use crate::services::presence::{Api, ApiLink, call};
+
+/// Returns the version of the roster with the change.
+pub async fn set(link: &ApiLink, actor: &AuditEntry, request: &v1::SetTenantRequest) -> Result<u64, Status> {
+    let (api, served) = (link.api()?, link.served().await?);
+    for domain in served.released_by(&served.change_tenant(request).map_err(refusal)?) {
+        check_empty(link, &domain).await?;
+    }
+    let plan = |served: &Served| {
+        let change = served.change_tenant(request).map_err(refusal)?;
+        if let Kind::SetTenant(tenant) = &change {
+            if tenant.revision == 0 && served.roster.tenants().len() >= api.limits.tenants {
+                return Err(full("tenants", api.limits.tenants));
+            }
+            if let Some(issuer) = tenant.issuer.as_ref().filter(|_| request.issuer.is_some()) {
+                check_issuer(api, issuer)?;
+            }
+        }
+        let entry = of_tenant(actor, served, request, &change);
+        Ok(Some((change, Some(entry))))
+    };
+    link.edit_roster(plan).await
+}
+
+/// Refuses to release a domain for which anything is stored, because its next tenant would get that.
+async fn check_empty(link: &ApiLink, domain: &str) -> Result<(), Status> {
+    let (api, mut kept) = (link.api()?, Vec::new());
+    let (groups, _) = api.all_groups().await;
+    for &group in &groups {
+        link.catch_up(group).await?;
+        kept.extend(call!(link, group, ApiRequest::StoredIn(domain.to_owned()), Addresses(keys)));
+    }
+    if api.all_groups().await != (groups, true) {
+        return Err(Status::unavailable("a group is being split; retry in a few seconds"));
+    }
+    kept.sort();
+    kept.dedup();
+    let mut things: Vec<_> = kept
+        .iter()
+        .map(|key| {
+            if key.is_domain() {
+                "default rules".to_owned()
+            } else {
+                format!("the list or the state of {key}")
+            }
+        })
+        .collect();
+    if api.pbxs.all().contains_key(domain) {
+        things.push("a PBX".to_owned());
+    }
+    for (name, known) in api.connectors.stored() {
+        let domains = known.stored.and_then(|stored| stored.settings().ok()).map(|settings| settings.domains);
+        if domains.into_iter().flatten().any(|own| connectors::normalized(&own) == domain) {
+            things.push(format!("the connector {name}"));
+        }
+    }
+    if things.is_empty() {
+        return Ok(());
+    }
+    Err(refusal(BadChangeKind::Conflict.because(
+        format!("{domain} still has {}, which its next tenant would get", things.join(", ")),
+        "remove these first; an erasure removes everything of an address, also one that is no person's",
+    )))
+}
+
+fn check_issuer(api: &Api, issuer: &v1::Issuer) -> Result<(), Status> {
+    let Some(client) = &api.issuers else { return Ok(()) };
+    client.guard().check_url(&issuer.url).map(drop).map_err(|bad| {
+        refusal(BadChangeKind::Invalid.because(
+            format!("the issuer cannot be used: {bad}"),
+            "write the https URL of a public provider, or ask the operator to add its network to `manager.issuer_networks`",
+        ))
+    })
+}
+
+/// Returns the audit entry for the change of a tenant, without the secret of its issuer.
+fn of_tenant(
+    actor: &AuditEntry,
+    served: &Served,
+    request: &v1::SetTenantRequest,
+    change: &Kind,
+) -> AuditEntry {
+    let (name, mut details) = (request.name.trim(), Vec::new());
+    let mut domains = served.domains_of(name);
+    let what = match change {
+        Kind::SetTenant(tenant) => {
+            for (field, typed, stored) in [
+                ("domains", &request.domains, &tenant.domains),
+                ("watched by", &request.watched_by, &tenant.watched_by),
+                ("forbidden targets", &request.forbidden_targets, &tenant.forbidden_targets),
+                ("allowed targets", &request.allowed_targets, &tenant.allowed_targets),
+            ] {
+                details.extend(typed.as_ref().map(|_| {
+                    format!("{field}: {}", if stored.is_empty() { "none".into() } else { stored.join(", ") })
+                }));
+            }
+            details.extend(
+                request.issuer.as_ref().map(|_| {
+                    format!("issuer: {}", tenant.issuer.as_ref().map_or("none", |issuer| &issuer.url))
+                }),
+            );
+            let is_new = domains.is_empty();
+            domains.extend_from_slice(&tenant.domains);
+            if is_new { "tenant added" } else { "tenant changed" }
+        }
+        _ => "tenant removed",
+    };
+    let domain = domains.into_iter().next().unwrap_or_default();
+    AuditEntry {
+        what: what.to_owned(),
+        whom: name.to_owned(),
+        detail: details.join("; "),
+        domain,
+        ..actor.clone()
+    }
+}

@@ -1,0 +1,323 @@
+//! The gRPC service `Readers`: who the people behind pages and user tokens are, and what they may see.
+//!
+//! The cookie of a log-in with the SIP password carries the digest, encrypted, and billing is asked about that digest again, so the
+//! session ends with the account or the password. From level 3 on the roster has the sessions of people. Of the others the log has
+//! only those that were ended early.
+
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+use facts::Fact;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use placement::{PresentityKey, Slot};
+use presence_agent::api::{ApiReply, ApiRequest, BoardReader, Cause, LogIn};
+use prost::Message as _;
+use proto::v1::readers_server::Readers;
+use proto::v1::{self, SubscriptionState};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use sip::Secret;
+use tonic::{Request, Response, Status};
+
+use crate::groups::roster_link::roster_slot;
+use crate::services::codec;
+use crate::services::presence::{ApiLink, WriteId, call, failure};
+
+/// The most presentities of one `View`, and how many of them wait for billing at a time.
+const MAX_VIEWS: usize = 2_000;
+const VIEWS_AT_ONCE: usize = 32;
+/// The most ended sessions under one of the 256 keys. Above: those that expire first are dropped.
+const MAX_ENDED: usize = 1_000;
+
+type Answer<T> = Result<Response<T>, Status>;
+
+impl ApiLink {
+    pub(crate) async fn begin_session(&self, request: v1::LogInRequest) -> Result<v1::LogInResponse, Status> {
+        let mut response = v1::LogInResponse::default();
+        match self.check_credentials(request.clone(), false).await? {
+            ApiReply::Challenge(challenges) => response.challenges = challenges,
+            ApiReply::LoggedIn(account) => {
+                (response.account, response.proof) =
+                    (account.uri(), seal(&self.api()?.session_key, request.encode_to_vec()));
+            }
+            reply => return Err(failure(reply)),
+        }
+        Ok(response)
+    }
+
+    async fn check_credentials(
+        &self,
+        request: v1::LogInRequest,
+        is_of_session: bool,
+    ) -> Result<ApiReply, Status> {
+        let (api, v1::LogInRequest { authorization, method, realm, source }) = (self.api()?, request);
+        if !api.domains()?.contains(&realm) {
+            return Err(Status::invalid_argument(format!("the domain {realm:?} is not served here")));
+        }
+        let request = LogIn { authorization, method, realm, source, is_of_session };
+        self.call(api.home(), ApiRequest::LogIn(request)).await
+    }
+
+    /// Asks billing again about the digest with which a session began.
+    async fn account_of(&self, proof: &[u8], stored: Option<&v1::Pass>) -> Result<PresentityKey, Status> {
+        let (api, domains) = (self.api()?, self.api()?.domains()?);
+        let credentials =
+            unseal(&api.session_key, proof).and_then(|plain| v1::LogInRequest::decode(&*plain).ok());
+        let credentials =
+            credentials.filter(|credentials| domains.contains(&credentials.realm)).ok_or_else(has_ended)?;
+        match self.check_credentials(credentials, true).await? {
+            ApiReply::LoggedIn(account) => Ok(account),
+            reply @ ApiReply::Unavailable(_) => Err(failure(reply)),
+            reply => {
+                if let Some(session) = stored.filter(|_| reply == ApiReply::WrongCredentials) {
+                    // The next check repeats a removal that fails.
+                    let _ = self.remove_outdated(session).await;
+                }
+                Err(has_ended())
+            }
+        }
+    }
+
+    /// Removes a session whose account has another password, so that the former password does not revive it. The session of an account that
+    /// is blocked or missing stays.
+    async fn remove_outdated(&self, session: &v1::Pass) -> Result<(), Status> {
+        let owner = ApiLink::resolve(self, PresentityKey::restored(&session.address)).await?;
+        if owner.is_account && !owner.is_denied {
+            let removal = v1::roster_change::Kind::RemovePass(session.key.clone());
+            self.change_roster(vec![people::change(removal)], Vec::new()).await?;
+        }
+        Ok(())
+    }
+
+    async fn view_of_colleague(&self, domains: &[String], presentity: String) -> Result<v1::View, Status> {
+        let (api, reader) = (self.api()?, BoardReader::Colleague(domains.into()));
+        let address = codec::presentity(&presentity, &api.domains()?).ok();
+        let Some(watch) = self.admissions(&reader, address.as_slice()).await?.pop() else {
+            return Ok(view(SubscriptionState::Rejected, None));
+        };
+        if crate::groups::boards::is_undecided(&watch) {
+            return Err(failure(ApiReply::Unavailable(Cause::NoLeader)));
+        }
+        let (granted, state) = call!(
+            self,
+            api.demux.group_of(&watch.main),
+            ApiRequest::Show(reader, watch),
+            Viewed(granted, state)
+        );
+        Ok(view(granted, state.map(|state| codec::state(*state))))
+    }
+
+    pub(crate) async fn view_of(
+        &self,
+        watcher: &PresentityKey,
+        presentity: String,
+    ) -> Result<v1::View, Status> {
+        let Ok(key) = codec::presentity(&presentity, &self.api()?.domains()?) else {
+            return Ok(view(SubscriptionState::Rejected, None));
+        };
+        let ((presentity, group), watcher) = (self.kept(key).await?, watcher.clone());
+        let (granted, state) =
+            call!(self, group, ApiRequest::View { watcher, presentity }, Viewed(granted, state));
+        Ok(view(granted, state.map(|state| codec::state(*state))))
+    }
+}
+
+#[tonic::async_trait]
+impl Readers for ApiLink {
+    type FollowBoardStream = stream::BoxStream<'static, Result<v1::BoardChanges, Status>>;
+
+    async fn follow_board(
+        &self,
+        request: Request<v1::FollowBoardRequest>,
+    ) -> Answer<Self::FollowBoardStream> {
+        self.open_board(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ResolveResponse> {
+        let address = codec::presentity(&request.get_ref().address, &self.api()?.domains()?);
+        let owner = ApiLink::resolve(self, address.map_err(Status::invalid_argument)?).await?;
+        Ok(Response::new(v1::ResolveResponse {
+            main: owner.main.uri(),
+            is_account: owner.is_account,
+            is_denied: owner.is_denied,
+            addresses: owner.addresses.iter().map(PresentityKey::uri).collect(),
+            email: self
+                .api()?
+                .roster()
+                .ok()
+                .and_then(|state| state.served.roster.email_of(owner.main.as_str()))
+                .unwrap_or_default(),
+        }))
+    }
+
+    async fn view(&self, request: Request<v1::ViewRequest>) -> Answer<v1::ViewResponse> {
+        let v1::ViewRequest { watcher, presentities, colleague_of } = request.into_inner();
+        if presentities.len() > MAX_VIEWS {
+            return Err(Status::invalid_argument(format!(
+                "the request has {} presentities; the limit is {MAX_VIEWS}",
+                presentities.len()
+            )));
+        }
+        let watcher = &if colleague_of.is_empty() { Some(self.key(&watcher).await?.0) } else { None };
+        let (api, domains, is_one) = (self.api()?, &colleague_of, presentities.len() == 1);
+        let views = stream::iter(presentities).map(|presentity| async move {
+            let viewed = match watcher {
+                Some(watcher) => self.view_of(watcher, presentity).await,
+                None => self.view_of_colleague(domains, presentity).await,
+            };
+            match viewed {
+                Err(error) if !is_one && api.demux.is_of_lost_group(&error) => {
+                    Ok(view(SubscriptionState::Unspecified, None))
+                }
+                viewed => viewed,
+            }
+        });
+        Ok(Response::new(v1::ViewResponse { views: views.buffered(VIEWS_AT_ONCE).try_collect().await? }))
+    }
+
+    async fn check_session(
+        &self,
+        request: Request<v1::CheckSessionRequest>,
+    ) -> Answer<v1::CheckSessionResponse> {
+        let (api, request) = (self.api()?, request.into_inner());
+        let id = session_id(&request.id)?;
+        let (ended, _) = self.document(api.home(), sessions_key(id), Fact::EndedSessions).await?;
+        if ended_sessions(&ended).contains_key(&id) {
+            return Err(has_ended());
+        }
+        let (mut served, now) = (api.roster()?.served, api.roster_time());
+        if request.is_stored && served.roster.pass(&request.id, now).is_none() {
+            // The session may just have begun at another manager.
+            served = self.served().await?;
+            served.roster.pass(&request.id, now).ok_or_else(has_ended)?;
+        }
+        let (account, holder) = match (request.proof.is_empty(), request.is_stored) {
+            (true, false) => return Ok(Response::new(v1::CheckSessionResponse::default())),
+            (true, true) => {
+                let holder = served.holder(v1::PassKind::Session, &request.id, now).ok_or_else(has_ended)?;
+                let account = PresentityKey::restored(&holder.address);
+                if let Some(person) = served.roster.person(&holder.address)
+                    && self.is_blocked(&person).await?
+                {
+                    return Err(has_ended());
+                }
+                (account, Some(holder))
+            }
+            (false, _) => {
+                let account = self.account_of(&request.proof, served.roster.pass(&request.id, now)).await?;
+                let person = served.roster.present(account.as_str());
+                let holder =
+                    person.map(|person| served.holder_of(&person).ok_or_else(has_ended)).transpose()?;
+                (account, holder)
+            }
+        };
+        Ok(Response::new(v1::CheckSessionResponse { account: account.uri(), holder }))
+    }
+
+    async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
+        let (api, id) = (self.api()?, session_id(&request.get_ref().id)?);
+        let key = sessions_key(id);
+        let now = api.roster_stamp().deletion_time() / 1_000;
+        let add = |stored: &Bytes, _| {
+            let mut ended: Vec<_> = ended_sessions(stored)
+                .into_iter()
+                .filter(|(known, expires)| *known != id && *expires > now)
+                .collect();
+            ended.sort_unstable_by_key(|(_, expires)| std::cmp::Reverse(*expires));
+            ended.truncate(MAX_ENDED - 1);
+            ended.push((id, request.get_ref().expires));
+            let sessions = ended
+                .into_iter()
+                .map(|(id, expires)| v1::EndSessionRequest { id: id.to_be_bytes().to_vec().into(), expires });
+            Ok(v1::EndedSessions { sessions: sessions.collect() }.encode_to_vec().into())
+        };
+        self.change_document(api.home(), &key, Fact::EndedSessions, WriteId::of(&request), add).await?;
+        Ok(Response::new(v1::EndSessionResponse {}))
+    }
+}
+
+fn view(granted: SubscriptionState, state: Option<v1::PresentityState>) -> v1::View {
+    v1::View { subscription_state: state_name(granted), state }
+}
+
+pub(crate) fn state_name(granted: SubscriptionState) -> String {
+    match granted {
+        SubscriptionState::Active => "active",
+        SubscriptionState::Pending => "pending",
+        SubscriptionState::Rejected | SubscriptionState::Deactivated => "rejected",
+        SubscriptionState::Unspecified => "unavailable",
+    }
+    .to_owned()
+}
+
+fn has_ended() -> Status {
+    Status::unauthenticated("the session has ended; log in again")
+}
+
+fn session_id(bytes: &[u8]) -> Result<u128, Status> {
+    bytes
+        .try_into()
+        .map(u128::from_be_bytes)
+        .map_err(|_| Status::invalid_argument("the id of a session has 16 bytes"))
+}
+
+/// Returns the key under which the end of a session is stored: one of 256. All are in the slot of the roster, so that a session needs
+/// no other group.
+fn sessions_key(session: u128) -> PresentityKey {
+    static KEYS: [OnceLock<PresentityKey>; 256] = [const { OnceLock::new() }; 256];
+    let (number, slot) = (session as u8, roster_slot());
+    let mut keys = (0_u32..).map(|salt| PresentityKey::restored(&format!("sessions:{number:02x}:{salt}")));
+    let find = || keys.find(|key| Slot::of(key) == slot).expect("every slot has keys");
+    KEYS[usize::from(number)].get_or_init(find).clone()
+}
+
+/// Returns the ended sessions in a stored document, each with the expiry of its cookie.
+fn ended_sessions(stored: &[u8]) -> BTreeMap<u128, u64> {
+    let sessions = v1::EndedSessions::decode(stored).unwrap_or_default().sessions;
+    sessions
+        .into_iter()
+        .filter_map(|session| Some((session_id(&session.id).ok()?, session.expires)))
+        .collect()
+}
+
+/// Encrypts with the first secret. The nonce is a signature of the text, so different texts have different nonces.
+pub(crate) fn seal(secret: &Secret, mut text: Vec<u8>) -> Bytes {
+    let nonce = *secret.sign(&[b"nonce", &text]).first_chunk().expect("a signature is longer than a nonce");
+    let key = keys(secret).next().expect("a secret has a key");
+    key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut text)
+        .expect("the text is short");
+    [&nonce[..], &text].concat().into()
+}
+
+/// Decrypts with any accepted secret.
+pub(crate) fn unseal(secret: &Secret, sealed: &[u8]) -> Option<Vec<u8>> {
+    let (nonce, text) = sealed.split_first_chunk::<NONCE_LEN>()?;
+    keys(secret).find_map(|key| {
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        key.open_in_place(nonce, Aad::empty(), &mut text.to_vec()).ok().map(|plain| plain.to_vec())
+    })
+}
+
+fn keys(secret: &Secret) -> impl Iterator<Item = LessSafeKey> {
+    secret
+        .keys()
+        .filter_map(|key| UnboundKey::new(&CHACHA20_POLY1305, &key.sign(&[b"key"])).ok())
+        .map(LessSafeKey::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proof_hides_the_digest_and_opens_only_unchanged_and_with_an_accepted_secret() {
+        let (old, text) = (Secret::new("the old secret"), b"response=0123456789abcdef".to_vec());
+
+        let sealed = seal(&old, text.clone());
+
+        assert!(!sealed.windows(8).any(|part| part == b"01234567"));
+        assert_eq!(unseal(&Secret::new("the new secret").accepting(["the old secret"]), &sealed), Some(text));
+        assert_eq!(unseal(&Secret::new("the new secret"), &sealed), None);
+        assert_eq!(unseal(&old, &sealed[..sealed.len() - 1]), None);
+    }
+}
