@@ -3,7 +3,6 @@
 //! They travel between managers by the names of their variants and fields. So keep these, and give a new field a `#[serde(default)]`.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -20,8 +19,8 @@ use presence::time::Timestamp;
 use proto::v1::{self, SubscriptionState};
 use serde::{Deserialize, Serialize};
 
-use crate::bound::Bound;
-use crate::shard::{Capability, CommandRefusal, HistoryEntry, SubscriptionId};
+pub use crate::shard::DomainDocuments;
+use crate::shard::{Bound, Capability, CommandRefusal, HistoryEntry, SubscriptionId};
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,14 +130,6 @@ impl ApiRequest {
             _ => None,
         }
     }
-}
-
-/// The originals and the copies of the domains' documents in one group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DomainDocuments {
-    /// Differs after each change.
-    pub version: u64,
-    pub hashes: BTreeMap<(PresentityKey, Fact), u64>,
 }
 
 /// The user name and password of an account.

@@ -6,9 +6,9 @@ use placement::{ClusterId, GroupId, NodeId, PresentityKey, Slot, SlotTable};
 use sip::{Rate, Secret};
 
 use crate::features::accounts::SharedAccounts;
-use crate::gate::Tenants;
 pub use crate::settings::{Expires, LampState, Lamps, Settings, SharedMailbox};
 use crate::shard::Level;
+use crate::values::tenants::Tenants;
 
 #[derive(Clone, Debug)]
 pub struct Config {

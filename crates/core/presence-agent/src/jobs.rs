@@ -10,43 +10,41 @@
 
 mod calendars;
 mod pbx;
+mod quiet_hours;
 mod reports;
 #[cfg(test)]
 mod tests;
 mod voicemail;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::auth::{Authorisation, Invalidated};
-use crate::notifier::ListWatchers;
-pub use crate::subscriber::{Remote, RemoteHealth};
-use bytes::Bytes;
 use calendars::Calendars;
-pub use calendars::{CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth};
 use facts::Fact;
-pub use pbx::Pbx;
 use pbx::PbxSources;
-pub(crate) use pbx::is_own as is_pbx_source;
 use placement::{PresentityKey, Slot};
-use presence::position::Position;
 use proto::v1::command::Kind;
+use quiet_hours::QuietHours;
 use reports::Reports;
-pub use reports::{Report, Room};
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message};
-use std::net::SocketAddr;
-use std::sync::Arc;
 use voicemail::VoicemailLamps;
 
-use crate::agent::pending::Waiting;
-use crate::agent::{LinkId, Output};
+use crate::auth::{Authorisation, Invalidated};
 use crate::config::Config;
-use crate::context::Context;
-use crate::features::calls::quiet_hours::QuietHours;
+use crate::context::pending::{JobCommand, Waiting};
+use crate::context::{Context, Output};
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
+use crate::notifier::ListWatchers;
 use crate::shard::{Capability, Effect, Outcome, Presentity};
+use crate::values::LinkId;
+
+pub use crate::values::jobs::{
+    CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth, JobInput, JobOutput, Pbx, Remote,
+    RemoteHealth, Report, Room,
+};
 
 pub(crate) struct Jobs {
     /// The term in which this node leads.
@@ -68,69 +66,6 @@ pub(crate) struct Jobs {
     needs_lists: bool,
     mailboxes: Mailboxes,
     name_migration: NameMigration,
-}
-
-/// What the shell does for a job.
-#[derive(Debug)]
-pub enum JobOutput {
-    /// The jobs begin in this term, or end. The shell drops all reports that it has not delivered.
-    Term(Option<u64>),
-    /// Reads the URL of a calendar, and answers with [`JobInput::CalendarRead`].
-    ReadCalendar(Box<CalendarOrder>),
-    /// A stored connector changed; see [`facts::connector_key`].
-    ConnectorChanged(PresentityKey),
-    /// A stored PBX changed; see [`facts::pbx_key`].
-    PbxChanged(PresentityKey),
-    /// Delivers a state, but only while this node leads in the present term and has the lease.
-    Report { connector: String, report: Report },
-    /// The number of states that wait for room at a connector, for operators.
-    Waiting { connector: String, states: usize },
-    /// The subscriptions of this group at the PBX of a domain have changed, for operators.
-    PbxHealth { domain: String, health: RemoteHealth },
-}
-
-/// What the shell passes to a job.
-#[derive(Debug)]
-pub enum JobInput {
-    /// What the URL of a calendar has.
-    CalendarRead(Box<CalendarOrder>, CalendarResult),
-    /// Adds or replaces a connector until the end of the term. It reports these domains, or all if there are none.
-    SetConnector {
-        name: String,
-        domains: Vec<String>,
-    },
-    RemoveConnector(String),
-    /// Sets how many further reports a connector takes; at first none.
-    Room {
-        connector: String,
-        room: Room,
-    },
-    /// Adds, changes or removes the PBX of a domain. Every manager needs it, also one that does not lead.
-    SetPbx {
-        domain: String,
-        pbx: Option<Arc<Pbx>>,
-    },
-    /// A state that the shell has read from a PBX in the present term; an empty document is no state.
-    PbxReported {
-        address: PresentityKey,
-        package: &'static str,
-        document: Bytes,
-    },
-    /// All states of this domain are reported, so a name without a report has no state.
-    PbxReportedAll(String),
-    /// The states that were reported for this domain are unknown.
-    PbxUnreported(String),
-}
-
-/// A command of a job that waits for the log.
-#[derive(Debug)]
-pub(crate) enum JobCommand {
-    /// The command of a visit.
-    Visit,
-    /// A presentity is moved or an old name retired.
-    Rename,
-    /// The kept message with this position is removed.
-    RemoveMessage(PresentityKey, Position),
 }
 
 /// A job needs a name in [`JOBS`], a field in [`Jobs`], and its reset in `Jobs::follow`.

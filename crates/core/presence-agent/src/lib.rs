@@ -3,46 +3,47 @@
 //!
 //! [`Agent`] describes how to use it. The crate `subscription-manager` provides sockets, clocks and the log.
 //!
+//! A module imports only those above it in this table, and the replicated state, which is the crate [`shard`].
+//!
 //! | module | job |
 //! |---|---|
-//! | `agent` | the core: transactions, the path of a request to the log and back, periodic work |
-//! | [`driver`] | the loop around the agent, for the manager and for tests |
+//! | `values`, `settings`, [`config`], [`api`] | what all parts share, and the requests of the API |
 //! | `requests`, [`auth`] | SIP requests and answers of billing as values |
-//! | [`shard`] | the replicated state |
 //! | `gate` | what a reader may see; the only way to a composed document |
-//! | `context` | what a feature gets of the agent |
-//! | `notifier` | the subscriptions that this node owns, and their NOTIFYs |
+//! | `context` | what a part gets of the agent: the state to read, the gate and the outbox |
 //! | `subscriber` | the subscriptions of this node at PBXs and peers |
-//! | `features`, [`jobs`] | state machines beside the core, and the scheduler of those that run at the leader |
+//! | `features` | state machines beside the core: aliases, calls, messages, erasure |
+//! | `notifier` | the subscriptions that this node owns, and their NOTIFYs |
+//! | [`jobs`] | the work that runs at the leader, and its scheduler |
+//! | `agent` | passes each input to its part; [`driver`] is the loop around it |
 
 mod agent;
 pub mod api;
 pub mod auth;
-mod bound;
 pub mod config;
 mod context;
-pub mod driver;
 mod features;
 mod gate;
 pub mod jobs;
-pub mod mutants;
 mod notifier;
 mod requests;
 mod settings;
-pub mod shard;
 mod subscriber;
+mod values;
 
-pub use agent::{
-    Agent, Leading, LinkId, LogEntry, MetricEvent, Now, Output, Silence, Ticket, TraceStep, Traced,
-};
-pub use bound::Bound;
+pub use agent::{Agent, driver};
 pub use config::Config;
+pub use context::{MetricEvent, Output, TraceStep, Traced};
 pub use features::accounts::{RemoteAccounts, SharedAccounts};
-pub use features::calls::feature_code;
 pub use features::roster_copies::RosterMessage;
-pub use gate::{OwnStatus, Tenant, Tenants};
-pub use notifier::disposition::Disposition;
+pub use gate::OwnStatus;
+pub use mutants;
 pub use notifier::lists::GroupMessage;
 pub use requests::common::{sender, slot_of_request};
 pub use requests::dialog_tags::DialogTags;
+pub use requests::feature_code;
 pub use requests::responses::unavailable;
+pub use shard::{self, Bound};
+pub use values::disposition::Disposition;
+pub use values::tenants::{Tenant, Tenants};
+pub use values::{Leading, LinkId, LogEntry, Now, Silence, Ticket};

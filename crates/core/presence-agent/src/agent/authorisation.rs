@@ -13,25 +13,26 @@ use sip::control::Onward;
 use sip::{Instant, Message, Name, OwnRequests, RateLimiter, Signed, SourceNetwork};
 
 use super::context;
-use crate::agent::pending::{AuthorisationPurpose, ClientRequest, Intent, Waiting};
-use crate::agent::{Agent, MetricEvent, Now, Output, Ticket, TraceStep};
+use crate::agent::Agent;
 use crate::api::{ApiReply, Cause, LogIn};
 use crate::auth::identity::{self, Authenticator, Claim};
 use crate::auth::{
     Authorisation, AuthorisationCache, AuthorisationRequest, Decision, Invalidated, LoginFailure,
-    LoginRefused, Proof, Subject,
+    LoginRefused, Proof, Subject, peers, roster,
 };
-use crate::auth::{peers, roster};
-use crate::bound::Bound;
 use crate::config::Config;
+use crate::context::pending::{AuthorisationPurpose, Waiting};
+use crate::context::{MetricEvent, Output, TraceStep};
 use crate::features::addresses;
-use crate::features::calls::dial::DialRequest;
 use crate::features::calls::{decision, onward};
 use crate::notifier::RecheckQueue;
-use crate::requests::common::{at_most, route_flow};
+use crate::requests::common::at_most;
+use crate::requests::dial::DialRequest;
+use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::responses::Refusal;
-use crate::requests::subscribe::{Grant, SubscribeKind};
-use crate::shard::SubscriptionId;
+use crate::requests::subscribe::SubscribeKind;
+use crate::shard::{Bound, SubscriptionId, route_flow};
+use crate::values::{Now, Ticket};
 
 /// What the agent keeps about senders and about the answers of billing.
 pub(super) struct Authoriser {
@@ -553,12 +554,12 @@ impl Agent {
                 let Some(state @ (SubscriptionState::Active | SubscriptionState::Pending)) = state else {
                     return denied(403, String::new());
                 };
-                subscribe.read_list(request, account, cx)?;
+                subscribe.read_list(request, account, cx.config, cx.shard.level())?;
                 if subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog {
                     self.notifier.lists().check_length(cx.config, &subscribe.presentity, account)?;
                 }
                 let max = if self.config.open { 0 } else { self.config.limits.subscriptions_per_account };
-                subscribe.apply(Grant::new(state, authorisation, max));
+                subscribe.apply(authorisation.grant(state, max));
             }
             Intent::Publish(publish) => {
                 publish.expires = at_most(publish.expires, authorisation.max_expires);

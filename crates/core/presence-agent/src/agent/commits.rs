@@ -10,10 +10,11 @@ use proto::v1::command::Kind;
 use sip::Method;
 
 use super::{Agent, LogEntry, MetricEvent, Now, Output, Ticket, TraceStep, context};
-use crate::agent::pending::{ClientRequest, Intent, Waiting};
 use crate::api::{ApiReply, Cause};
+use crate::context::pending::Waiting;
 use crate::features::calls::dial;
 use crate::mutants::{Mutant, broken};
+use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::publish::PublishRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};

@@ -14,18 +14,18 @@ use presence::repeat::RepeatKey;
 use proto::v1;
 use sip::{SourceNetwork, TooOften};
 
-use crate::agent::pending::{ClientRequest, Intent};
-use crate::agent::{Agent, Now, context};
+use crate::agent::{Agent, context};
 use crate::api::SetSource;
 use crate::auth::{AuthorisationRequest, Proof};
-use crate::bound::Bound;
-use crate::features::calls::feature_code::SOURCE;
-use crate::notifier::next_hop::recorded_flow;
-use crate::requests::common::route_uri;
+use crate::requests::feature_code::SOURCE;
+use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::RegisterAction;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
+use crate::shard::{Bound, route_uri};
+use crate::values::Now;
+use crate::values::next_hop::recorded_flow;
 
 /// Retry-After in seconds for an address with too many subscriptions, which end only when they expire.
 const AFTER: u32 = 60;

@@ -2,11 +2,12 @@
 
 use placement::PresentityKey;
 
-use crate::agent::pending::AuthorisationPurpose;
-use crate::agent::{Agent, Now};
+use crate::agent::Agent;
 use crate::api::{ApiReply, ApiTicket, Cause, LogIn};
 use crate::auth::{Authorisation, AuthorisationRequest};
+use crate::context::pending::AuthorisationPurpose;
 use crate::requests::responses::Refusal;
+use crate::values::Now;
 
 impl Agent {
     /// Replies with the main address of the account with these credentials, or with challenges.
@@ -68,8 +69,8 @@ mod tests {
     use sip::digest::{self, Algorithm, Credentials};
 
     use super::*;
-    use crate::agent::Output;
     use crate::agent::testing::{agent, now};
+    use crate::context::Output;
 
     #[test]
     fn a_session_with_a_newer_password_than_the_cached_one_lasts() {

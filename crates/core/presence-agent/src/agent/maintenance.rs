@@ -10,13 +10,11 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Agent, Leading, Now, Output, context};
-use crate::agent::pending::Waiting;
-use crate::agent::recent_changes::RecentChanges;
-use crate::bound::Bound;
 use crate::config::Config;
+use crate::context::pending::Waiting;
 use crate::features::moved_phones::MovedPhones;
 use crate::features::ownership::rank_of;
-use crate::shard::{Capability, Level, Outcome, Shard};
+use crate::shard::{Bound, Capability, Level, Outcome, RecentChanges, Shard};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
 #[derive(Debug)]
@@ -56,7 +54,7 @@ const AFTER_OUTAGE: Duration = Duration::from_secs(40);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
 /// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
-const TAKEN_OVER: usize = if cfg!(feature = "mutants") { 2 } else { 3_000 };
+const TAKEN_OVER: usize = if mutants::SIMULATED { 2 } else { 3_000 };
 /// TakeOver commands at a time, so that one is replicated while the managers apply the other.
 const TAKEOVERS: usize = 2;
 /// Silence after which a manager loses its subscriptions. Well above the lease, so that it has stopped sending
@@ -323,8 +321,9 @@ mod tests {
 
     use super::*;
     use crate::agent::testing::{Manager, agent, config, now};
-    use crate::agent::{LinkId, LogEntry, Output};
+    use crate::context::Output;
     use crate::shard::Founding;
+    use crate::values::{LinkId, LogEntry};
 
     /// Returns the status line.
     fn ping(agent: &mut Agent) -> String {

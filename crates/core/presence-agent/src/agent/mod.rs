@@ -16,46 +16,35 @@
 mod api;
 mod authorisation;
 mod boards;
-pub(crate) mod branches;
 mod commits;
+pub mod driver;
 mod limits;
 mod log_in;
 mod maintenance;
 mod other_groups;
-pub(crate) mod pending;
-pub(crate) mod recent_changes;
-pub(crate) mod reports;
+mod reports;
 mod requests;
 mod roster;
 mod splits;
 #[cfg(test)]
 pub(crate) mod testing;
-pub(crate) mod tracing;
 mod writes;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use authorisation::Authoriser;
 use bytes::Bytes;
-use facts::Fact;
 use maintenance::Maintenance;
-use pending::Waiting;
-use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable};
-use presence::position::Position;
-use presence::time::Timestamp;
+use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::transaction::ServerTransactions;
 use sip::{Instant, Message};
-pub use tracing::{TraceStep, Traced};
 
-use crate::api::{ApiReply, ApiTicket, RosterState};
-use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused, Priority};
-use crate::bound::Bound;
 use crate::config::Config;
-use crate::context::{Keys, Outbox};
+use crate::context::pending::{self, Waiting};
+use crate::context::{Keys, MetricEvent, Outbox, Output, TraceStep};
 use crate::features::accounts::AccountCounts;
 use crate::features::addresses::Addresses;
 use crate::features::calls::decision::Decisions;
@@ -64,11 +53,11 @@ use crate::features::erasure::Erasure;
 use crate::features::ownership::Ownership;
 use crate::features::roster_copies::RosterCopies;
 use crate::gate;
-use crate::jobs::{JobInput, JobOutput, Jobs};
+use crate::jobs::{JobInput, Jobs};
 use crate::mutants::{Mutant, broken};
 use crate::notifier::Notifier;
-use crate::notifier::disposition::Disposition;
-use crate::shard::{BadSnapshot, HistoryEntry, Shard, ShardSnapshot};
+use crate::shard::{BadSnapshot, Bound, Shard, ShardSnapshot};
+use crate::values::{Leading, LinkId, LogEntry, Now, Ticket};
 
 pub struct Agent {
     // What features get as their context.
@@ -134,194 +123,6 @@ macro_rules! context {
     };
 }
 use context;
-
-/// A connection of the SIP link. The response to a request uses the connection of the request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LinkId(pub u64);
-
-/// Identifies a pending authorisation request or proposal. Valid until the agent restarts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ticket(pub u64);
-
-/// The clocks at one moment.
-#[derive(Clone, Copy, Debug)]
-pub struct Now {
-    /// For the timers of this node.
-    pub monotonic: Instant,
-    /// This node's estimate of log time, from which the remaining lifetimes in NOTIFYs are computed.
-    pub log: Timestamp,
-    /// Seconds since the Unix epoch by the managers' wall clocks, for nonces, hours and meetings.
-    pub unix: u64,
-    /// Until when this node may send NOTIFYs; set by the leader's last contact with a majority.
-    pub lease: Instant,
-}
-
-impl Now {
-    /// Returns the deadline of a write that arrives without a deadline: a little more than the time for which a command waits for a
-    /// leader.
-    pub(crate) fn write_deadline(&self) -> Timestamp {
-        Timestamp(self.log.0 + 3_500)
-    }
-
-    pub(crate) fn has_lease(&self) -> bool {
-        self.monotonic < self.lease || broken(Mutant::NoLease)
-    }
-}
-
-/// A manager, and the time since the leader last received a message from it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Silence {
-    pub node: NodeId,
-    pub lasted: Duration,
-    /// The incarnation of its present start according to the directory; 0 if unknown.
-    pub incarnation: u64,
-    /// See [`placement::rendezvous::rank_of`].
-    pub rank: NodeId,
-}
-
-/// Available only at the leader of the group.
-#[derive(Clone, Copy, Debug)]
-pub struct Leading<'a> {
-    /// The term in which this node leads.
-    pub term: u64,
-    /// One entry for each other manager.
-    pub silences: &'a [Silence],
-    /// Managers that are drained or leave. They may own no subscription.
-    pub withdrawn: &'a [NodeId],
-}
-
-#[derive(Debug)]
-pub enum Output {
-    /// Sends the response to a request.
-    Respond {
-        link: LinkId,
-        bytes: Bytes,
-    },
-    /// Sends a request to the dispatcher at `next_hop`.
-    Send {
-        next_hop: SocketAddr,
-        bytes: Bytes,
-    },
-    /// Passes a request to the agent of the group with this presentity, which the request names by another address.
-    Forward {
-        link: LinkId,
-        request: Message,
-        main: PresentityKey,
-    },
-    /// Passes a request, as it arrived, to the agent of the group to which a split has moved this slot.
-    PassOn {
-        slot: Slot,
-        request: Box<crate::driver::Input>,
-    },
-    /// A split has moved slots from this group. Route by this table from now on, and pass it to the other agents of the manager.
-    SlotsMoved(SlotTable),
-    Authorise {
-        ticket: Ticket,
-        question: AuthorisationRequest,
-        source: String,
-        priority: Priority,
-    },
-    Propose {
-        ticket: Ticket,
-        command: Bytes,
-    },
-    Reply {
-        ticket: ApiTicket,
-        reply: ApiReply,
-    },
-    /// Moves the state of a presentity to the key of its current name, in this group or another.
-    Move {
-        from: PresentityKey,
-        to: PresentityKey,
-    },
-    /// The result of [`Input::Import`](crate::driver::Input::Import): the fingerprint of the copy if it was committed.
-    Imported {
-        from: PresentityKey,
-        copied: Option<u64>,
-    },
-    /// The state of a presentity changed: send it to API followers.
-    Changed(PresentityKey),
-    /// From the group that has the roster, at its start and after each change.
-    Roster(Box<RosterState>),
-    /// Billing or the roster has changed these accounts.
-    Invalidated(Invalidated),
-    Job(JobOutput),
-    /// The subscriptions of this agent at a peer have changed. `is_news`: the peer was lost or answers.
-    PeerHealth {
-        peer: String,
-        health: Box<crate::jobs::RemoteHealth>,
-        is_news: bool,
-    },
-    /// A stored document cannot be parsed. To be logged and counted.
-    Unreadable(PresentityKey, Fact),
-    /// An address with stored state has become a further address of a user, so that state does not apply. To be logged.
-    Hidden {
-        address: PresentityKey,
-        main: PresentityKey,
-    },
-    /// The history of a presentity has a new entry, for the permanent record. After a start it is output again for the
-    /// entries that are applied again.
-    Recorded(PresentityKey, HistoryEntry),
-    /// The history of a presentity before this position was deleted.
-    HistoryDeleted(PresentityKey, Position),
-    /// A step of a traced request.
-    Traced(Traced),
-    /// An event for the metrics.
-    Metric(MetricEvent),
-    /// A rejected login, to be counted and logged, because the SIP response does not contain the reason.
-    LoginRefused(LoginRefused),
-    /// Two replicas differ in a slot after entry `index`. To be logged; the agent takes no action.
-    Diverged {
-        index: u64,
-        slot: u32,
-        nodes: [NodeId; 2],
-    },
-    /// The log contains a command unknown to this build: stop this replica. The text is the reason.
-    Stop(String),
-}
-
-/// Events that the metrics count.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MetricEvent {
-    /// A SUBSCRIBE was accepted and waits for approval.
-    Pending,
-    /// A SUBSCRIBE was refused because the account has reached its number of subscriptions.
-    QuotaUsedUp,
-    /// Billing withdrew the authorisation of a subscription owned by this node.
-    Rejected,
-    /// An existing subscription is authorised again.
-    AskedAgain,
-    /// A limit was reached; [`AgentLimits`](crate::config::AgentLimits) states the consequence.
-    Full(Bound),
-    /// A NOTIFY was answered or timed out.
-    NotifyDone(Disposition),
-    /// Time from the log entry of a change to the first NOTIFY with it.
-    ChangeNotified(Duration),
-}
-
-/// One log entry. A command proposed by this start of this node has its ticket.
-#[derive(Debug)]
-pub struct LogEntry {
-    pub index: u64,
-    /// The term of the leader that wrote the entry.
-    pub term: u64,
-    /// Log time.
-    pub stamp: Timestamp,
-    pub calendar: proto::v1::CalendarClock,
-    pub commands: Vec<(Option<Ticket>, Bytes)>,
-}
-
-impl LogEntry {
-    pub fn new(index: u64, stamp: u64) -> LogEntry {
-        LogEntry {
-            index,
-            term: 1,
-            stamp: Timestamp(stamp),
-            calendar: Default::default(),
-            commands: Vec::new(),
-        }
-    }
-}
 
 impl Agent {
     pub fn new(mut config: Config, now: Now) -> Agent {
@@ -488,6 +289,11 @@ impl Agent {
     /// Sets whether this manager leads all groups. Dispatchers then send it all requests that change the state of a presentity.
     pub fn set_leads(&mut self, leads: bool) {
         self.status.leads = leads;
+    }
+
+    /// Sets which requests are traced.
+    pub fn trace(&mut self, sampling: sip::Sampling) {
+        self.outbox.tracing.sampling = sampling;
     }
 
     /// Returns why dispatchers should not use this manager, as the reason phrase of the response to their OPTIONS.

@@ -7,8 +7,8 @@ use proto::v1::command::Kind;
 
 use super::pending::Waiting;
 use super::{Agent, Now, context};
+use crate::context::pending::JobCommand;
 use crate::features::name_migration;
-use crate::jobs::JobCommand;
 use crate::notifier::lists::GroupMessage;
 
 impl Agent {

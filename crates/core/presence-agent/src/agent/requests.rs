@@ -14,23 +14,25 @@ use sip::transaction::Received;
 use sip::{Checked, Message, Method, OwnRequests, Signed};
 
 use super::context;
-use crate::agent::pending::{ClientRequest, Intent, Waiting};
-use crate::agent::{Agent, LinkId, MetricEvent, Now, Output, TraceStep};
-use crate::bound::Bound;
+use crate::agent::Agent;
 use crate::config::Config;
+use crate::context::pending::Waiting;
+use crate::context::{MetricEvent, Output, TraceStep};
 use crate::features::calls::decision::{self, Asker, Question, Topic};
-use crate::features::calls::dial::DialRequest;
-use crate::features::calls::onward::CallRequest;
 use crate::features::calls::{dial, feature_keys};
 use crate::features::name_migration;
+use crate::requests::call::CallRequest;
 use crate::requests::common::{is_reliable, phone_via, presentity, sender};
+use crate::requests::dial::{DialRequest, is_to_code};
+use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::message::MessageRequest;
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::{RegisterAction, RegisterRequest};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
 use crate::requests::{responses, subscribe};
-use crate::shard::{Capability, CommandRefusal, Dialog, Level};
+use crate::shard::{Bound, Capability, CommandRefusal, Dialog, Level};
+use crate::values::{LinkId, Now};
 use sip::header::subscription_state::State;
 use sip::remote::SubscriberTag;
 
@@ -268,7 +270,7 @@ impl Agent {
             Method::Register => {
                 Intent::Register(Box::new(RegisterRequest::parse(request, checked, &self.config)?))
             }
-            Method::Invite if !dial::is_to_code(request, &self.config.settings.feature_code) => {
+            Method::Invite if !is_to_code(request, &self.config.settings.feature_code) => {
                 Intent::Call(Box::new(CallRequest::parse(request, &self.shard, &self.config)?))
             }
             Method::Invite | Method::Message => match DialRequest::parse(client, &self.config) {
@@ -561,9 +563,9 @@ fn called_user(request: &Message, config: &Config) -> Result<PresentityKey, Refu
 mod tests {
     use sip::{FlowToken, Limits, Message, Secret, Transport};
 
-    use crate::agent::LinkId;
     use crate::agent::testing::{Manager, config, now};
     use crate::config::Config;
+    use crate::values::LinkId;
 
     const OLD: &str = "the old secret";
     const NEW: &str = "the new secret";

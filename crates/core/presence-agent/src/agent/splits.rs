@@ -6,12 +6,13 @@ use std::time::Duration;
 use placement::{GroupId, PresentityKey, Slot, SlotTable, Split};
 use sip::{Instant, Message};
 
-use super::pending::{AuthorisationPurpose, ClientRequest, Intent};
+use super::pending::AuthorisationPurpose;
 use super::{Agent, LinkId, Now, Output, context};
 use crate::api::{ApiReply, ApiRequest};
 use crate::auth::AuthorisationRequest;
 use crate::driver::Input;
 use crate::requests::common::slot_of_request;
+use crate::requests::intent::{ClientRequest, Intent};
 use crate::shard::{CommandRefusal, ShardSnapshot};
 
 /// The requests that wait for the state, the leader and the lists of a new group.
@@ -173,7 +174,7 @@ impl Agent {
         message: Message,
         main: Option<PresentityKey>,
     ) {
-        self.outbox.push(Output::PassOn { slot, request: Box::new(Input::Request { link, message, main }) });
+        self.outbox.push(Output::PassOn { slot, link, request: message, main });
     }
 }
 

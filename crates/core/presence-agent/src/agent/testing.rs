@@ -8,11 +8,11 @@ use proto::v1::command::Kind;
 use sip::{Instant, Limits, Message};
 
 use super::{Agent, LinkId, LogEntry, Now, Output, Ticket, context};
-use crate::agent::pending::Waiting;
 use crate::api::{ApiReply, ApiTicket, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, AuthorisationRequest, Priority};
 use crate::config::{Config, Settings};
 use crate::context::Context;
+use crate::context::pending::Waiting;
 use crate::driver::Shell;
 
 pub struct Manager {

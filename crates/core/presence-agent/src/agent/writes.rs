@@ -17,9 +17,9 @@ use super::{Agent, Now, context};
 use crate::api::{ApiReply, ApiTicket, Cause, ProgramCredentials, SetDocument, SetSource, Write};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::features::audit;
-use crate::features::calls::feature_code::SOURCE;
 use crate::features::calls::{dial, feature_keys};
 use crate::requests::common::at_most;
+use crate::requests::feature_code::SOURCE;
 use crate::shard::{Capability, MAX_PART, in_parts};
 
 impl Agent {
@@ -277,10 +277,10 @@ mod tests {
 
     use super::*;
     use crate::agent::testing::{Manager, agent, config, now};
-    use crate::agent::{MetricEvent, Output};
     use crate::api::SourceState;
     use crate::auth::{Decision, Proof};
-    use crate::bound::Bound;
+    use crate::context::{MetricEvent, Output};
+    use crate::shard::Bound;
 
     const TICKET: ApiTicket = ApiTicket(7);
 

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::package;
+use proto::v1::SubscriptionState;
 use sip::digest::{self, Algorithm, Credentials};
 
 use crate::requests::responses::Refusal;
+use crate::requests::subscribe::Grant;
 
 /// A request to the auth-adapter.
 #[derive(Clone, Debug, PartialEq)]
@@ -237,6 +239,12 @@ impl Authorisation {
         self.identity.as_ref().map_or(&question.subject.account, |identity| identity.as_str())
     }
 
+    /// Returns the limits of a subscription. `max`: the number of subscriptions if billing sets none.
+    pub(crate) fn grant(&self, state: SubscriptionState, max: u32) -> Grant {
+        let max_subscriptions = if self.max_subscriptions == 0 { max } else { self.max_subscriptions };
+        Grant { state, max_expires: self.max_expires, max_subscriptions, tenant: self.tenant.clone() }
+    }
+
     /// Returns whether billing knows the account. `is_open`: the server has no accounts.
     pub(crate) fn names_account(&self, is_open: bool) -> bool {
         let has_answer = !is_open && self.decision != Decision::Unavailable;
@@ -387,5 +395,15 @@ mod tests {
             evaluate(&question("PUBLISH", digest()), &authorisation, || true),
             Err(Refusal::WrongCredentials)
         );
+    }
+
+    #[test]
+    fn without_a_number_of_billing_the_configured_number_of_subscriptions_applies() {
+        let limits = [(0, 10_000), (7, 10_000), (20_000, 10_000), (0, 0)].map(|(billing, max)| {
+            let authorisation = Authorisation { max_subscriptions: billing, ..Authorisation::allowed() };
+            authorisation.grant(SubscriptionState::Active, max).max_subscriptions
+        });
+
+        assert_eq!(limits, [10_000, 7, 20_000, 0]);
     }
 }

@@ -15,13 +15,13 @@ use sip::digest::{self, Algorithm, Credentials, NonceCounts, NonceState, Nonces}
 use sip::header::NameAddr;
 use sip::{Message, Name, Scheme};
 
-use crate::agent::Now;
-use crate::agent::pending::ClientRequest;
 use crate::api;
 use crate::auth::authorisation::evaluate;
 use crate::auth::{Authorisation, AuthorisationRequest, Digest, Proof};
 use crate::config::Config;
+use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
+use crate::values::Now;
 
 #[derive(Debug)]
 pub(crate) struct Authenticator {

@@ -19,11 +19,10 @@ use presence::status::PHONE;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use crate::agent::Output;
-use crate::agent::pending::{AuthorisationPurpose, Waiting};
 use crate::auth::roster::is_removed;
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
-use crate::context::Context;
+use crate::context::pending::{AuthorisationPurpose, Waiting};
+use crate::context::{Context, Output};
 use crate::features::calls::rules;
 use crate::features::new_repeat_key;
 use crate::shard::{Capability, Presentity};

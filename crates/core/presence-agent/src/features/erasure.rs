@@ -14,8 +14,8 @@ use proto::v1::command::Kind;
 use proto::v1::roster_change::Kind::FinishErasures;
 
 use super::new_repeat_key;
-use crate::agent::pending::Waiting;
 use crate::context::Context;
+use crate::context::pending::Waiting;
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Presentity, in_parts};
 

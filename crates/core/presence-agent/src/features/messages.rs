@@ -18,13 +18,11 @@ use proto::v1::command::Kind;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed, TRANSACTION_LIFETIME};
 use sip::{Instant, Message, NameAddr, RequestWriter};
 
-use crate::agent::Output;
-use crate::agent::pending::Waiting;
 use crate::config::Config;
-use crate::context::Context;
+use crate::context::pending::{JobCommand, Waiting};
+use crate::context::{Context, Output};
 use crate::features::PhoneRoute;
 use crate::features::calls::decision;
-use crate::jobs::JobCommand;
 use crate::mutants::{Mutant, broken};
 use crate::requests::responses::date;
 

@@ -20,7 +20,7 @@ use presence::time::Timestamp;
 use sip::{FlowToken, Uri};
 
 use crate::context::Context;
-use crate::requests::common::{route_uri, route_user};
+use crate::shard::{route_uri, route_user};
 
 /// The way of a request outside a dialog to a registered phone.
 pub(crate) struct PhoneRoute {

@@ -12,10 +12,9 @@ use proto::v1::command::Kind;
 use serde::{Deserialize, Serialize};
 use sip::Instant;
 
-use crate::agent::pending::Waiting;
 use crate::context::Context;
-use crate::requests::common::route_flow;
-use crate::shard::Capability;
+use crate::context::pending::Waiting;
+use crate::shard::{Capability, route_flow};
 
 /// The latest move of each phone, by user.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -95,7 +94,7 @@ mod tests {
 
     use super::*;
     use crate::agent::testing::{Manager, config, now};
-    use crate::agent::{Leading, Now};
+    use crate::values::{Leading, Now};
 
     #[test]
     fn a_subscription_in_another_group_follows_its_phone_once_that_group_has_a_leader() {

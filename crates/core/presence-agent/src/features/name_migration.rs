@@ -5,10 +5,8 @@ use placement::{PresentityKey, Slot};
 use proto::v1;
 use proto::v1::command::Kind;
 
-use crate::agent::Output;
-use crate::agent::pending::Waiting;
-use crate::context::{Context, Outbox};
-use crate::jobs::JobCommand;
+use crate::context::pending::{JobCommand, Waiting};
+use crate::context::{Context, Outbox, Output};
 use crate::requests::publish::PublishRequest;
 use crate::shard::{Capability, OldName, Shard};
 

@@ -14,12 +14,12 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use crate::agent::pending::Waiting;
-use crate::agent::{Leading, LinkId, Silence};
 use crate::config::Config;
 use crate::context::Context;
-use crate::notifier::next_hop::NextHop;
+use crate::context::pending::Waiting;
 use crate::shard::{Capability, Subscription, SubscriptionId};
+use crate::values::next_hop::NextHop;
+use crate::values::{Leading, LinkId, Silence};
 
 #[derive(Debug, Default)]
 pub(crate) struct Ownership {
@@ -203,8 +203,8 @@ mod tests {
     use presence::time::Timestamp;
 
     use super::*;
-    use crate::agent::Now;
     use crate::agent::testing::{self, config, now};
+    use crate::values::Now;
 
     #[test]
     fn a_drained_manager_hands_over_a_subscription_whose_last_notify_is_unanswered() {

@@ -20,8 +20,8 @@ use sip::Instant;
 use super::lamps::LampStates;
 use super::rules::Sight;
 use crate::config::Settings;
-use crate::features::calls;
 use crate::shard::Presentity;
+use crate::values::stored_call_rules;
 
 /// A document that was not used for one or two [`GENERATION`]s is dropped.
 #[derive(Debug)]
@@ -224,7 +224,7 @@ fn compose(
     }
     if package.name == package::FEATURE_KEYS {
         let status = package::presence().compose(View::Watcher, &facts).status_for_calls;
-        let rules = calls::rules::parsed(key, presentity).unwrap_or_default();
+        let rules = stored_call_rules::parsed(key, presentity).unwrap_or_default();
         let rules = options.target_limits.get(key.domain()).into_iter().fold(rules, CallRules::within);
         facts.forwards = rules.keys(status).into();
     }

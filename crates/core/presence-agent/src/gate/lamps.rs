@@ -12,8 +12,8 @@ use presence::policy::Permissions;
 use presence::status::Status;
 
 use crate::config::{LampState, Settings};
-use crate::features::calls;
 use crate::shard::Presentity;
+use crate::values::stored_call_rules;
 
 /// The states that light lamps, by domain. The empty name stands for all other domains.
 #[derive(Debug, Default)]
@@ -46,7 +46,8 @@ impl LampStates {
         let sees_forwards =
             matches!(view, View::Colleague { .. }) && part.is_none_or(Permissions::is_everything);
         let is_forwarded = || {
-            let keys = calls::rules::parsed(key, presentity).unwrap_or_default().keys(shown.status_for_calls);
+            let keys =
+                stored_call_rules::parsed(key, presentity).unwrap_or_default().keys(shown.status_for_calls);
             keys.iter().any(|key| key.kind == ForwardKind::Always && key.is_active)
         };
         states.iter().any(|state| match state {

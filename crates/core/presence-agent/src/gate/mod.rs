@@ -8,7 +8,6 @@ mod documents;
 mod lamps;
 mod own_status;
 mod rules;
-mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +24,6 @@ use presence::time::Timestamp;
 use proto::v1::SubscriptionState;
 use rules::{Permit, Rules, Sight};
 use sip::Instant;
-pub use tenants::{Tenant, Tenants};
 
 use crate::auth::{Authorisation, Decision};
 use crate::config::Config;

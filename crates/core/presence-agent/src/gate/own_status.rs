@@ -12,7 +12,7 @@ use presence::position::Position;
 use presence::status::Status;
 
 use super::Gate;
-use crate::jobs::is_pbx_source;
+use crate::values::jobs::is_pbx_source;
 
 /// What a user or a program has set in Vedette.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -20,10 +20,10 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Job, JobOutput, Next};
-use crate::agent::Output;
-use crate::context::Context;
+use crate::context::{Context, Output};
 use crate::features::{new_repeat_key, wall_time};
 use crate::shard::{Capability, MAX_PART, Presentity};
+use crate::values::jobs::{CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth};
 
 #[derive(Debug, Default)]
 pub(super) struct Calendars {
@@ -32,44 +32,6 @@ pub(super) struct Calendars {
     unread: VecDeque<PresentityKey>,
     /// Reads in progress, also those of earlier terms.
     reads: usize,
-}
-
-/// The calendar that the shell reads from its URL.
-#[derive(Clone, Debug)]
-pub struct CalendarOrder {
-    pub user: PresentityKey,
-    /// The main address, the further addresses and the mail address of the user.
-    pub account: Vec<String>,
-    pub calendar: UserCalendar,
-    /// The version of which the meetings are known. Its validators are empty if the file is needed in any case.
-    pub known: CalendarVersion,
-    pub max_bytes: usize,
-}
-
-/// The validators of a file (RFC 9110 section 8.8), and its size as it was received.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CalendarVersion {
-    pub etag: Option<String>,
-    pub last_modified: Option<String>,
-    pub bytes: usize,
-}
-
-#[derive(Debug)]
-pub enum CalendarResult {
-    Read(Vec<Meeting>, Box<LastRead>, CalendarVersion),
-    /// The file has the known version.
-    Unchanged,
-    /// With the reason. The known meetings count.
-    Failed(String),
-}
-
-/// The calendars that the leader of a group reads from URLs.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CalendarsHealth {
-    pub by_url: u64,
-    pub failing: u64,
-    /// Has no text of a user.
-    pub health: v1::Health,
 }
 
 #[derive(Debug, Default)]

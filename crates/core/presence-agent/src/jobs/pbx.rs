@@ -25,29 +25,14 @@ use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Transport};
 
 use super::JobOutput;
-use crate::agent::{LinkId, Output};
 use crate::auth::{Authorisation, Decision, Invalidated};
-use crate::bound::Bound;
 use crate::config::Config;
-use crate::context::Context;
+use crate::context::{Context, Output};
 use crate::features::addresses;
-use crate::shard::{Capability, SubscriptionId};
-use crate::subscriber::{self, Occasion, Remote, RemoteEvent, RemoteHealth, Subscriber};
-
-/// The PBX of a domain.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Pbx {
-    /// In lower case.
-    pub domain: String,
-    /// The host in the URIs of its users at the PBX.
-    pub host: String,
-    /// `None`: all its states come from [`JobInput::PbxReported`](super::JobInput::PbxReported).
-    pub remote: Option<Remote>,
-    /// The addresses that are subscribed to without a watcher.
-    pub listed: BTreeSet<PresentityKey>,
-    /// The most subscriptions of one group at the PBX, and the most reported names.
-    pub max_subscriptions: usize,
-}
+use crate::shard::{Bound, Capability, SubscriptionId};
+use crate::subscriber::{self, Occasion, RemoteEvent, RemoteHealth, Subscriber};
+use crate::values::LinkId;
+use crate::values::jobs::{BY_AMI, BY_SIP, Pbx, is_pbx_source};
 
 pub(crate) struct PbxSources {
     /// By domain. All managers know them, but only the leader has names and subscriptions.
@@ -108,8 +93,6 @@ struct Watched {
 /// A subscription at a PBX: the main address of the user, the subscribed address, and the package.
 type Watch = (PresentityKey, PresentityKey, &'static str);
 
-const BY_SIP: &str = "vedette-pbx:";
-const BY_AMI: &str = "vedette-ami:";
 /// How long the sources of the previous leader stay without a complete list from AMI, or a subscription at a PBX that answers.
 const INHERITED: Duration = Duration::from_secs(20);
 /// The interval at which billing is asked for the owner of an address.
@@ -413,10 +396,6 @@ fn without_idle_notes(document: Bytes) -> Bytes {
 
 fn shows_call(presence: &[u8]) -> bool {
     matches!(summarize(presence).status, Some(Status::Ringing | Status::OnThePhone))
-}
-
-pub(crate) fn is_own(source: &str) -> bool {
-    source.starts_with(BY_SIP) || source.starts_with(BY_AMI)
 }
 
 #[cfg(test)]

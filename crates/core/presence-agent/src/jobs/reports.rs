@@ -13,17 +13,16 @@ use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::package;
 use presence::position::Position;
-use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Job, JobOutput, Next};
-use crate::agent::Output;
-use crate::context::Context;
+use crate::context::{Context, Output};
 use crate::gate::Reader;
 use crate::shard::{Capability, Presentity};
+use crate::values::jobs::{Report, Room};
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {
@@ -45,30 +44,6 @@ struct Connector {
     room: Room,
     /// The number of waiting states that the shell knows.
     shown_waiting: usize,
-}
-
-/// The state of a presentity for a connector. It has no location.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
-    pub presentity: PresentityKey,
-    /// From the roster.
-    pub name: Option<String>,
-    pub status: Status,
-    pub note: Option<String>,
-    /// Rises with each change, also from one leader to the next.
-    pub position: Position,
-    /// When the state began, if the history has it; otherwise the present time.
-    pub at: Timestamp,
-    /// The source of the program whose status this is.
-    pub origin: Option<String>,
-}
-
-/// How many further reports a connector takes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Room {
-    pub reports: usize,
-    /// Earlier reports do not keep the connector busy. Repeats wait for that, so that they do not delay changes.
-    pub is_idle: bool,
 }
 
 /// The time for which connectors repeat a refused state.

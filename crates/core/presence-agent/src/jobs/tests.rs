@@ -14,10 +14,12 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{CalendarOrder, CalendarResult, CalendarVersion, JobInput, JobOutput, Report, Room};
+use crate::agent::Agent;
 use crate::agent::testing::config;
-use crate::agent::{Agent, Leading, LogEntry, Now, Output, Ticket};
 use crate::config::Config;
+use crate::context::Output;
 use crate::shard::Level;
+use crate::values::{Leading, LogEntry, Now, Ticket};
 
 /// Monday, 2 March 2026, 09:00 UTC.
 const NINE: u64 = 1_772_442_000_000;

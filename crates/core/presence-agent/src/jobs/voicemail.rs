@@ -18,15 +18,12 @@ use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message, RequestWriter};
 
 use super::{Job, Next};
-use crate::agent::{MetricEvent, Output};
-use crate::bound::Bound;
 use crate::config::Config;
-use crate::context::Context;
+use crate::context::{Context, MetricEvent, Output};
 use crate::features::PhoneRoute;
 use crate::gate::Reader;
-use crate::notifier::disposition::Disposition;
-use crate::requests::common::route_flow;
-use crate::shard::Presentity;
+use crate::shard::{Bound, Presentity, route_flow};
+use crate::values::disposition::Disposition;
 
 pub(crate) struct VoicemailLamps {
     /// The users with a mailbox and a binding.

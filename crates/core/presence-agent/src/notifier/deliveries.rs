@@ -13,9 +13,9 @@ use std::time::Duration;
 use presence::position::Position;
 use sip::Instant;
 
-use crate::notifier::next_hop::NextHop;
 use crate::notifier::send_queue::SendQueue;
-use crate::shard::SubscriptionId;
+use crate::shard::{Subscription, SubscriptionId};
+use crate::values::next_hop::NextHop;
 
 /// Call [`Self::own`] for each owned subscription, and [`Self::wake`] when its state changes or its retry is due
 /// ([`Self::take_retries`]). For each subscription from [`Self::next_in_queue`] call [`Self::start`], send the NOTIFY,
@@ -106,10 +106,6 @@ pub(crate) enum NextNotify {
 }
 
 impl Deliveries {
-    /// The low bits of a CSeq, which count within an epoch. The epoch is in the bits above.
-    const CSEQ_BITS: u32 = 12;
-    /// The number of epochs, so that CSeqs stay below 2^31.
-    pub const EPOCHS: u32 = 1 << (31 - Self::CSEQ_BITS);
     pub const FIRST_RETRY: Duration = Duration::from_secs(32);
     const LAST_RETRY: Duration = Duration::from_secs(600);
     const SKIPPED_EPOCHS: u32 = 8;
@@ -167,8 +163,8 @@ impl Deliveries {
     /// Returns versions above all that were used before this epoch, by any release: that of a document, which level 2 took from the
     /// CSeq, and that of a list, which level 2 counted from the first CSeq. Both are 0 in the first epoch.
     pub fn first_versions(epoch: u32) -> (u32, u32) {
-        let of_document = if epoch <= 1 { 0 } else { epoch << Self::CSEQ_BITS | 1 };
-        (of_document, epoch.saturating_sub(1) << Self::CSEQ_BITS)
+        let of_document = if epoch <= 1 { 0 } else { epoch << Subscription::CSEQ_BITS | 1 };
+        (of_document, epoch.saturating_sub(1) << Subscription::CSEQ_BITS)
     }
 
     /// Removes a subscription. Returns the branch of its NOTIFY in flight.
@@ -318,10 +314,10 @@ impl Deliveries {
         branch: &Arc<str>,
     ) -> Option<NextNotify> {
         let delivery = self.owned.get_mut(&id).filter(|delivery| delivery.in_flight.is_none())?;
-        if delivery.epoch >= Self::EPOCHS {
+        if delivery.epoch >= Subscription::EPOCHS {
             return Some(NextNotify::DialogUsedUp);
         }
-        if delivery.sent + 1 >= 1 << Self::CSEQ_BITS {
+        if delivery.sent + 1 >= 1 << Subscription::CSEQ_BITS {
             return Some(NextNotify::EpochUsedUp);
         }
         delivery.sent += 1;
@@ -332,7 +328,7 @@ impl Deliveries {
         delivery.in_flight = Some(Box::new(InFlight { position, document, branch: branch.clone() }));
         let hop = delivery.hop.map(|place| self.next_hops[usize::from(place)]);
         Some(NextNotify::Send {
-            cseq: delivery.epoch << Self::CSEQ_BITS | u32::from(delivery.sent),
+            cseq: delivery.epoch << Subscription::CSEQ_BITS | u32::from(delivery.sent),
             version,
             hop,
         })

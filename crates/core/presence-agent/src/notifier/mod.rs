@@ -1,10 +1,8 @@
 //! Sends the NOTIFYs of the subscriptions that this node owns and handles their responses (RFC 6665 section 4.2.2).
 
 pub(crate) mod deliveries;
-pub(crate) mod disposition;
 mod entry_times;
 pub(crate) mod lists;
-pub(crate) mod next_hop;
 pub(crate) mod notify;
 pub(crate) mod pacing;
 mod partial_documents;
@@ -23,13 +21,13 @@ use std::ops::Bound as Bounds;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::requests::subscribe::Condition;
+use crate::values::disposition::Disposition;
+use crate::values::next_hop::NextHop;
 use deliveries::Deliveries;
-use disposition::Disposition;
 use entry_times::EntryTimes;
 use facts::Fact;
 use lists::Lists;
-use next_hop::NextHop;
-use notify::Condition;
 use pacing::Pacing;
 use partial_documents::PartialDocuments;
 use peers::PeerWatches;
@@ -44,10 +42,9 @@ use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 pub(crate) use watchers::ListWatchers;
 
-use crate::agent::pending::Waiting;
-use crate::agent::{MetricEvent, Output};
 use crate::config::Config;
-use crate::context::Context;
+use crate::context::pending::Waiting;
+use crate::context::{Context, MetricEvent, Output};
 use crate::shard::{Dialog, Effect, NodeState, Shard, Subscription, SubscriptionId};
 
 /// The subscriptions that this node owns, and their NOTIFYs.
@@ -91,7 +88,7 @@ const OVERTAKEN: Duration = Duration::from_secs(1);
 /// Subscriptions named in one Delivered command; the rest follows in the next.
 const MAX_NAMED: usize = 512;
 /// Subscriptions checked in one step of a scan. Few in tests, so that a scan has several steps.
-const SCANNED_PER_STEP: usize = if cfg!(feature = "mutants") { 3 } else { 5_000 };
+const SCANNED_PER_STEP: usize = if mutants::SIMULATED { 3 } else { 5_000 };
 
 impl Notifier {
     pub fn new(config: &Config) -> Notifier {

@@ -8,8 +8,7 @@ use presence::time::Timestamp;
 use sip::digits::push_decimal;
 use sip::{FlowToken, Secret};
 
-use crate::requests::common::{route_uri, route_user};
-use crate::shard::{Dialog, Subscription};
+use crate::shard::{Dialog, Subscription, route_uri, route_user};
 
 /// The content of a NOTIFY without its document.
 pub(super) struct Notify<'a> {
@@ -26,26 +25,6 @@ pub(super) struct Notify<'a> {
 pub(super) struct Body {
     pub document: Arc<Composed>,
     pub is_deflated: bool,
-}
-
-/// The value of Suppress-If-Match (RFC 5839 section 5.2).
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Condition {
-    Always,
-    Tag(u64),
-}
-
-impl Condition {
-    /// Returns `None` for an entity-tag that no manager has made.
-    pub fn parse(value: &str) -> Option<Condition> {
-        match value.trim() {
-            "*" => Some(Condition::Always),
-            tag => u64::from_str_radix(tag, 16)
-                .ok()
-                .filter(|hash| format!("{hash:x}") == tag)
-                .map(Condition::Tag),
-        }
-    }
 }
 
 impl Notify<'_> {

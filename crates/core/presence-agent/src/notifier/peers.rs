@@ -12,12 +12,11 @@ use sip::remote::SubscriberTag;
 use sip::{Instant, Message};
 
 use super::watch::{self, WatchState};
-use crate::agent::{LinkId, Output};
-use crate::bound::Bound;
 use crate::config::Config;
-use crate::context::Context;
-use crate::shard::{Dialog, SubscriptionId};
+use crate::context::{Context, Output};
+use crate::shard::{Bound, Dialog, SubscriptionId};
 use crate::subscriber::{self, Occasion, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
+use crate::values::LinkId;
 
 pub(crate) struct PeerWatches {
     subscriber: Subscriber<WatchId>,

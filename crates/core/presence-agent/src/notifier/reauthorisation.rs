@@ -8,13 +8,11 @@ use proto::v1::command::Kind;
 use proto::v1::{self, SubscriptionState};
 
 use super::Notifier;
-use crate::agent::pending::{AuthorisationPurpose, Waiting};
-use crate::agent::{MetricEvent, Output};
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
-use crate::context::Context;
+use crate::context::pending::{AuthorisationPurpose, Waiting};
+use crate::context::{Context, MetricEvent, Output};
 use crate::features::addresses;
-use crate::requests::common::route_flow;
-use crate::shard::{Capability, Ended, SubscriptionId};
+use crate::shard::{Capability, Ended, SubscriptionId, route_flow};
 
 /// No step begins while so many questions are open, so that billing keeps room for the requests of phones.
 const BUSY: usize = 32;

@@ -11,16 +11,14 @@ use proto::v1::command::Kind;
 
 use super::deliveries::NextNotify;
 use super::lists::Readiness;
-use super::next_hop::NextHop;
-use super::notify::{Body, Condition, Notify, renewed_flow};
+use super::notify::{Body, Notify, renewed_flow};
 use super::watch::WatchState;
 use super::{Notifier, NotifyTarget, is_of_peer, watch};
-use crate::agent::pending::Waiting;
-use crate::agent::{MetricEvent, Output};
-use crate::bound::Bound;
-use crate::context::Context;
-use crate::requests::subscribe::SubscribeRequest;
-use crate::shard::{Capability, Dialog, Ended, Subscription, SubscriptionId};
+use crate::context::pending::Waiting;
+use crate::context::{Context, MetricEvent, Output};
+use crate::requests::subscribe::{Condition, SubscribeRequest};
+use crate::shard::{Bound, Capability, Dialog, Ended, Subscription, SubscriptionId};
+use crate::values::next_hop::NextHop;
 
 /// What the next NOTIFY says about the state.
 enum Content {

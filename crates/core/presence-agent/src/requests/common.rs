@@ -4,10 +4,11 @@ use std::net::Ipv4Addr;
 
 use placement::{PresentityKey, Slot};
 use presence::package;
-use sip::{Checked, FlowToken, Message, Method, Name, Scheme, Signed, Transport, Uri, Via};
+use sip::{Checked, Message, Method, Name, Scheme, Signed, Transport, Uri, Via};
 
 use crate::config::{Config, Expires};
 use crate::requests::responses::Refusal;
+use crate::shard::route_uri;
 
 /// Returns the presentity in a URI if its domain is served here (RFC 3903 section 6 step 1).
 pub(crate) fn presentity(uri: &str, config: &Config) -> Result<PresentityKey, Refusal> {
@@ -118,25 +119,6 @@ pub(crate) fn own_contact(request: &Message, presentity: &PresentityKey) -> Stri
         contact.push_str(transport);
     }
     contact
-}
-
-/// Returns the URI in a Route or Record-Route value.
-pub(crate) fn route_uri(value: &[u8]) -> Option<&str> {
-    let text = std::str::from_utf8(value).ok()?;
-    let (_, rest) = text.split_once('<')?;
-    rest.split_once('>').map(|(uri, _)| uri)
-}
-
-/// Returns the user part of a URI. In a route of ours this is the flow token, so the rest need not be parsed.
-pub(crate) fn route_user(uri: &str) -> Option<&str> {
-    let (_, rest) = uri.split_once(':')?;
-    rest.split_once('@').map(|(user, _)| user)
-}
-
-/// Returns the flow in a recorded route. Its signature was checked when the request arrived, and replicas may not
-/// have its key.
-pub(crate) fn route_flow(route: &str) -> Option<FlowToken> {
-    FlowToken::read(route_user(route_uri(route.as_bytes())?)?)
 }
 
 /// Returns the Via of the phone's own hop: the second one, below the dispatcher's.

@@ -9,9 +9,9 @@ use presence::format::resource_lists::{self, CONTENT_TYPE, Entry, MAX_BYTES, MAX
 use presence::package::Package;
 use sip::{Message, Name};
 
-use crate::context::Context;
+use crate::config::Config;
 use crate::requests::responses::Refusal;
-use crate::shard::{Capability, IN_EXTENSIONS, MAX_ENTRIES_AS_TEXT};
+use crate::shard::{Capability, IN_EXTENSIONS, Level, MAX_ENTRIES_AS_TEXT};
 
 /// The option tag of requests with a list.
 pub(crate) const BODY_LISTS: &str = "recipient-list-subscribe";
@@ -44,9 +44,13 @@ pub(crate) fn accepts_deflate(request: &Message) -> bool {
 
 /// Returns the entries of the dialog, and the list of its extensions. A contact without presence, such as a mail address, is left
 /// out, so that the watcher sees the others.
-pub(crate) fn read(request: &Message, watcher: &str, cx: &Context<'_>) -> Result<(String, Bytes), Refusal> {
-    let (watcher, has_extensions) =
-        (PresentityKey::restored(watcher), cx.shard.level().has(Capability::Watches));
+pub(crate) fn read(
+    request: &Message,
+    watcher: &str,
+    config: &Config,
+    level: Level,
+) -> Result<(String, Bytes), Refusal> {
+    let (watcher, has_extensions) = (PresentityKey::restored(watcher), level.has(Capability::Watches));
     let entries = parse(request).map_err(|bad| match bad {
         BadDocument::TooLarge(_) => Refusal::BodyTooLarge,
         bad => Refusal::BadBody(bad.to_string()),
@@ -64,8 +68,7 @@ pub(crate) fn read(request: &Message, watcher: &str, cx: &Context<'_>) -> Result
     };
     let (keys, mut entries): (Vec<_>, Vec<_>) = users.filter(is_new).unzip();
     let count = entries.len();
-    let max =
-        cx.config.limits.list_entries.min(if has_extensions { MAX_ENTRIES } else { MAX_ENTRIES_AS_TEXT });
+    let max = config.limits.list_entries.min(if has_extensions { MAX_ENTRIES } else { MAX_ENTRIES_AS_TEXT });
     if count == 0 && !may_be_empty {
         return Err(Refusal::BadBody("the list has no address of a user".to_owned()));
     }

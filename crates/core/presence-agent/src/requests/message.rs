@@ -7,9 +7,9 @@ use prost::Message as _;
 use proto::v1;
 use sip::{Message, Name, NameAddr};
 
-use crate::agent::pending::ClientRequest;
 use crate::config::Config;
 use crate::requests::common::{extensions, presentity};
+use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 
 #[derive(Debug)]

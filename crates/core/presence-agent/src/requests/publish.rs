@@ -15,9 +15,9 @@ use presence::time::{Lifetime, Timestamp};
 use proto::v1;
 use sip::{Message, Method, Name};
 
-use crate::agent::pending::ClientRequest;
 use crate::config::{Config, Expires};
 use crate::requests::common::{extensions, lifetime, served_resource};
+use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::summary;
 use crate::shard::{Capability, Shard};

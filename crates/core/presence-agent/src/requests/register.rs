@@ -7,8 +7,9 @@ use sip::header::{Contacts, NameAddr};
 use sip::{Checked, FlowToken, Message, Name, Secret};
 
 use crate::config::{Config, Expires};
-use crate::requests::common::{at_most, extensions, lifetime, route_uri, route_user};
+use crate::requests::common::{at_most, extensions, lifetime};
 use crate::requests::responses::Refusal;
+use crate::shard::{route_uri, route_user};
 
 #[derive(Debug)]
 pub(crate) struct RegisterRequest {

@@ -8,11 +8,9 @@ use presence::registration::{Binding, RegisterRefused};
 use presence::time::Timestamp;
 use sip::{Fault, Message, Name, ResponseWriter, Uri};
 
-use crate::bound::Bound;
 use crate::config::Config;
-use crate::features::calls::SDP;
 use crate::requests::common::extensions;
-use crate::shard::CommandRefusal;
+use crate::shard::{Bound, CommandRefusal};
 
 /// The methods that this server supports (RFC 3261 section 20.5).
 pub(crate) const ALLOW: &str = "SUBSCRIBE, PUBLISH, REGISTER, OPTIONS, MESSAGE, INVITE, ACK, BYE, CANCEL";
@@ -264,7 +262,7 @@ pub(crate) fn accepted_call(request: &Message, to_tag: &str, contact: &str, sess
         .copy(Name::RecordRoute)
         .header("Contact", format_args!("<{contact}>"))
         .header("Allow", ALLOW)
-        .body(SDP, session.as_bytes())
+        .body("application/sdp", session.as_bytes())
         .finish()
 }
 

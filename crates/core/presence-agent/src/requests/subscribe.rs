@@ -6,24 +6,23 @@ use presence::format::feature_event::FeatureChange;
 use presence::package::{self, Package};
 use presence::position::Position;
 use presence::repeat::RequestId;
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
+use proto::v1::SubscriptionState;
 use sip::header::Contacts;
 use sip::{Checked, FlowToken, Message, Name, Scheme, Secret, uri};
 
-use crate::auth::Authorisation;
 use crate::config::Config;
-use crate::context::Context;
-use crate::features::calls::feature_keys;
-use crate::notifier::notify::Condition;
-use crate::notifier::pacing::Rates;
 use crate::requests::common::{
-    at_most, extensions, lifetime, own_contact, own_mailbox, phone_via, resource, route_uri, route_user,
-    served_resource,
+    at_most, extensions, lifetime, own_contact, own_mailbox, phone_via, resource, served_resource,
 };
 use crate::requests::dialog_tags::DialogTags;
 use crate::requests::list_body::{self, BODY_LISTS};
+use crate::requests::rates::Rates;
 use crate::requests::responses::Refusal;
-use crate::shard::{Capability, Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues};
+use crate::shard::{
+    Capability, Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues, route_uri,
+    route_user,
+};
 
 #[derive(Debug)]
 pub(crate) struct SubscribeRequest {
@@ -90,6 +89,13 @@ pub(crate) enum SubscribeKind {
     /// Outside a dialog with Expires 0: one NOTIFY, and nothing is stored (RFC 6665 section 4.4.3).
     Fetch,
     InDialog,
+}
+
+/// The value of Suppress-If-Match (RFC 5839 section 5.2).
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Condition {
+    Always,
+    Tag(u64),
 }
 
 /// In bytes. A dialog with this route set and the longest other headers fits into a record.
@@ -176,7 +182,7 @@ impl SubscribeRequest {
             local_tag: selected_tag,
             ..v1::DialogExtensions::default()
         };
-        let (grant, feature_change) = (Grant::default(), feature_keys::change(package, request)?);
+        let (grant, feature_change) = (Grant::default(), feature_change(package, request)?);
         let continues_list = known.is_some_and(Dialog::is_list);
         let is_of_linphone = known.map_or_else(|| is_linphone(request, checked), Dialog::is_list_of_linphone);
         Ok(SubscribeRequest {
@@ -232,9 +238,15 @@ impl SubscribeRequest {
     }
 
     /// Reads the list in the body, if there is one. That takes long, so it follows the authentication of `watcher`.
-    pub fn read_list(&mut self, request: &Message, watcher: &str, cx: &Context<'_>) -> Result<(), Refusal> {
+    pub fn read_list(
+        &mut self,
+        request: &Message,
+        watcher: &str,
+        config: &Config,
+        level: Level,
+    ) -> Result<(), Refusal> {
         if self.has_list_body {
-            (self.entries, self.extensions.list) = list_body::read(request, watcher, cx)?;
+            (self.entries, self.extensions.list) = list_body::read(request, watcher, config, level)?;
         }
         self.extensions.accepts_deflate = self.is_list() && list_body::accepts_deflate(request);
         Ok(())
@@ -317,13 +329,30 @@ pub(crate) fn supports_lists(request: &Message) -> bool {
     has_tag(Name::Supported) || has_tag(Name::Require)
 }
 
-impl Grant {
-    /// `max`: the number of subscriptions if billing sets none.
-    pub fn new(state: SubscriptionState, authorisation: &Authorisation, max: u32) -> Grant {
-        let Authorisation { max_expires, max_subscriptions, ref tenant, .. } = *authorisation;
-        let max_subscriptions = if max_subscriptions == 0 { max } else { max_subscriptions };
-        Grant { state, max_expires, max_subscriptions, tenant: tenant.clone() }
+impl Condition {
+    /// Returns `None` for an entity-tag that no manager has made.
+    pub fn parse(value: &str) -> Option<Condition> {
+        match value.trim() {
+            "*" => Some(Condition::Always),
+            tag => u64::from_str_radix(tag, 16)
+                .ok()
+                .filter(|hash| format!("{hash:x}") == tag)
+                .map(Condition::Tag),
+        }
     }
+}
+
+/// Parses the change in a SUBSCRIBE, if there is one. Its type may be that of the package or of CSTA.
+fn feature_change(package: &Package, request: &Message) -> Result<Option<FeatureChange>, Refusal> {
+    let body = request.body();
+    if package.name != package::FEATURE_KEYS || body.is_empty() {
+        return Ok(None);
+    }
+    let content_type = request.text(Name::ContentType).unwrap_or_default();
+    if !content_type.is_empty() && !content_type.to_ascii_lowercase().contains("xml") {
+        return Err(Refusal::UnsupportedBody(package.default_type()));
+    }
+    FeatureChange::parse(&body).map(Some).map_err(|bad| Refusal::BadBody(bad.to_string()))
 }
 
 /// Returns the flow that the dispatcher signed into the Record-Route. A flow with another signature is refused,
@@ -371,19 +400,4 @@ fn accepted(request: &Message, package: &'static Package) -> Result<&'static str
     let values = request.values(Name::Accept).filter_map(|value| std::str::from_utf8(value).ok());
     let agent = request.text(Name::UserAgent).unwrap_or_default();
     package.form(values, agent).ok_or(Refusal::NotAcceptable(package.default_type()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn without_a_number_of_billing_the_configured_number_of_subscriptions_applies() {
-        let limits = [(0, 10_000), (7, 10_000), (20_000, 10_000), (0, 0)].map(|(billing, max)| {
-            let authorisation = Authorisation { max_subscriptions: billing, ..Authorisation::allowed() };
-            Grant::new(SubscriptionState::Active, &authorisation, max).max_subscriptions
-        });
-
-        assert_eq!(limits, [10_000, 7, 20_000, 0]);
-    }
 }

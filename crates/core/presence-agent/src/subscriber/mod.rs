@@ -23,13 +23,13 @@ use dialog::RemoteDialog;
 pub(crate) use dialog::Topic;
 use presence::package::Package;
 use remote::Link;
-pub use remote::{Remote, RemoteHealth};
 use sip::transaction::ClientTransactions;
 use sip::{Instant, Message, Name};
 
-use crate::agent::LinkId;
 use crate::config::Config;
 use crate::requests::publish::charset;
+use crate::values::LinkId;
+pub(crate) use crate::values::jobs::{Remote, RemoteHealth};
 
 /// Keeps one subscription for each key that its user has added, and repeats it after every failure.
 ///

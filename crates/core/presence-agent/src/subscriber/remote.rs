@@ -5,37 +5,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use sip::Instant;
-use sip::digest::ClientAccount;
 use sip::remote::RemoteServer;
 
 use super::CHECK;
-
-/// How to reach a PBX or another presence service.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Remote {
-    /// Best first; the next is used when one is lost. Empty while no usable address is known.
-    pub servers: Vec<RemoteServer>,
-    /// The URI in From of the OPTIONS that test the server.
-    pub from: String,
-    /// Answers challenges. Without an account each watcher is asserted (RFC 3325).
-    pub account: Option<ClientAccount>,
-    /// The most new requests per second.
-    pub per_second: u32,
-}
-
-/// The subscriptions of one group at a server, for operators.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct RemoteHealth {
-    /// Whether the server answers and accepts the account; `None` until that is known.
-    pub is_up: Option<bool>,
-    /// Why it is not up, or else the last refusal of a subscription.
-    pub failure: Option<String>,
-    /// The wanted subscriptions, and those among them for which the server has sent a NOTIFY.
-    pub wanted: usize,
-    pub active: usize,
-    /// The wanted subscriptions whose name the server does not know, such as the mailbox of a parking slot.
-    pub absent: usize,
-}
+use crate::values::jobs::{Remote, RemoteHealth};
 
 /// Why all subscriptions at a server have ended.
 pub(super) enum Loss {

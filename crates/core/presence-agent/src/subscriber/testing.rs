@@ -11,11 +11,13 @@ use sip::remote::RemoteServer;
 use sip::{FlowToken, Instant, Limits, Message, Method, Name, ResponseWriter, Transport};
 
 use super::{Remote, RemoteHealth};
-use crate::agent::{Agent, Leading, LinkId, LogEntry, Now, Output, Ticket};
+use crate::agent::Agent;
 use crate::auth::{Authorisation, Subject};
 use crate::config::Config;
+use crate::context::Output;
 use crate::driver::Input;
 use crate::jobs::JobOutput;
+use crate::values::{Leading, LinkId, LogEntry, Now, Ticket};
 
 pub struct Office {
     pub agent: Agent,

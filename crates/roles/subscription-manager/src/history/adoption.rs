@@ -56,7 +56,7 @@ async fn adopt_all(link: &ApiLink, record: &RecordReader) -> Result<(), Status> 
 
 fn adopt(recorder: &Recorder, group: GroupId, snapshot: ShardSnapshot) -> io::Result<()> {
     let origin = snapshot.origins(group);
-    let histories: Vec<_> = History::all_in(snapshot).collect();
+    let histories: Vec<_> = snapshot.histories().collect();
     let entries =
         histories.iter().flat_map(|(key, history)| history.changes().iter().map(move |at| (key, at)));
     let mut entries: Vec<_> = entries.collect();

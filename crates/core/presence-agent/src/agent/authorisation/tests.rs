@@ -1,8 +1,8 @@
 use sip::{Limits, Message};
 
 use super::*;
-use crate::agent::LinkId;
-use crate::agent::testing::{agent, now};
+use crate::agent::testing::{Manager, agent, config, now};
+use crate::values::LinkId;
 
 fn register(authorization: &str) -> Message {
     let text = format!(
@@ -54,8 +54,7 @@ fn an_unknown_account_and_a_wrong_password_get_the_same_response_and_different_r
         (wrong_password, LoginFailure::Denied, "In Their SharedValues")
     );
 }
-use crate::agent::testing::{Manager, config};
-use crate::gate::{Tenant, Tenants};
+use crate::values::tenants::{Tenant, Tenants};
 
 const BOB_OF_GLOBEX: &str = "Call-ID: watch\r\nP-Asserted-Identity: <sip:bob@globex.test>\r\n";
 

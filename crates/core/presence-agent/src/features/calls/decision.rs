@@ -19,14 +19,14 @@ use sip::{Instant, Message, Uri};
 
 use super::denials::Denials;
 use super::{onward, rules};
-use crate::agent::pending::AuthorisationPurpose;
-use crate::agent::{LinkId, Output};
 use crate::api::{ApiReply, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest};
-use crate::context::Context;
+use crate::context::pending::{AuthorisationPurpose, QuestionId};
+use crate::context::{Context, Output};
 use crate::features::{addresses, wall_time};
 use crate::gate::Reader;
 use crate::shard::{CommandRefusal, Shard};
+use crate::values::LinkId;
 
 /// The questions about calls that wait for billing, by their deadlines.
 #[derive(Debug, Default)]
@@ -43,9 +43,6 @@ enum Step {
     Called,
     Caller,
 }
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct QuestionId(Instant, u64);
 
 #[derive(Debug)]
 pub(crate) struct Question {

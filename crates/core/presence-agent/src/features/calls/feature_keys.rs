@@ -8,36 +8,22 @@ use call_rules::{BadRules, CallRules};
 use facts::Fact;
 use placement::PresentityKey;
 use presence::format::feature_event::{FeatureChange, Forward};
-use presence::package::{self, Package};
+use presence::package;
 use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{Message, Name};
 
 use super::dial::dialled;
 use super::rules;
-use crate::agent::pending::Waiting;
 use crate::context::Context;
-use crate::features::calls::feature_code::SOURCE;
+use crate::context::pending::Waiting;
 use crate::features::{audit, new_repeat_key};
 use crate::gate::Reader;
+use crate::requests::feature_code::SOURCE;
 use crate::requests::responses::Refusal;
 use crate::shard::{Capability, Presentity};
-
-/// Parses the change in a SUBSCRIBE, if there is one. Its type may be that of the package or of CSTA.
-pub(crate) fn change(package: &Package, request: &Message) -> Result<Option<FeatureChange>, Refusal> {
-    let body = request.body();
-    if package.name != package::FEATURE_KEYS || body.is_empty() {
-        return Ok(None);
-    }
-    let content_type = request.text(Name::ContentType).unwrap_or_default();
-    if !content_type.is_empty() && !content_type.to_ascii_lowercase().contains("xml") {
-        return Err(Refusal::UnsupportedBody(package.default_type()));
-    }
-    FeatureChange::parse(&body).map(Some).map_err(|bad| Refusal::BadBody(bad.to_string()))
-}
 
 /// Returns the command for the change that the request with this key contains. If the log refuses the command because the call rules
 /// have changed meanwhile, call this again.

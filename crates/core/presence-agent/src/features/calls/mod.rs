@@ -4,12 +4,10 @@ pub(crate) mod decision;
 mod denials;
 pub(crate) mod dial;
 mod dialogs;
-pub mod feature_code;
 pub(crate) mod feature_keys;
 pub(crate) mod onward;
-pub(crate) mod quiet_hours;
-pub(crate) mod rules;
 mod sdp;
 
 pub(crate) use dialogs::Calls;
-pub(crate) use sdp::CONTENT_TYPE as SDP;
+
+pub(crate) use crate::values::stored_call_rules as rules;

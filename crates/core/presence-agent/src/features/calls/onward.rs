@@ -10,38 +10,16 @@ use sip::control::{Location, Offer, Onward};
 use sip::{Message, Name};
 
 use crate::auth::Authorisation;
-use crate::config::Config;
 use crate::context::Context;
-use crate::requests::common::{presentity, route_flow};
+use crate::requests::call::CallRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
-use crate::shard::{Presentity, Shard};
-
-/// A call to a registered phone.
-#[derive(Debug)]
-pub(crate) struct CallRequest {
-    /// The called user.
-    pub presentity: PresentityKey,
-}
+use crate::shard::{Presentity, Shard, route_flow};
 
 /// The phones among which the dispatcher takes the first whose connection is not closed.
 const MAX_CANDIDATES: usize = 4;
 
 impl CallRequest {
-    pub fn parse(request: &Message, shard: &Shard, config: &Config) -> Result<CallRequest, Refusal> {
-        let presentity = presentity(request.request_uri(), config)?;
-        match Offer::of(request) {
-            _ if config.open => {
-                Err(Refusal::NoCalls("calls between phones need accounts; this server has none"))
-            }
-            Some(Offer::Phone) => Ok(CallRequest { presentity }),
-            Some(Offer::PhoneIfStrict) if shard.is_strict() => Ok(CallRequest { presentity }),
-            _ => Err(Refusal::NoCalls(
-                "calls are off; set dispatcher.direct_calls = true, or name a PBX in dispatcher.upstream",
-            )),
-        }
-    }
-
     /// Checks that the account may call the user. To a caller who sees nothing of the user, the user is offline.
     pub fn admit(&self, cx: &mut Context<'_>, account: &str, billing: &Authorisation) -> Result<(), Refusal> {
         let (called, denied) =

@@ -5,8 +5,6 @@
 
 use std::fmt::Write;
 
-pub(crate) const CONTENT_TYPE: &str = "application/sdp";
-
 /// The offer for an INVITE without one (RFC 3264 section 5).
 const OWN_STREAM: &str = "m=audio 9 RTP/AVP 0 8\r\na=inactive\r\n";
 

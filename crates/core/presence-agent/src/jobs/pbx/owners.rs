@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use placement::PresentityKey;
 
-use crate::agent::pending::AuthorisationPurpose;
 use crate::auth::AuthorisationRequest;
 use crate::context::Context;
+use crate::context::pending::AuthorisationPurpose;
 
 pub const MAX_OPEN: usize = 16;
 

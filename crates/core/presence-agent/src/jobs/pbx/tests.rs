@@ -9,6 +9,7 @@ use crate::api::{ApiRequest, ApiTicket, SetDocument};
 use crate::driver::Input;
 use crate::jobs::JobInput;
 use crate::subscriber::testing::{Office, remote};
+use crate::values::jobs::Remote;
 
 const BOB: &str = "bob@lab.test";
 const DESK: &str = "101@lab.test";

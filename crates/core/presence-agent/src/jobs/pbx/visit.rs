@@ -11,14 +11,13 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_own, shows_call};
+use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_pbx_source, shows_call};
 use crate::auth::Authorisation;
-use crate::bound::Bound;
 use crate::context::Context;
 use crate::features::new_repeat_key;
 use crate::jobs::{Job, Next};
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Capability, Presentity};
+use crate::shard::{Bound, Capability, Presentity};
 use crate::subscriber::Topic;
 
 /// A subscription outlasts its last watcher by up to this time, so that a phone that subscribes anew finds the state.
@@ -232,7 +231,7 @@ impl PbxSources {
         });
         let is_inherited = |name| self.inherits(cx.now.monotonic) && !known.changed_sources.contains(name);
         let mut unwanted = stored.into_iter().flatten().filter(|(name, _)| {
-            is_own(name)
+            is_pbx_source(name)
                 && !wanted.contains_key(*name)
                 && (superseded.contains(*name)
                     || !is_inherited(*name)
@@ -312,7 +311,7 @@ fn gets_voicemail(user: &PresentityKey, cx: &Context<'_>) -> bool {
 }
 
 fn has_own_sources(presentity: &Presentity) -> bool {
-    presentity.sources.keys().any(|name| is_own(name))
+    presentity.sources.keys().any(|name| is_pbx_source(name))
 }
 
 fn ami_source(address: &PresentityKey, event: &str) -> String {

@@ -129,9 +129,9 @@ fn the_cseq_rises_over_epochs_and_an_epoch_ends_before_it_overflows() {
 #[test]
 fn no_cseq_reaches_two_to_the_31() {
     let mut deliveries = owned();
-    deliveries.own(ID, Deliveries::EPOCHS - 1, Position(0));
+    deliveries.own(ID, Subscription::EPOCHS - 1, Position(0));
     let last = start(&mut deliveries, 1);
-    deliveries.own(ID, Deliveries::EPOCHS, Position(0));
+    deliveries.own(ID, Subscription::EPOCHS, Position(0));
 
     assert_eq!(last, send((1 << 31) - 4095));
     assert_eq!(start(&mut deliveries, 2), Some(NextNotify::DialogUsedUp));

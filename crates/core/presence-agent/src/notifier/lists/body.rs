@@ -15,10 +15,10 @@ use presence::package;
 
 use super::{List, Lists, Place};
 use crate::context::Context;
-use crate::notifier::next_hop::NextHop;
 use crate::notifier::notify::Body;
 use crate::notifier::watch::{self, WatchState};
 use crate::shard::SubscriptionId;
+use crate::values::next_hop::NextHop;
 
 /// The state of a watch that the watcher lacks.
 #[derive(Debug)]

@@ -19,9 +19,9 @@ use serde::{Deserialize, Serialize};
 use super::rights::Decision;
 use super::stored::Stored;
 use super::{Lists, Place, SOURCE};
-use crate::agent::pending::Waiting;
 use crate::config::Config;
 use crate::context::Context;
+use crate::context::pending::Waiting;
 use crate::features::accounts::AccountNews;
 use crate::features::moved_phones::MovedPhones;
 use crate::notifier::watch::{self, WatchState};
@@ -448,8 +448,8 @@ mod tests {
     use sip::Instant;
 
     use super::*;
-    use crate::agent::Now;
     use crate::agent::testing::{Manager, config, now};
+    use crate::values::Now;
 
     #[test]
     fn a_list_waits_longer_for_a_silent_group_after_a_takeover_than_when_it_is_new() {

@@ -21,7 +21,6 @@ use people::{RosterNews, Served};
 use placement::{PresentityKey, Slot};
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence::position::Position;
-pub(crate) use rights::EntryId;
 use rights::{Decision, Turns};
 use sip::Instant;
 use stored::{Listed, StoredLists};

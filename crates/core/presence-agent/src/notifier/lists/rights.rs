@@ -9,14 +9,15 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use prost::Message as _;
+use proto::v1;
+use proto::v1::SubscriptionState;
 use proto::v1::command::Kind;
-use proto::v1::{self, SubscriptionState};
 use sip::Instant;
 
 use super::{List, Lists, Place, Queue};
-use crate::agent::pending::{AuthorisationPurpose, Waiting};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
+use crate::context::pending::{AuthorisationPurpose, EntryId, Waiting};
 use crate::shard::{Capability, SubscriptionId};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -54,14 +55,6 @@ pub(super) struct Turns {
 
 /// Whether the next question repeats one that was answered, which is less urgent; and a serial number.
 type Turn = (bool, u64);
-
-/// Finds the watch about which billing was asked.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct EntryId {
-    list: SubscriptionId,
-    generation: u64,
-    place: Place,
-}
 
 /// Open questions about entries in one group, so that billing has room for the requests of phones.
 const MAX_OPEN: usize = 32;

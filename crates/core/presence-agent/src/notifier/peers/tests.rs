@@ -6,8 +6,8 @@ use crate::agent::testing::config;
 use crate::auth::{Decision, Invalidated};
 use crate::config::{Config, Peer};
 use crate::driver::Input;
-use crate::gate::{Tenant, Tenants};
 use crate::subscriber::testing::{Office, remote};
+use crate::values::tenants::{Tenant, Tenants};
 
 const BOB: &str = "bob@lab.test";
 const PIA: &str = "pia@peer.test";

@@ -1,0 +1,129 @@
+//! What the agent asks its shell to do.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use facts::Fact;
+use placement::{NodeId, PresentityKey, Slot, SlotTable};
+use presence::position::Position;
+use sip::Message;
+
+use crate::api::{ApiReply, ApiTicket, RosterState};
+use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused, Priority};
+use crate::context::Traced;
+use crate::shard::{Bound, HistoryEntry};
+use crate::values::disposition::Disposition;
+use crate::values::jobs::{JobOutput, RemoteHealth};
+use crate::values::{LinkId, Ticket};
+
+#[derive(Debug)]
+pub enum Output {
+    /// Sends the response to a request.
+    Respond {
+        link: LinkId,
+        bytes: Bytes,
+    },
+    /// Sends a request to the dispatcher at `next_hop`.
+    Send {
+        next_hop: SocketAddr,
+        bytes: Bytes,
+    },
+    /// Passes a request to the agent of the group with this presentity, which the request names by another address.
+    Forward {
+        link: LinkId,
+        request: Message,
+        main: PresentityKey,
+    },
+    /// Passes a request, as it arrived, to the agent of the group to which a split has moved this slot.
+    PassOn {
+        slot: Slot,
+        link: LinkId,
+        request: Message,
+        main: Option<PresentityKey>,
+    },
+    /// A split has moved slots from this group. Route by this table from now on, and pass it to the other agents of the manager.
+    SlotsMoved(SlotTable),
+    Authorise {
+        ticket: Ticket,
+        question: AuthorisationRequest,
+        source: String,
+        priority: Priority,
+    },
+    Propose {
+        ticket: Ticket,
+        command: Bytes,
+    },
+    Reply {
+        ticket: ApiTicket,
+        reply: ApiReply,
+    },
+    /// Moves the state of a presentity to the key of its current name, in this group or another.
+    Move {
+        from: PresentityKey,
+        to: PresentityKey,
+    },
+    /// The result of [`Input::Import`](crate::driver::Input::Import): the fingerprint of the copy if it was committed.
+    Imported {
+        from: PresentityKey,
+        copied: Option<u64>,
+    },
+    /// The state of a presentity changed: send it to API followers.
+    Changed(PresentityKey),
+    /// From the group that has the roster, at its start and after each change.
+    Roster(Box<RosterState>),
+    /// Billing or the roster has changed these accounts.
+    Invalidated(Invalidated),
+    Job(JobOutput),
+    /// The subscriptions of this agent at a peer have changed. `is_news`: the peer was lost or answers.
+    PeerHealth {
+        peer: String,
+        health: Box<RemoteHealth>,
+        is_news: bool,
+    },
+    /// A stored document cannot be parsed. To be logged and counted.
+    Unreadable(PresentityKey, Fact),
+    /// An address with stored state has become a further address of a user, so that state does not apply. To be logged.
+    Hidden {
+        address: PresentityKey,
+        main: PresentityKey,
+    },
+    /// The history of a presentity has a new entry, for the permanent record. After a start it is output again for the
+    /// entries that are applied again.
+    Recorded(PresentityKey, HistoryEntry),
+    /// The history of a presentity before this position was deleted.
+    HistoryDeleted(PresentityKey, Position),
+    /// A step of a traced request.
+    Traced(Traced),
+    /// An event for the metrics.
+    Metric(MetricEvent),
+    /// A rejected login, to be counted and logged, because the SIP response does not contain the reason.
+    LoginRefused(LoginRefused),
+    /// Two replicas differ in a slot after entry `index`. To be logged; the agent takes no action.
+    Diverged {
+        index: u64,
+        slot: u32,
+        nodes: [NodeId; 2],
+    },
+    /// The log contains a command unknown to this build: stop this replica. The text is the reason.
+    Stop(String),
+}
+
+/// Events that the metrics count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MetricEvent {
+    /// A SUBSCRIBE was accepted and waits for approval.
+    Pending,
+    /// A SUBSCRIBE was refused because the account has reached its number of subscriptions.
+    QuotaUsedUp,
+    /// Billing withdrew the authorisation of a subscription owned by this node.
+    Rejected,
+    /// An existing subscription is authorised again.
+    AskedAgain,
+    /// A limit was reached; [`AgentLimits`](crate::config::AgentLimits) states the consequence.
+    Full(Bound),
+    /// A NOTIFY was answered or timed out.
+    NotifyDone(Disposition),
+    /// Time from the log entry of a change to the first NOTIFY with it.
+    ChangeNotified(Duration),
+}

@@ -1,0 +1,296 @@
+//! Operations that wait for billing or the log, by ticket.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use limits::Cache;
+use placement::{NodeId, PresentityKey};
+use presence::package::Package;
+use presence::position::Position;
+use presence::repeat::{RepeatKey, RequestId};
+use proto::v1::command::Kind;
+use sip::Instant;
+
+use crate::api::{ApiTicket, LogIn, ProgramCredentials, SetSource};
+use crate::auth::{AuthorisationRequest, Priority};
+use crate::requests::intent::{ClientRequest, Intent};
+use crate::shard::SubscriptionId;
+use crate::values::Ticket;
+
+#[derive(Debug)]
+pub(crate) struct Pending {
+    waiting: BTreeMap<Ticket, Waiting>,
+    next: u64,
+    /// The number of client requests among them. Commands of the agent itself do not count.
+    requests: usize,
+    /// The numbers of questions to billing among them that check subscriptions, and copies of addresses.
+    rechecks: usize,
+    address_checks: usize,
+    /// Client requests that wait for billing or the log, by repeat key.
+    copies: BTreeSet<(RepeatKey, Ticket)>,
+    /// When the commands of requests were lost. They may still be committed.
+    lost: Cache<RepeatKey, Instant>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Waiting {
+    /// For an authorisation. `count` is the number of account changes reported before the request to billing.
+    Authorisation {
+        purpose: AuthorisationPurpose,
+        question: Box<AuthorisationRequest>,
+        count: u64,
+    },
+    /// For the commit of a client's command.
+    Commit {
+        client: ClientRequest,
+        intent: Intent,
+    },
+    Api(ApiTicket),
+    /// For a part of a large document. The commands that follow are in reverse order.
+    Upload(ApiTicket, Vec<Kind>),
+    Boot,
+    Expire,
+    Delivered,
+    TakeOver(NodeId),
+    Reach,
+    MoveSubscriptions,
+    Job(JobCommand),
+    Erasure,
+    /// The copy of a presentity of another group, with its fingerprint.
+    Import(PresentityKey, u64),
+    /// The result has no consequence.
+    Nothing,
+    EndSubscription(SubscriptionId),
+    RaiseEpoch(SubscriptionId),
+    SetSubscriptionState(SubscriptionId),
+    /// The watches of a list, or the watch of a fetch that waits for approval.
+    SetWatches(SubscriptionId),
+    /// The read before this group answers the lists of other groups.
+    ListRead,
+}
+
+/// What an authorisation is requested for.
+#[derive(Debug)]
+pub(crate) enum AuthorisationPurpose {
+    Request {
+        client: ClientRequest,
+        intent: Intent,
+    },
+    /// A change by a program that sent its user's password.
+    Program {
+        ticket: ApiTicket,
+        change: Box<SetSource>,
+        credentials: ProgramCredentials,
+    },
+    /// The login of an HTTP client.
+    LogIn {
+        ticket: ApiTicket,
+        request: LogIn,
+    },
+    /// The owner of an address that a dispatcher's report names.
+    Report {
+        client: ClientRequest,
+        intent: Intent,
+    },
+    /// The owner of an address, for an API client.
+    Resolve {
+        ticket: ApiTicket,
+        address: PresentityKey,
+    },
+    /// What a user sees of a presentity, for an API client.
+    View(ApiTicket),
+    /// A watch of a board. Without a watcher billing is asked about the address alone.
+    Admit {
+        ticket: ApiTicket,
+        has_watcher: bool,
+    },
+    /// Why the user sees that.
+    Explain {
+        ticket: ApiTicket,
+        package: &'static Package,
+        is_owner: bool,
+    },
+    /// The owner of an address, to correct its copy.
+    Address(PresentityKey),
+    Call(QuestionId),
+    /// Whether the forwards of a user apply, ahead of a call.
+    Forwards,
+    /// The owner and the further addresses of an address at a PBX.
+    PbxName(PresentityKey),
+    /// An entry of a list to which there is a subscription.
+    ListEntry(EntryId),
+    /// An existing subscription. `source` is the address of its watcher.
+    Recheck {
+        id: SubscriptionId,
+        epoch: u32,
+        source: String,
+    },
+}
+
+/// A command of a job that waits for the log.
+#[derive(Debug)]
+pub(crate) enum JobCommand {
+    /// The command of a visit.
+    Visit,
+    /// A presentity is moved or an old name retired.
+    Rename,
+    /// The kept message with this position is removed.
+    RemoveMessage(PresentityKey, Position),
+}
+
+/// Finds the question about a call for which billing was asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct QuestionId(pub Instant, pub u64);
+
+/// Finds the watch about which billing was asked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EntryId {
+    pub list: SubscriptionId,
+    pub generation: u64,
+    pub place: u16,
+}
+
+impl Pending {
+    /// `max_lost`: the maximum number of lost commands that are remembered.
+    pub fn new(max_lost: usize) -> Pending {
+        Pending {
+            waiting: BTreeMap::new(),
+            next: 1,
+            requests: 0,
+            rechecks: 0,
+            address_checks: 0,
+            copies: BTreeSet::new(),
+            lost: Cache::new(max_lost),
+        }
+    }
+
+    pub fn add(&mut self, waiting: Waiting) -> Ticket {
+        let ticket = Ticket(self.next);
+        self.next += 1;
+        if let Some(count) = self.count_of(&waiting) {
+            *count += 1;
+        }
+        self.copies.extend(waiting.repeat_key().map(|repeat| (repeat, ticket)));
+        self.waiting.insert(ticket, waiting);
+        ticket
+    }
+
+    pub fn take(&mut self, ticket: Ticket) -> Option<Waiting> {
+        let waiting = self.waiting.remove(&ticket)?;
+        if let Some(count) = self.count_of(&waiting) {
+            *count -= 1;
+        }
+        if let Some(repeat) = waiting.repeat_key() {
+            self.copies.remove(&(repeat, ticket));
+        }
+        Some(waiting)
+    }
+
+    /// Returns whether a copy of this request is proposed.
+    pub fn is_proposed(&self, repeat: RepeatKey) -> bool {
+        self.copies_of(repeat).any(|ticket| matches!(self.waiting.get(&ticket), Some(Waiting::Commit { .. })))
+    }
+
+    /// Notes that the command of this request may or may not be committed.
+    pub fn note_lost(&mut self, repeat: RepeatKey, now: Instant) {
+        self.lost.insert(repeat, now);
+    }
+
+    /// Returns whether a copy of this request may be committed later.
+    pub fn has_copy(&self, repeat: RepeatKey, now: Instant) -> bool {
+        let is_recent = |at| now - at < Duration::from_secs(RequestId::SAME_BRANCH.0.into());
+        self.copies_of(repeat).next().is_some() || self.lost.peek(&repeat).copied().is_some_and(is_recent)
+    }
+
+    fn copies_of(&self, repeat: RepeatKey) -> impl Iterator<Item = Ticket> {
+        let copies = self.copies.range((repeat, Ticket(0))..);
+        copies.take_while(move |(found, _)| *found == repeat).map(|(_, ticket)| *ticket)
+    }
+
+    pub fn requests(&self) -> usize {
+        self.requests
+    }
+
+    pub fn rechecks(&self) -> usize {
+        self.rechecks
+    }
+
+    pub fn address_checks(&self) -> usize {
+        self.address_checks
+    }
+
+    fn count_of(&mut self, waiting: &Waiting) -> Option<&mut usize> {
+        match waiting {
+            Waiting::Authorisation { purpose, .. } => match purpose {
+                AuthorisationPurpose::Recheck { .. } => Some(&mut self.rechecks),
+                AuthorisationPurpose::Address(_) | AuthorisationPurpose::Forwards => {
+                    Some(&mut self.address_checks)
+                }
+                AuthorisationPurpose::ListEntry(_) => None,
+                _ => Some(&mut self.requests),
+            },
+            Waiting::Commit { .. } | Waiting::Api(_) | Waiting::Upload(..) => Some(&mut self.requests),
+            _ => None,
+        }
+    }
+}
+
+impl AuthorisationPurpose {
+    pub fn priority(&self) -> Priority {
+        use AuthorisationPurpose::{Address, Forwards, ListEntry, PbxName, Recheck};
+        match self {
+            Address(_) | Forwards | ListEntry(_) | PbxName(_) | Recheck { .. } => Priority::Background,
+            _ => Priority::Request,
+        }
+    }
+}
+
+impl Waiting {
+    /// Returns the key of the client request that waits.
+    fn repeat_key(&self) -> Option<RepeatKey> {
+        match self {
+            Waiting::Authorisation {
+                purpose:
+                    AuthorisationPurpose::Request { client, .. } | AuthorisationPurpose::Report { client, .. },
+                ..
+            }
+            | Waiting::Commit { client, .. } => Some(client.id.key),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sip::{Limits, Message};
+
+    use super::*;
+    use crate::requests::register::RegisterRequest;
+
+    #[test]
+    fn a_request_counts_as_proposed_until_its_last_copy_has_ended() {
+        let mut pending = Pending::new(8);
+        let tickets = [1, 2].map(|branch| pending.add(commit(branch)));
+
+        let proposed = [0, 1].map(|at| {
+            pending.take(tickets[at]);
+            pending.is_proposed(RepeatKey([7; 16]))
+        });
+
+        assert_eq!((proposed, pending.is_proposed(RepeatKey([6; 16]))), ([true, false], false));
+    }
+
+    fn commit(branch: u32) -> Waiting {
+        let text = format!("REGISTER sip:x SIP/2.0\r\nVia: SIP/2.0/UDP h;branch=z9hG4bK{branch}\r\n\r\n");
+        let request = Message::parse(text.into(), &Limits::default()).unwrap();
+        let client = ClientRequest::of(request);
+        let register = RegisterRequest {
+            aor: PresentityKey::restored("a@x"),
+            action: crate::requests::register::RegisterAction::Query,
+            flaw: None,
+            gruu: false,
+            route: String::new(),
+        };
+        Waiting::Commit { client, intent: Intent::Register(Box::new(register)) }
+    }
+}

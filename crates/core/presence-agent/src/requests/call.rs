@@ -1,0 +1,33 @@
+//! Parses an INVITE to a registered phone, in a domain without an upstream.
+
+use placement::PresentityKey;
+use sip::Message;
+use sip::control::Offer;
+
+use crate::config::Config;
+use crate::requests::common::presentity;
+use crate::requests::responses::Refusal;
+use crate::shard::Shard;
+
+/// A call to a registered phone.
+#[derive(Debug)]
+pub(crate) struct CallRequest {
+    /// The called user.
+    pub presentity: PresentityKey,
+}
+
+impl CallRequest {
+    pub fn parse(request: &Message, shard: &Shard, config: &Config) -> Result<CallRequest, Refusal> {
+        let presentity = presentity(request.request_uri(), config)?;
+        match Offer::of(request) {
+            _ if config.open => {
+                Err(Refusal::NoCalls("calls between phones need accounts; this server has none"))
+            }
+            Some(Offer::Phone) => Ok(CallRequest { presentity }),
+            Some(Offer::PhoneIfStrict) if shard.is_strict() => Ok(CallRequest { presentity }),
+            _ => Err(Refusal::NoCalls(
+                "calls are off; set dispatcher.direct_calls = true, or name a PBX in dispatcher.upstream",
+            )),
+        }
+    }
+}

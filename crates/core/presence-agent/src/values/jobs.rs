@@ -1,0 +1,179 @@
+//! What the jobs at the leader exchange with the shell, which does their I/O: calendars, connectors and PBXs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use calendar::{LastRead, Meeting, UserCalendar};
+use placement::PresentityKey;
+use presence::position::Position;
+use presence::status::Status;
+use presence::time::Timestamp;
+use proto::v1;
+use sip::digest::ClientAccount;
+use sip::remote::RemoteServer;
+
+/// What the shell does for a job.
+#[derive(Debug)]
+pub enum JobOutput {
+    /// The jobs begin in this term, or end. The shell drops all reports that it has not delivered.
+    Term(Option<u64>),
+    /// Reads the URL of a calendar, and answers with [`JobInput::CalendarRead`].
+    ReadCalendar(Box<CalendarOrder>),
+    /// A stored connector changed; see [`facts::connector_key`].
+    ConnectorChanged(PresentityKey),
+    /// A stored PBX changed; see [`facts::pbx_key`].
+    PbxChanged(PresentityKey),
+    /// Delivers a state, but only while this node leads in the present term and has the lease.
+    Report { connector: String, report: Report },
+    /// The number of states that wait for room at a connector, for operators.
+    Waiting { connector: String, states: usize },
+    /// The subscriptions of this group at the PBX of a domain have changed, for operators.
+    PbxHealth { domain: String, health: RemoteHealth },
+}
+
+/// What the shell passes to a job.
+#[derive(Debug)]
+pub enum JobInput {
+    /// What the URL of a calendar has.
+    CalendarRead(Box<CalendarOrder>, CalendarResult),
+    /// Adds or replaces a connector until the end of the term. It reports these domains, or all if there are none.
+    SetConnector {
+        name: String,
+        domains: Vec<String>,
+    },
+    RemoveConnector(String),
+    /// Sets how many further reports a connector takes; at first none.
+    Room {
+        connector: String,
+        room: Room,
+    },
+    /// Adds, changes or removes the PBX of a domain. Every manager needs it, also one that does not lead.
+    SetPbx {
+        domain: String,
+        pbx: Option<Arc<Pbx>>,
+    },
+    /// A state that the shell has read from a PBX in the present term; an empty document is no state.
+    PbxReported {
+        address: PresentityKey,
+        package: &'static str,
+        document: Bytes,
+    },
+    /// All states of this domain are reported, so a name without a report has no state.
+    PbxReportedAll(String),
+    /// The states that were reported for this domain are unknown.
+    PbxUnreported(String),
+}
+
+/// The calendar that the shell reads from its URL.
+#[derive(Clone, Debug)]
+pub struct CalendarOrder {
+    pub user: PresentityKey,
+    /// The main address, the further addresses and the mail address of the user.
+    pub account: Vec<String>,
+    pub calendar: UserCalendar,
+    /// The version of which the meetings are known. Its validators are empty if the file is needed in any case.
+    pub known: CalendarVersion,
+    pub max_bytes: usize,
+}
+
+/// The validators of a file (RFC 9110 section 8.8), and its size as it was received.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CalendarVersion {
+    pub etag: Option<String>,
+    pub last_modified: Option<String>,
+    pub bytes: usize,
+}
+
+#[derive(Debug)]
+pub enum CalendarResult {
+    Read(Vec<Meeting>, Box<LastRead>, CalendarVersion),
+    /// The file has the known version.
+    Unchanged,
+    /// With the reason. The known meetings count.
+    Failed(String),
+}
+
+/// The calendars that the leader of a group reads from URLs.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CalendarsHealth {
+    pub by_url: u64,
+    pub failing: u64,
+    /// Has no text of a user.
+    pub health: v1::Health,
+}
+
+/// The state of a presentity for a connector. It has no location.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    pub presentity: PresentityKey,
+    /// From the roster.
+    pub name: Option<String>,
+    pub status: Status,
+    pub note: Option<String>,
+    /// Rises with each change, also from one leader to the next.
+    pub position: Position,
+    /// When the state began, if the history has it; otherwise the present time.
+    pub at: Timestamp,
+    /// The source of the program whose status this is.
+    pub origin: Option<String>,
+}
+
+/// How many further reports a connector takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Room {
+    pub reports: usize,
+    /// Earlier reports do not keep the connector busy. Repeats wait for that, so that they do not delay changes.
+    pub is_idle: bool,
+}
+
+/// The PBX of a domain.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Pbx {
+    /// In lower case.
+    pub domain: String,
+    /// The host in the URIs of its users at the PBX.
+    pub host: String,
+    /// `None`: all its states come from [`JobInput::PbxReported`].
+    pub remote: Option<Remote>,
+    /// The addresses that are subscribed to without a watcher.
+    pub listed: BTreeSet<PresentityKey>,
+    /// The most subscriptions of one group at the PBX, and the most reported names.
+    pub max_subscriptions: usize,
+}
+
+/// How to reach a PBX or another presence service.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Remote {
+    /// Best first; the next is used when one is lost. Empty while no usable address is known.
+    pub servers: Vec<RemoteServer>,
+    /// The URI in From of the OPTIONS that test the server.
+    pub from: String,
+    /// Answers challenges. Without an account each watcher is asserted (RFC 3325).
+    pub account: Option<ClientAccount>,
+    /// The most new requests per second.
+    pub per_second: u32,
+}
+
+/// The subscriptions of one group at a server, for operators.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RemoteHealth {
+    /// Whether the server answers and accepts the account; `None` until that is known.
+    pub is_up: Option<bool>,
+    /// Why it is not up, or else the last refusal of a subscription.
+    pub failure: Option<String>,
+    /// The wanted subscriptions, and those among them for which the server has sent a NOTIFY.
+    pub wanted: usize,
+    pub active: usize,
+    /// The wanted subscriptions whose name the server does not know, such as the mailbox of a parking slot.
+    pub absent: usize,
+}
+
+/// The prefixes of the sources that have the state at a PBX.
+pub(crate) const BY_SIP: &str = "vedette-pbx:";
+
+pub(crate) const BY_AMI: &str = "vedette-ami:";
+
+pub(crate) fn is_pbx_source(source: &str) -> bool {
+    source.starts_with(BY_SIP) || source.starts_with(BY_AMI)
+}

@@ -1,0 +1,397 @@
+//! Indexes and counts of a shard, derived from its records. They are updated with each change and rebuilt from a
+//! snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use placement::{NodeId, PresentityKey, Slot};
+use presence::position::Position;
+use presence::repeat::RepeatKey;
+use presence::time::Timestamp;
+use sip::SourceNetwork;
+
+use super::Shard;
+use crate::records::presentity::{IndexChange, RecordCounts};
+use crate::records::{Subscription, SubscriptionId};
+use crate::routes::route_flow;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Indexes {
+    pub deadlines: Deadlines,
+    /// The number of subscriptions that each node owns.
+    pub owners: Tally<NodeId>,
+    /// The live subscriptions.
+    watchers: Watchers,
+    /// The ended subscriptions that are kept because their watchers wait for approval.
+    waiting: Watchers,
+    /// The number of live subscriptions per source address, according to the flow in their first route.
+    sources: Tally<SourceNetwork>,
+    records: RecordCounts,
+    /// Subscriptions that have ended but are still stored.
+    ended: usize,
+    /// Live subscriptions to lists.
+    pub lists: BTreeSet<SubscriptionId>,
+    /// The number of subscriptions with which presentities learn of their watchers.
+    told_of_watchers: Tally<PresentityKey>,
+    /// Subscriptions that began, ended, or wait no longer, until the command has been applied.
+    changed_watchers: Vec<Subscription>,
+    /// The accounts that have gained or lost a live subscription, until the command has been applied.
+    counted: Vec<(u64, i64)>,
+    pub domains: Domains,
+    pub addresses: super::documents::Addresses,
+    /// The users with messages.
+    mailboxes: BTreeSet<PresentityKey>,
+}
+
+impl Indexes {
+    pub fn subscription_changed(
+        &mut self,
+        id: SubscriptionId,
+        before: Option<&Subscription>,
+        after: Option<&Subscription>,
+    ) {
+        let deadline = |subscription: &Subscription| subscription.expires_at;
+        let ended = |subscription: Option<&Subscription>| {
+            usize::from(subscription.is_some_and(|subscription| subscription.ended.is_some()))
+        };
+        self.deadlines.subscriptions.replace(id, before.map(deadline), after.map(deadline));
+        self.owners.replace(
+            before.map(|subscription| subscription.owner),
+            after.map(|subscription| subscription.owner),
+        );
+        let [lost, gained] = self.watchers.replace(id, [before, after], Subscription::is_live);
+        self.counted
+            .extend(lost.map(|account| (account, -1)).into_iter().chain(gained.map(|account| (account, 1))));
+        self.waiting.replace(id, [before, after], Subscription::is_kept_waiting);
+        self.ended = self.ended + ended(after) - ended(before);
+        self.note_watcher(id, before, after);
+        // Most refreshes use the same route.
+        let (before, after) = (before.and_then(first_route), after.and_then(first_route));
+        if before != after {
+            let network = |route| route_flow(route).map(|flow| SourceNetwork::of(flow.remote.ip()));
+            self.sources.replace(before.and_then(network), after.and_then(network));
+        }
+    }
+
+    fn note_watcher(
+        &mut self,
+        id: SubscriptionId,
+        before: Option<&Subscription>,
+        after: Option<&Subscription>,
+    ) {
+        let is_live = |subscription: &&Subscription| subscription.is_live();
+        let (was, is) = (before.filter(is_live), after.filter(is_live));
+        if was.map(Subscription::is_pending) == is.map(Subscription::is_pending) {
+            return;
+        }
+        let Some(subscription) = is.or(was) else { return };
+        if subscription.dialog.is_list() {
+            match is {
+                Some(_) => self.lists.insert(id),
+                None => self.lists.remove(&id),
+            };
+        }
+        if subscription.dialog.package().reports_on.is_some() {
+            self.told_of_watchers
+                .replace(was.map(Subscription::presentity), is.map(Subscription::presentity));
+        } else if !self.told_of_watchers.0.is_empty() {
+            self.changed_watchers.push(subscription.clone());
+        }
+    }
+
+    pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
+        self.waiting.of(watcher)
+    }
+
+    /// Forgets what was noted for the effects of a command, because the records were not changed by one.
+    pub fn forget_changes(&mut self) {
+        self.changed_watchers.clear();
+        self.counted.clear();
+    }
+
+    /// Replaces `counted` by the changes since the last call.
+    pub fn take_counted(&mut self, counted: &mut Vec<(u64, i64)>) {
+        counted.clear();
+        counted.append(&mut self.counted);
+    }
+
+    pub fn take_changed_watchers(&mut self) -> Vec<Subscription> {
+        std::mem::take(&mut self.changed_watchers)
+    }
+
+    /// Returns whether the presentity subscribes to its watchers.
+    pub fn is_told_of_watchers(&self, key: &PresentityKey) -> bool {
+        self.told_of_watchers.0.contains_key(key)
+    }
+
+    pub fn presentity_changed(&mut self, key: &PresentityKey, change: &IndexChange) {
+        let (before, after) = change.counts;
+        if (before.message_bytes > 0) != (after.message_bytes > 0) {
+            match after.message_bytes {
+                0 => self.mailboxes.remove(key),
+                _ => self.mailboxes.insert(key.clone()),
+            };
+        }
+        let replace = |total: u32, before: u32, after: u32| total + after - before;
+        self.records = RecordCounts {
+            publications: replace(self.records.publications, before.publications, after.publications),
+            sources: replace(self.records.sources, before.sources, after.sources),
+            bindings: replace(self.records.bindings, before.bindings, after.bindings),
+            message_bytes: replace(self.records.message_bytes, before.message_bytes, after.message_bytes),
+        };
+        let (before, after) = change.deadline;
+        if before != after {
+            self.deadlines.presentities.replace(key.clone(), before, after);
+        }
+    }
+
+    pub fn has_messages(&self, key: &PresentityKey) -> bool {
+        self.mailboxes.contains(key)
+    }
+
+    /// Returns the size of all messages.
+    pub fn message_bytes(&self) -> usize {
+        self.records.message_bytes as usize
+    }
+
+    /// Returns whether the watcher has at least `count` live subscriptions.
+    pub fn has_subscriptions(&self, watcher: &str, count: usize) -> bool {
+        self.watchers.of(watcher).take(count).count() == count
+    }
+}
+
+/// The domains with documents, each with the position of their last change.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Domains(BTreeMap<String, Position>);
+
+impl Domains {
+    pub fn set(&mut self, domain: &str, changed_at: Option<Position>) {
+        match changed_at {
+            Some(at) => drop(self.0.insert(domain.to_owned(), at)),
+            None => drop(self.0.remove(domain)),
+        }
+    }
+
+    /// Returns when the documents of a presentity's domain changed last.
+    pub fn changed_at(&self, presentity: &str) -> Position {
+        if self.0.is_empty() {
+            return Position::default();
+        }
+        let domain = presentity.rsplit_once('@').map_or("", |(_, domain)| domain);
+        self.0.get(domain).copied().unwrap_or_default()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+}
+
+/// Returns the first route of a live subscription.
+fn first_route(subscription: &Subscription) -> Option<&str> {
+    subscription.dialog.route_set().next().filter(|_| subscription.is_live())
+}
+
+/// Counts by key; a key with count 0 is removed.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Tally<K>(BTreeMap<K, usize>);
+
+impl<K: Ord> Tally<K> {
+    /// Counts one item under `after` instead of `before`.
+    pub fn replace(&mut self, before: Option<K>, after: Option<K>) {
+        if before == after {
+            return;
+        }
+        if let Some(after) = after {
+            *self.0.entry(after).or_default() += 1;
+        }
+        if let Some(before) = before
+            && let Some(count) = self.0.get_mut(&before)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.0.remove(&before);
+            }
+        }
+    }
+}
+
+impl<K> Default for Tally<K> {
+    fn default() -> Tally<K> {
+        Tally(BTreeMap::new())
+    }
+}
+
+/// Subscriptions by their watchers, for the limits of an account and for reauthorisation.
+///
+/// By the hash of the account, which is much smaller than its name. Accounts with the same hash share their limit;
+/// the account itself is in the record.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Watchers(BTreeSet<(u64, SubscriptionId)>);
+
+impl Watchers {
+    /// `records`: the subscription before and after a change. Returns the accounts that have lost and gained it.
+    fn replace(
+        &mut self,
+        id: SubscriptionId,
+        records: [Option<&Subscription>; 2],
+        counts: fn(&Subscription) -> bool,
+    ) -> [Option<u64>; 2] {
+        let [before, after] = records.map(|record| {
+            record.filter(|record| counts(record)).map(|record| (account_hash(record.dialog.watcher()), id))
+        });
+        if before == after {
+            return [None; 2];
+        }
+        before.map(|before| self.0.remove(&before));
+        self.0.extend(after);
+        [before, after].map(|entry| entry.map(|(account, _)| account))
+    }
+
+    fn of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
+        let account = account_hash(watcher);
+        let entries = self.0.range((account, SubscriptionId(0))..=(account, SubscriptionId(u64::MAX)));
+        entries.map(|(_, id)| *id)
+    }
+}
+
+pub fn account_hash(watcher: &str) -> u64 {
+    placement::hash(watcher.as_bytes())
+}
+
+/// When records expire.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Deadlines {
+    /// For each presentity, the deadline of its first record.
+    pub presentities: Due<PresentityKey>,
+    pub subscriptions: Due<SubscriptionId>,
+    pub tombstones: Due<(Slot, RepeatKey)>,
+}
+
+/// Deadlines in order.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Due<T>(BTreeSet<(Timestamp, T)>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Deadline {
+    Presentity(PresentityKey),
+    Subscription(SubscriptionId),
+    Tombstone(Slot, RepeatKey),
+}
+
+impl Deadlines {
+    pub fn next(&self) -> Option<Timestamp> {
+        let next = [self.presentities.next(), self.subscriptions.next(), self.tombstones.next()];
+        next.into_iter().flatten().min()
+    }
+
+    /// Removes and returns up to `limit` deadlines that have passed, earliest first.
+    pub fn take_due(&mut self, now: Timestamp, limit: usize) -> Vec<Deadline> {
+        let mut taken = Vec::new();
+        while taken.len() < limit
+            && let Some(at) = self.next().filter(|at| *at <= now)
+        {
+            taken.extend(self.take(at));
+        }
+        taken
+    }
+
+    fn take(&mut self, at: Timestamp) -> Option<Deadline> {
+        let presentity = self.presentities.take(at).map(Deadline::Presentity);
+        let subscription = || self.subscriptions.take(at).map(Deadline::Subscription);
+        let tombstone = || self.tombstones.take(at).map(|(slot, repeat)| Deadline::Tombstone(slot, repeat));
+        presentity.or_else(subscription).or_else(tombstone)
+    }
+}
+
+impl<T: Ord + Clone> Due<T> {
+    pub fn replace(&mut self, record: T, before: Option<Timestamp>, after: Option<Timestamp>) {
+        if before == after {
+            return;
+        }
+        if let Some(before) = before {
+            self.0.remove(&(before, record.clone()));
+        }
+        if let Some(after) = after {
+            self.0.insert((after, record));
+        }
+    }
+
+    fn next(&self) -> Option<Timestamp> {
+        self.0.first().map(|(at, _)| *at)
+    }
+
+    /// Removes and returns the first deadline if it is at `at`.
+    fn take(&mut self, at: Timestamp) -> Option<T> {
+        self.next().filter(|next| *next == at)?;
+        self.0.pop_first().map(|(_, record)| record)
+    }
+}
+
+impl<T> Default for Due<T> {
+    fn default() -> Due<T> {
+        Due(BTreeSet::new())
+    }
+}
+
+impl Shard {
+    /// Returns the hash of the watcher of each live subscription.
+    pub fn accounts(&self) -> impl Iterator<Item = u64> {
+        self.indexes.watchers.0.iter().map(|(account, _)| *account)
+    }
+
+    /// Returns how the last command has changed the numbers of live subscriptions, by the hashes of their watchers.
+    pub fn counted(&self) -> &[(u64, i64)] {
+        &self.counted
+    }
+
+    pub fn presentity_count(&self) -> usize {
+        self.slots.values().map(|slot| slot.presentities.len()).sum()
+    }
+
+    /// Returns the number of subscriptions that have not ended.
+    pub fn subscription_count(&self) -> usize {
+        self.slots.values().map(|slot| slot.subscriptions.len()).sum::<usize>() - self.indexes.ended
+    }
+
+    /// Returns the number of presentities and subscriptions in a slot.
+    pub fn count_in(&self, slot: Slot) -> usize {
+        self.slots.get(slot).map_or(0, |slot| slot.presentities.len() + slot.subscriptions.len())
+    }
+
+    pub fn publication_count(&self) -> usize {
+        self.indexes.records.publications as usize
+    }
+
+    pub fn source_count(&self) -> usize {
+        self.indexes.records.sources as usize
+    }
+
+    pub fn binding_count(&self) -> usize {
+        self.indexes.records.bindings as usize
+    }
+
+    pub fn users_with_messages(&self) -> impl Iterator<Item = &PresentityKey> {
+        self.indexes.mailboxes.iter()
+    }
+
+    /// Returns the nodes that own subscriptions.
+    pub fn owners(&self) -> impl Iterator<Item = NodeId> {
+        self.indexes.owners.0.keys().copied()
+    }
+
+    /// Returns the number of live subscriptions over flows from a source address.
+    pub fn subscriptions_from(&self, network: SourceNetwork) -> usize {
+        self.indexes.sources.0.get(&network).copied().unwrap_or(0)
+    }
+
+    /// Returns the live subscriptions of a watcher at all owners.
+    pub fn subscriptions_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
+        let ids = self.indexes.watchers.of(watcher);
+        ids.filter(move |id| {
+            self.subscription(*id).is_some_and(|subscription| subscription.dialog.watcher() == watcher)
+        })
+    }
+}

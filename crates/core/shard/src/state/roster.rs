@@ -1,0 +1,130 @@
+//! Commands about the directory of people. The group of [`people::roster_key`] has the roster; every group erases its own part of a
+//! person.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use facts::Fact;
+use people::{Roster, RosterNews, RosterRefusal};
+use placement::{PresentityKey, Slot};
+use presence::entity_tag::EntityTag;
+use presence::repeat::RequestId;
+use proto::v1;
+use proto::v1::roster_change::Kind;
+
+use super::{Applied, Effect, Shard};
+use crate::level::Capability;
+use crate::records::{CommandRefusal, HistoryEntry, Moment, Outcome, SubscriptionId};
+
+impl Shard {
+    /// Empty in all groups but one. Agents read `Config::served`.
+    pub fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    /// Returns the version of the roster up to which this group has done all erasures.
+    pub fn erased(&self) -> u64 {
+        self.erased
+    }
+
+    pub(super) fn change_roster(&mut self, command: v1::ChangeRoster, moment: Moment) -> Applied {
+        let (key, request) = (people::roster_key(), RequestId::asked(&command.repeat_key, moment.now));
+        if self.find_tombstone(Slot::of(&key), &request).is_some() {
+            return Applied::outcome(Outcome::RosterAt(self.roster.version()));
+        }
+        if moment.is_after(command.deadline) {
+            return Applied::refused(CommandRefusal::Late);
+        }
+        let mut effects = Vec::new();
+        if !command.changes.is_empty() {
+            let ends_erasures =
+                command.changes.iter().any(|change| matches!(change.kind, Some(Kind::FinishErasures(_))));
+            let mut roster = self.roster.without_ended(self.deletion_time(moment.now).0);
+            match self.apply_to_roster(&mut roster, command.changes, moment.date.0) {
+                Ok(news) => effects.push(Effect::RosterChanged(news)),
+                Err(refusal) => return Applied::refused(refusal),
+            }
+            self.roster = roster;
+            // Earlier entries of the log have the records of the erased people.
+            effects.extend(ends_erasures.then(|| self.delete_history(&key, moment)));
+        }
+        self.add_tombstone(Slot::of(&key), request, EntityTag::default(), moment);
+        Applied { outcome: Outcome::RosterAt(self.roster.version()), effects }
+            .with(audited(&command.audit, moment))
+    }
+
+    fn apply_to_roster(
+        &self,
+        roster: &mut Roster,
+        mut changes: Vec<v1::RosterChange>,
+        now: u64,
+    ) -> Result<RosterNews, RosterRefusal> {
+        if self.level.has(Capability::Makers) {
+            return roster.apply_with_makers(changes, now);
+        }
+        // A replica of level 3 drops these fields when it decodes the command.
+        for change in &mut changes {
+            if let Some(Kind::AddPass(pass)) = &mut change.kind {
+                pass.maker_token.clear();
+                pass.starts_no_calls = false;
+            }
+        }
+        roster.apply(changes, now)
+    }
+
+    /// The subscriptions to an address stay, because keys of phones watch the number and not its holder.
+    pub(super) fn erase(&mut self, erase: &v1::Erase, moment: Moment) -> Applied {
+        if erase.upto <= self.erased {
+            return Applied::done();
+        }
+        self.erased = erase.upto;
+        let mut effects = Vec::new();
+        for address in erase.addresses.iter().chain(&erase.others) {
+            let key = PresentityKey::restored(address);
+            let watchers = self.presentity(&key).into_iter().flat_map(|state| state.watchers.iter().copied());
+            let is_waiting =
+                |id: &SubscriptionId| self.subscription(*id).is_some_and(|record| record.is_kept_waiting());
+            let waiting: Vec<_> =
+                watchers.chain(self.indexes.waiting_of(address)).filter(is_waiting).collect();
+            waiting.into_iter().for_each(|id| self.drop_subscription(id));
+            effects.extend(self.deactivate(self.subscriptions_of(address).collect(), moment));
+            effects.extend(self.clear(key, moment));
+        }
+        for key in erase.addresses.iter().map(|address| PresentityKey::restored(address)) {
+            // The group that got the slot erases too.
+            if !self.has_moved(Slot::of(&key)) {
+                effects.push(self.delete_history(&key, moment));
+            }
+        }
+        Applied { outcome: Outcome::Done, effects }
+    }
+
+    fn clear(&mut self, key: PresentityKey, moment: Moment) -> Vec<Effect> {
+        let presentities = &mut self.slots.get_mut(Slot::of(&key)).presentities;
+        let Some(presentity) = presentities.get_mut(&key).map(Arc::make_mut) else { return Vec::new() };
+        let facts = presentity.documents.iter().filter_map(|(name, _)| Fact::of_stored(name));
+        let facts: std::collections::BTreeSet<_> =
+            facts.filter(|fact| *fact != Fact::HistoryDeleted).collect();
+        presentity.clear(moment);
+        self.update_indexes(&key);
+        let owners = self.index_documents(&key).into_iter().map(Effect::AddressesChanged);
+        let documents = facts.into_iter().map(|fact| Effect::DocumentChanged(key.clone(), fact));
+        owners.chain(documents).chain([Effect::PresentityChanged(key.clone())]).collect()
+    }
+
+    fn delete_history(&mut self, key: &PresentityKey, moment: Moment) -> Effect {
+        let documents = &mut self.slots.get_mut(Slot::of(key)).presentity_mut(key).documents;
+        documents.restore(
+            Fact::HistoryDeleted.name().to_owned(),
+            &format!("erased {}", moment.at.0).into(),
+            moment.at,
+        );
+        self.update_indexes(key);
+        Effect::DocumentChanged(key.clone(), Fact::HistoryDeleted)
+    }
+}
+
+/// Returns the entry that the record of changes gets for the audit log. No replica keeps it in memory.
+pub(super) fn audited(audit: &Bytes, moment: Moment) -> Option<Effect> {
+    (!audit.is_empty()).then(|| Effect::Recorded(people::audit_key(), HistoryEntry::of_audit(audit, moment)))
+}

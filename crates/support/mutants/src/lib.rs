@@ -1,0 +1,78 @@
+//! Deliberate faults, with which tests/sim shows that it finds such faults.
+//!
+//! Only the simulation's twin of this crate has the feature `mutants` (`tests/sim/Cargo.toml`); in the server `broken` is constant.
+//! A fault applies to the thread that chose it.
+
+/// The faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mutant {
+    /// A subscription that moves to another owner keeps its epoch.
+    EpochStays,
+    /// An EndSubscription of an older epoch is applied.
+    LateEndCounts,
+    /// The owner does not check its subscriptions after a snapshot.
+    SnapshotUnscanned,
+    /// Removed records leave no tombstone, so a late repeat is taken for a new request.
+    NoTombstones,
+    /// NOTIFYs are sent without the lease.
+    NoLease,
+    /// A watcher that waits for approval is sent the state.
+    PendingShown,
+    /// Answers that were requested before an account changed are accepted, and subscriptions taken over are not
+    /// rechecked.
+    ReportsIgnored,
+    /// The gate shows every watcher everything.
+    RulesIgnored,
+    /// The record of an erased person is removed before the other groups have erased the person.
+    ErasureEndsEarly,
+    /// A write is applied after its deadline.
+    NoDeadline,
+    /// A command with an unknown outcome is handled as one that failed.
+    LostIsFailed,
+    /// Each attempt to deliver a kept message has another From tag.
+    MessageTagChanges,
+    /// A kept message is removed when a phone answers that it is not there.
+    AbsentIsDelivered,
+    /// The next kept message is sent although the phone did not take the one before.
+    MessagesOvertake,
+    /// A group does not report changes to the lists of other groups.
+    GroupsSilent,
+    /// A NOTIFY of a PBX with the CSeq of the previous NOTIFY is taken for a copy.
+    RepeatedCSeqIgnored,
+    /// A NOTIFY of a PBX counts although a later NOTIFY has arrived.
+    LateNotifyCounts,
+    /// A 481 to a refresh causes no refresh of the other dialogs at the PBX.
+    RestartUnnoticed,
+    /// A request that a silent PBX does not answer ends only its own subscription.
+    SilenceIsNoLoss,
+    /// A NOTIFY of a dialog that the subscriber has dropped is answered with 200.
+    StrayDialogStays,
+    /// A source from a PBX stays after its subscription has ended.
+    PbxSourceStays,
+}
+
+/// Whether this is the simulation's build. It divides long work into small steps, so that a few records take several steps.
+pub const SIMULATED: bool = cfg!(feature = "mutants");
+
+#[cfg(feature = "mutants")]
+thread_local! {
+    static CHOSEN: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+}
+
+/// Sets the fault of this thread, or none.
+#[cfg(feature = "mutants")]
+pub fn choose(mutant: Option<Mutant>) {
+    CHOSEN.set(mutant);
+}
+
+#[cfg(feature = "mutants")]
+#[inline]
+pub fn broken(rule: Mutant) -> bool {
+    CHOSEN.get() == Some(rule)
+}
+
+#[cfg(not(feature = "mutants"))]
+#[inline(always)]
+pub const fn broken(_: Mutant) -> bool {
+    false
+}
