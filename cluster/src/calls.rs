@@ -19,8 +19,7 @@ use tracing::{debug, info, warn};
 
 use crate::config::FAR_WAIT;
 use crate::metrics::ANSWERS_LATE;
-use crate::peers::Peers;
-use crate::raft::network::Peer;
+use crate::peers::{Peer, Peers};
 
 /// A stream within a site whose oldest call is unanswered for this time is closed.
 pub const ANSWER_WAIT: Duration = Duration::from_secs(1);

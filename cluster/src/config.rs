@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use placement::{Directory, Slot, host_port};
 
-use crate::membership::secrets::Keys;
+use crate::secrets::Keys;
 
 #[derive(Clone, Debug)]
 pub struct NodeConfig {

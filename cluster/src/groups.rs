@@ -1,15 +1,25 @@
 //! The handle of a replicated group, for its consumer.
+//!
+//! `open_groups` starts and removes the groups of this node on its `store`. `forwarder` sends commands to the leader: over gRPC, or
+//! directly into the `leader_queue` if this node leads. The leader makes log entries of its queue.
+
+pub mod forwarder;
+pub mod leader_queue;
+pub mod open_groups;
+pub mod store;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use placement::{GroupId, NodeId};
 
 use crate::clocks::{SharedClock, Stamp};
+use crate::leadership::leader_state::Leading;
 use crate::propose::Proposals;
-use crate::raft::group::RaftGroup;
+use crate::propose::pending_proposals::QueueFull;
+use crate::raft::group::{GroupStatus, RaftGroup};
 
 /// A group on this node. Clones are handles of the same group.
 ///
@@ -21,45 +31,6 @@ pub struct Group {
     raft: RaftGroup,
     clock: SharedClock,
 }
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    Leader,
-    Candidate,
-    Follower,
-    Learner,
-    Stopped,
-}
-
-/// The state of the group on this node. Positions are log indices; 0 also means "none yet".
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GroupStatus {
-    /// A leader without a lease is shown as a candidate: it leads again when a majority answers.
-    pub role: Role,
-    /// `None` without a lease.
-    pub leader: Option<NodeId>,
-    pub term: u64,
-    pub last_log: u64,
-    pub committed: u64,
-    /// The last entry handed to the consumer, which may not have read it yet.
-    pub applied: u64,
-    pub snapshot: u64,
-}
-
-/// What a leader knows about the other members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Leading {
-    /// The term in which this node leads. Decisions based on `silences` are valid in this term only.
-    pub term: u64,
-    /// For every other member, the time since its last message. It counts from the start of this leadership at the
-    /// earliest, except for the previous leader.
-    pub silences: Vec<(NodeId, Duration)>,
-}
-
-/// Too many commands of this group have no outcome yet; this one was not accepted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the group's queue of proposals is full")]
-pub struct QueueFull;
 
 impl Group {
     pub(crate) fn new(proposals: Arc<Proposals>, raft: RaftGroup, clock: SharedClock) -> Group {

@@ -3,8 +3,17 @@
 //! This crate knows nothing about presence: a command is bytes, a snapshot is chunks of bytes. openraft replicates
 //! the log (folder `raft`); files hold its entries and the snapshots, sled the votes.
 //!
-//! `membership` has the rules for nodes that found, join and leave the cluster, `leadership` those for elections and
-//! leases. The log of the system group holds the `directory` of members, which all other groups follow.
+//! Each module imports only those below it:
+//!
+//! | module | job |
+//! |---|---|
+//! | `node` | starts a node, and answers other nodes |
+//! | `control`, `backup` | change members, groups and the level; backups and restores |
+//! | `groups` | the groups of this node, as their consumer sees them |
+//! | `raft` | openraft and its storage |
+//! | `propose`, `peers`, `calls` | pending commands; connections to other nodes |
+//! | `membership`, `leadership`, `clocks` | the rules for founding, joining and leaving; for elections and leases; for the time |
+//! | the others | values, files and metrics |
 //!
 //! The consumer is responsible for the meaning of commands, for duplicates, and for linearizable reads: it proposes a
 //! command for each such read.
@@ -14,6 +23,7 @@ mod backup;
 mod calls;
 mod clocks;
 mod config;
+mod control;
 mod directory;
 mod disk_space;
 mod entry;
@@ -23,21 +33,17 @@ mod leadership;
 mod machine;
 mod membership;
 pub mod metrics;
-mod moves;
 mod node;
-mod open_groups;
-mod opener;
 mod peers;
 mod planted;
 mod propose;
 mod raft;
 mod random;
+mod secrets;
 #[cfg(test)]
 mod simulation;
 mod snapshots;
-mod splits;
-mod store;
-mod supervisor;
+mod start_error;
 
 pub use backup::contents::RecordFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
@@ -47,19 +53,24 @@ pub use clocks::Stamp;
 pub use config::{
     BadConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, Limits, NodeConfig, Spread, Timings,
 };
+pub use control::clock_comparison::{ClockReport, Clocks, NotConfirmed};
+pub use control::members::{MemberState, MemberStatus, Members, MembersStatus};
+pub use control::promotion::NotPromoted;
+pub use control::splits::{NotSplit, Splits};
+pub use control::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};
 pub use directory::wire::holders;
 pub use disk_space::{DiskSpace, keep_reserve};
 pub use events::{CaptureReply, Entry, Event, GroupEvents, SnapshotChunks, Submitted};
-pub use groups::{Group, GroupStatus, Leading, QueueFull, Role};
+pub use groups::Group;
+pub use leadership::leader_state::Leading;
 pub use membership::bootstrap::StartRefusal;
-pub use membership::clock_comparison::{ClockReport, Clocks, NotConfirmed};
 pub use membership::data_folder::{BACKUP_HEALTH, RECORD, empty_folder, holds_a_member};
 pub use membership::member_changes::{MemberAction, NotChanged};
-pub use membership::members::{MemberState, MemberStatus, Members, MembersStatus};
-pub use membership::promotion::NotPromoted;
 pub use membership::releases::{ReleaseTooOld, check_releases};
-pub use membership::secrets::Keys;
-pub use membership::startup::Startup;
-pub use membership::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};
-pub use node::{Node, StartError, server};
-pub use splits::{NotSplit, Splits};
+pub use node::startup::Startup;
+pub use node::{Node, server};
+pub use propose::pending_proposals::QueueFull;
+pub use raft::group::GroupStatus;
+pub use raft::group::Role;
+pub use secrets::Keys;
+pub use start_error::StartError;

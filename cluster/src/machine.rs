@@ -3,7 +3,7 @@
 //! In the tests of this crate, a host of the `simulation` can take the place of each.
 
 use std::io;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tonic::transport::{Channel, Endpoint};
 
@@ -12,6 +12,11 @@ use crate::simulation::Machine;
 
 /// Nice value of a thread that must not delay requests.
 const LOWER_PRIORITY: i32 = 10;
+pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
+pub const CONNECTION_WINDOW: u32 = 16 * 1024 * 1024;
+const CONNECT_WAIT: Duration = Duration::from_secs(1);
+const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_WAIT: Duration = Duration::from_secs(2);
 
 /// Returns the time of the wall clock, in milliseconds since the Unix epoch.
 pub fn wall() -> u64 {
@@ -55,4 +60,17 @@ pub fn channel(endpoint: &Endpoint, connector: tls::Connector) -> Channel {
         return endpoint.connect_with_connector_lazy(machine.connector());
     }
     endpoint.connect_with_connector_lazy(connector)
+}
+
+/// A connection to a node that vanished is closed, and the next one resolves the name again. Fails if the address is
+/// invalid.
+pub fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))?
+        .connect_timeout(CONNECT_WAIT)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .http2_keep_alive_interval(KEEP_ALIVE_EVERY)
+        .keep_alive_timeout(KEEP_ALIVE_WAIT)
+        .keep_alive_while_idle(true);
+    Ok(endpoint)
 }

@@ -1,4 +1,19 @@
 //! A running node: its storage, its groups and its connections to the other members.
+//!
+//! | file | job |
+//! |---|---|
+//! | `startup` | opens the data folder, finds or founds the cluster, starts the node |
+//! | `service`, `follow` | the gRPC services `Raft` and `Directory` |
+//! | `early_appends` | how a far standby keeps up after a split |
+//! | `opener` | starts and removes the groups of splits and moves |
+//! | `supervisor` | ends a node that must not continue |
+
+pub mod early_appends;
+pub mod follow;
+pub mod opener;
+pub mod service;
+pub mod startup;
+pub mod supervisor;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,27 +25,26 @@ use tokio::task::JoinHandle;
 use tracing::info;
 
 use crate::backup::take::Backups;
-use crate::directory::DirectoryKeeper;
+use crate::control::clock_comparison::Clocks;
+use crate::control::keeper::DirectoryKeeper;
+use crate::control::member_sync::{self, MemberSync};
+use crate::control::members::Members;
+use crate::control::moves::Moves;
+use crate::control::splits::Splits;
+use crate::control::upgrade;
+use crate::control::upgrade::Upgrade;
 use crate::events::GroupEvents;
 use crate::groups::Group;
-use crate::membership::clock_comparison::Clocks;
+use crate::groups::open_groups::{GroupStarter, OpenGroups};
+use crate::machine::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
-use crate::membership::members::Members;
-use crate::membership::startup::Startup;
-use crate::membership::upgrade::{self, Upgrade};
-use crate::moves::Moves;
-use crate::open_groups::{GroupStarter, OpenGroups};
-use crate::opener::Opener;
+use crate::node::opener::Opener;
+use crate::node::startup::Startup;
 use crate::raft::applier::NewChild;
 use crate::raft::group::RaftGroup;
 use crate::raft::leader_transfer;
-use crate::raft::member_sync::{self, MemberSync};
-use crate::raft::network::{CONNECTION_WINDOW, STREAM_WINDOW};
-use crate::splits::Splits;
-use crate::supervisor;
-
-pub use crate::membership::startup::StartError;
+use crate::start_error::StartError;
 
 pub struct Node {
     local: LocalNode,
@@ -96,9 +110,10 @@ impl Node {
             read: read.clone(),
             leave_grace: config.timings.leave_grace,
         };
+        let balanced = groups.clone();
         tasks.spawn(leader_transfer::balance_leaders(
             local.identity().id,
-            groups.clone(),
+            move || balanced.all(),
             config.timings.settle,
         ));
         // A channel returns the failure of an abandoned attempt to its next caller, however late that comes. The comparison of the clocks

@@ -25,7 +25,7 @@ use crate::disk_space::release_reserve;
 use crate::entry;
 use crate::events::{Entry, SnapshotChunks};
 use crate::membership::data_folder::{self, Identity, RECORD, STAGING};
-use crate::membership::{startup, succession};
+use crate::membership::succession;
 use crate::snapshots::format::{self, SnapshotError};
 use crate::snapshots::path_of;
 
@@ -267,7 +267,7 @@ fn write_folder<E: Display>(
         replaced.filter(|replaced| replaced.succeeds(directory.cluster)).unwrap_or(directory.cluster);
     let restores = latest.restores_since(directory.cluster);
     let moments = moments.after_restores(restores);
-    let (id, cluster) = (startup::fresh_id(), succession::successor_id(latest));
+    let (id, cluster) = (data_folder::fresh_id(), succession::successor_id(latest));
     let unfinished = Unfinished::begin(data)?;
     let mut record = RecordFolder { path: data.join(RECORD), last: None };
     let mut group: Option<ReadGroup> = None;

@@ -20,9 +20,9 @@ use tracing::{info, warn};
 use super::contents::{Contents, GroupContents, RecordFile};
 use super::copies;
 use super::format::{BackupBegin, BackupEncoder, BackupPart};
+use crate::groups::open_groups::OpenGroups;
 use crate::machine;
 use crate::metrics::BACKUPS;
-use crate::open_groups::OpenGroups;
 use crate::peers::Peers;
 
 /// Pieces that wait for the reader, each about 256 KiB.

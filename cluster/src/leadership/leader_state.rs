@@ -11,7 +11,6 @@ use tokio::time::Instant;
 
 use crate::clocks::millis;
 use crate::config::Timings;
-use crate::groups::Leading;
 use crate::leadership::election_timer::{ElectionStep, ElectionTimer};
 use crate::leadership::last_heard::LastHeard;
 use crate::leadership::lease::Lease;
@@ -289,6 +288,16 @@ impl LeaderState {
     pub fn election_started(&self) {
         self.known.lock().election_timer.election_started(Instant::now());
     }
+}
+
+/// What a leader knows about the other members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leading {
+    /// The term in which this node leads. Decisions based on `silences` are valid in this term only.
+    pub term: u64,
+    /// For every other member, the time since its last message. It counts from the start of this leadership at the
+    /// earliest, except for the previous leader.
+    pub silences: Vec<(NodeId, Duration)>,
 }
 
 #[cfg(test)]

@@ -214,6 +214,11 @@ fn numbers(data: &Path) -> io::Result<Vec<u64>> {
     atomic_file::numbers(data, |name| name.strip_prefix(PREFIX)?.parse().ok())
 }
 
+/// Returns a random id: not 0, and below 2^48 so that a float holds it exactly.
+pub fn fresh_id() -> NodeId {
+    NodeId(rand::random_range(1..1 << 48))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

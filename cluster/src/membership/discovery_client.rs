@@ -18,8 +18,7 @@ use crate::directory::wire;
 use crate::machine;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::{self, Answer, NodeInfo};
-use crate::membership::secrets::Nonce;
-use crate::raft::network;
+use crate::secrets::Nonce;
 
 /// A node of the same site that takes longer counts as silent.
 const ANSWER_WAIT: Duration = Duration::from_millis(500);
@@ -194,7 +193,7 @@ impl DiscoveryClient {
         let channel = match connections.get(address) {
             Some(connection) => connection.channel.clone(),
             None => {
-                let endpoint = network::endpoint(address).map_err(|error| error.to_string())?;
+                let endpoint = machine::endpoint(address).map_err(|error| error.to_string())?;
                 let endpoint = endpoint.connect_timeout(wait);
                 let channel = machine::channel(&endpoint, local.connector());
                 connections.insert(address.to_owned(), Connection { channel: channel.clone(), nonce: None });
@@ -207,7 +206,7 @@ impl DiscoveryClient {
 
 /// Asks the node at this address who it is, for a process that is no node. Returns `None` if the node does not answer.
 pub async fn ask_anonymously(address: &str, internal_tls: &tls::InternalTls) -> Option<NodeInfo> {
-    let endpoint = network::endpoint(address).ok()?;
+    let endpoint = machine::endpoint(address).ok()?;
     let channel = machine::channel(&endpoint, internal_tls.connector());
     let mut client = MembershipClient::new(channel).max_decoding_message_size(MESSAGE_LIMIT);
     let answer = tokio::time::timeout(ANSWER_WAIT, client.hello(HelloRequest::default())).await.ok()?;

@@ -16,7 +16,7 @@ use crate::config::{DeclaredMember, NodeConfig};
 use crate::machine;
 use crate::membership::data_folder::Identity;
 use crate::membership::node_info::NodeInfo;
-use crate::membership::secrets::{Keys, Nonce, PROOF};
+use crate::secrets::{Keys, Nonce, PROOF};
 
 /// Nonces that are kept; beyond this number those of non-members are dropped.
 const NONCES: usize = 256;

@@ -7,7 +7,7 @@ use proto::v1;
 
 use crate::directory::wire;
 use crate::machine;
-use crate::membership::secrets::Nonce;
+use crate::secrets::Nonce;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeInfo {

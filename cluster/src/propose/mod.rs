@@ -1,10 +1,7 @@
-//! From a consumer's command to an entry of the log.
+//! The commands of this node on their way into the log.
 //!
-//! `pending_proposals` keeps the commands of this node until their outcome is known. `forwarder` sends them to the leader:
-//! over gRPC, or directly into the `leader_queue` if this node leads. The leader makes log entries of its queue.
+//! `pending_proposals` keeps them until their outcome is known; `groups::forwarder` takes them from there.
 
-pub mod forwarder;
-pub mod leader_queue;
 pub mod pending_proposals;
 
 use std::sync::atomic::AtomicBool;
@@ -18,8 +15,8 @@ use tokio::time::Instant;
 
 use crate::config::Limits;
 use crate::events::Entry;
-use crate::groups::QueueFull;
 use crate::metrics::GroupMetrics;
+use crate::propose::pending_proposals::QueueFull;
 use pending_proposals::{PendingProposals, ProposalTimeouts, SentCommand, Uncommitted};
 
 /// A group's commands of this node, shared by the consumer, the forwarder and the applier.
@@ -86,41 +83,41 @@ impl Proposals {
     }
 
     /// Waits for this many free bytes in the leader's queue. The caller must `forget` the permit when it fills them.
-    async fn reserve_room(&self, batch: &[LogItem]) -> Result<SemaphorePermit<'_>, AcquireError> {
+    pub async fn reserve_room(&self, batch: &[LogItem]) -> Result<SemaphorePermit<'_>, AcquireError> {
         self.room.acquire_many(bytes(batch)).await
     }
 
     /// Frees the bytes of commands that have left the leader's queue.
-    fn release_room<'a>(&self, items: impl IntoIterator<Item = &'a LogItem>) {
+    pub fn release_room<'a>(&self, items: impl IntoIterator<Item = &'a LogItem>) {
         self.room.add_permits(bytes(items) as usize);
     }
 
     /// Returns once a command may be waiting.
-    async fn wait(&self) {
+    pub async fn wait(&self) {
         self.waiting.notified().await;
     }
 
-    fn has_waiting(&self) -> bool {
+    pub fn has_waiting(&self) -> bool {
         self.pending.lock().has_waiting()
     }
 
-    fn take(&self, max_commands: usize, max_bytes: usize) -> Vec<SentCommand> {
+    pub fn take(&self, max_commands: usize, max_bytes: usize) -> Vec<SentCommand> {
         self.pending.lock().take(max_commands, max_bytes, Instant::now())
     }
 
-    fn refused(&self, batch: &[SentCommand]) {
+    pub fn refused(&self, batch: &[SentCommand]) {
         self.pending.lock().refused(batch);
     }
 
-    fn unanswered(&self, batch: &[SentCommand]) {
+    pub fn unanswered(&self, batch: &[SentCommand]) {
         self.pending.lock().unanswered(batch);
     }
 
-    fn leader_changed(&self) {
+    pub fn leader_changed(&self) {
         self.pending.lock().leader_changed();
     }
 
-    fn tick(&self) -> Vec<Uncommitted> {
+    pub fn tick(&self) -> Vec<Uncommitted> {
         let mut pending = self.pending.lock();
         let ended = pending.tick(Instant::now());
         self.metrics.proposals_open.set(pending.len() as f64);

@@ -13,7 +13,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::groups::QueueFull;
 use crate::planted::Planted;
 
 /// `propose` adds a command, `take` returns the next batch for the leader. Unless the leader accepted it, pass the
@@ -203,6 +202,11 @@ impl PendingProposals {
         self.open.len() + self.rejected.len()
     }
 }
+
+/// Too many commands of this group have no outcome yet; this one was not accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the group's queue of proposals is full")]
+pub struct QueueFull;
 
 #[cfg(test)]
 mod tests {

@@ -27,7 +27,6 @@ use super::watermark::Mark;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
 use crate::clocks::{SharedClock, Stamp, millis};
 use crate::config::{FAR_WAIT, Limits, Timings};
-use crate::groups::{GroupStatus, Role};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
 use crate::metrics::ElectionMetrics;
 use crate::raft::tail::{self, LogTail};
@@ -418,4 +417,28 @@ fn role(state: ServerState) -> Role {
         ServerState::Learner => Role::Learner,
         ServerState::Shutdown => Role::Stopped,
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Leader,
+    Candidate,
+    Follower,
+    Learner,
+    Stopped,
+}
+
+/// The state of the group on this node. Positions are log indices; 0 also means "none yet".
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupStatus {
+    /// A leader without a lease is shown as a candidate: it leads again when a majority answers.
+    pub role: Role,
+    /// `None` without a lease.
+    pub leader: Option<NodeId>,
+    pub term: u64,
+    pub last_log: u64,
+    pub committed: u64,
+    /// The last entry handed to the consumer, which may not have read it yet.
+    pub applied: u64,
+    pub snapshot: u64,
 }

@@ -24,7 +24,6 @@ use super::group::RaftGroup;
 use crate::leadership::election_timer::SYNCS;
 use crate::leadership::leader_balancer::{GroupHealth, LeaderBalancer};
 use crate::leadership::transfer_order::{TransferOrder, preferred_leader};
-use crate::open_groups::OpenGroups;
 
 /// Time limit of a transfer, beyond two elections. Afterwards the others elect a leader as after a crash.
 const PATIENCE: Duration = Duration::from_millis(750);
@@ -190,7 +189,7 @@ impl RaftGroup {
     }
 
     /// Returns whether the member may lead; a drained or leaving one may not, nor a former holder.
-    pub(super) fn may_lead(&self, node: NodeId) -> bool {
+    pub fn may_lead(&self, node: NodeId) -> bool {
         self.0.network.peers.local.directory().withdrawn_from(self.id()).all(|withdrawn| withdrawn != node)
     }
 
@@ -217,11 +216,11 @@ const LOOKS: u32 = 10;
 
 /// Transfers each group to its preferred leader when `leadership/leader_balancer` allows it. A group must have been
 /// healthy for `settle`. Ends with the node.
-pub async fn balance_leaders(me: NodeId, groups: OpenGroups, settle: Duration) {
+pub async fn balance_leaders(me: NodeId, open_groups: impl Fn() -> Vec<RaftGroup>, settle: Duration) {
     let mut balancer = LeaderBalancer::new(me, settle);
     loop {
         tokio::time::sleep(settle / LOOKS).await;
-        for group in groups.all() {
+        for group in open_groups() {
             let network = &group.0.network;
             let Some(successor) = balancer.next_transfer(network.group, group.health(), Instant::now())
             else {

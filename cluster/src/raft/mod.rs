@@ -10,34 +10,33 @@
 //! | `tail` | the log after a snapshot, for a backup without a majority |
 //! | `erasure` | how deleted data leaves the snapshot and the log |
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
-//! | `network`, `service`, `wire` | openraft's calls to other nodes, and their answers |
+//! | `network`, `incoming`, `wire` | openraft's calls to other nodes, and their answers |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
-//! | `standby_feed`, `early_appends` | how a far standby keeps up after a change of the leader and after a split |
-//! | `elections`, `leader_transfer`, `member_sync` | the tasks that decide who votes and leads |
+//! | `standby_feed` | how a far standby keeps up after a change of the leader |
+//! | `elections`, `leader_transfer`, `voters` | who votes and leads |
 
 pub mod append_size;
 pub mod applier;
 mod batch;
 pub mod commit_notification;
 pub mod disk;
-mod early_appends;
 pub mod elections;
 mod erasure;
 pub mod group;
 pub mod group_log;
+pub mod incoming;
 pub mod leader_transfer;
 pub mod log_files;
 pub mod log_view;
 pub mod log_writer;
-pub mod member_sync;
 pub mod network;
 pub mod record;
 pub mod recovery;
 pub mod removal;
 mod segments;
-pub mod service;
 mod standby_feed;
 pub mod tail;
+pub mod voters;
 pub mod watermark;
 pub mod wire;
 

@@ -1,7 +1,4 @@
-//! openraft's calls to other nodes over gRPC.
-//!
-//! All groups share three channels to a node: one for the log, one for snapshots, so that a large snapshot does not
-//! delay heartbeats, and one for proposals. They reconnect when needed. Appends also share a stream (see `calls`).
+//! openraft's calls to other nodes over gRPC. The appends of all groups share a stream (see `calls`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,15 +13,10 @@ use openraft::raft::{
 use openraft::storage::Snapshot as RaftSnapshot;
 use openraft::{EmptyNode, OptionalSend, RaftNetwork, RaftNetworkFactory};
 use placement::{GroupId, NodeId};
-use proto::v1::raft_client::RaftClient;
 use proto::v1::{self, AppendOutcome, Envelope, SnapshotPiece, snapshot_piece};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::metadata::{BinaryMetadataValue, MetadataMap};
-use tonic::service::Interceptor;
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::append_size::AppendSize;
@@ -40,19 +32,11 @@ use crate::config::FAR_WAIT;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::raft_role::LeaderId;
 use crate::machine;
-use crate::membership::local_node::{EnvelopeHeader, LocalNode};
-use crate::membership::secrets::Nonce;
-use crate::peers::Peers;
+use crate::membership::local_node::EnvelopeHeader;
+use crate::peers::{Peer, Peers};
 use crate::propose::Proposals;
 use crate::snapshots::SnapshotData;
 
-/// Maximum message between nodes, in bytes; an AppendEntries has about 1 MiB.
-pub const MESSAGE_LIMIT: usize = 16 * 1024 * 1024;
-pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
-pub const CONNECTION_WINDOW: u32 = 16 * 1024 * 1024;
-const CONNECT_WAIT: Duration = Duration::from_secs(1);
-const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
-const KEEP_ALIVE_WAIT: Duration = Duration::from_secs(2);
 /// Pause after a node could not be reached.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
 const PIECE: usize = 512 * 1024;
@@ -60,102 +44,6 @@ const PIECES_AHEAD: usize = 4;
 
 type RpcError<E = RaftError<u64>> = RPCError<u64, EmptyNode, E>;
 type StreamError = StreamingError<TypeConfig, Fatal<u64>>;
-
-/// Metadata keys: a call carries the sender's proof, a refusal the nonce for the next proof.
-const PROOF_KEY: &str = "vedette-proof-bin";
-const NONCE_KEY: &str = "vedette-nonce-bin";
-
-/// The channels to one node.
-#[derive(Clone)]
-pub struct Peer {
-    log: Channel,
-    snapshots: Channel,
-    proposals: Channel,
-    credential: Credential,
-}
-
-/// Adds to every call the proof that this node knows the cluster's secret.
-#[derive(Clone)]
-pub struct Credential {
-    pub local: LocalNode,
-    pub target: NodeId,
-}
-
-type Client = RaftClient<InterceptedService<Channel, Credential>>;
-
-impl Interceptor for Credential {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(proof) = self.local.proof_for(self.target) {
-            request.metadata_mut().insert_bin(PROOF_KEY, BinaryMetadataValue::from_bytes(&proof));
-        }
-        Ok(request)
-    }
-}
-
-/// Returns the proof in a call's metadata.
-pub fn proof_in(metadata: &MetadataMap) -> Option<bytes::Bytes> {
-    metadata.get_bin(PROOF_KEY)?.to_bytes().ok()
-}
-
-/// Returns the refusal of a call without a valid proof; it contains the nonce for the next attempt.
-pub fn unproven(reason: String, nonce: &Nonce) -> Status {
-    let mut metadata = MetadataMap::new();
-    metadata.insert_bin(NONCE_KEY, BinaryMetadataValue::from_bytes(nonce));
-    Status::with_metadata(Code::Unauthenticated, reason, metadata)
-}
-
-pub fn nonce_in(status: &Status) -> Option<Nonce> {
-    let nonce = status.metadata().get_bin(NONCE_KEY)?.to_bytes().ok()?;
-    Nonce::try_from(&nonce[..]).ok()
-}
-
-/// A connection to a node that vanished is closed, and the next one resolves the name again. Fails if the address is
-/// invalid.
-pub fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}"))?
-        .connect_timeout(CONNECT_WAIT)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .http2_keep_alive_interval(KEEP_ALIVE_EVERY)
-        .keep_alive_timeout(KEEP_ALIVE_WAIT)
-        .keep_alive_while_idle(true);
-    Ok(endpoint)
-}
-
-impl Peer {
-    /// Does not connect yet. Fails if the address is invalid.
-    pub fn new(
-        address: &str,
-        connector: tls::Connector,
-        credential: Credential,
-    ) -> Result<Peer, tonic::transport::Error> {
-        let endpoint = endpoint(address)?;
-        Ok(Peer {
-            log: machine::channel(&endpoint, connector.clone()),
-            snapshots: machine::channel(&endpoint, connector.clone()),
-            proposals: machine::channel(&endpoint, connector),
-            credential,
-        })
-    }
-
-    pub fn log(&self) -> Client {
-        self.client(&self.log)
-    }
-
-    pub fn snapshots(&self) -> Client {
-        self.client(&self.snapshots)
-    }
-
-    pub fn proposals(&self) -> Client {
-        self.client(&self.proposals)
-    }
-
-    fn client(&self, channel: &Channel) -> Client {
-        RaftClient::with_interceptor(channel.clone(), self.credential.clone())
-            .max_decoding_message_size(MESSAGE_LIMIT)
-            .max_encoding_message_size(MESSAGE_LIMIT)
-    }
-}
 
 /// Creates the links of one group.
 #[derive(Clone)]

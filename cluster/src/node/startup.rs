@@ -7,36 +7,34 @@
 //! A damaged store is set aside and the node joins with a new id. A process does this once: if the new store is
 //! damaged as well, the start fails and an operator has to look at the disk.
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::{ClusterId, Directory, GroupId, NodeId, SlotTable};
+use placement::{ClusterId, Directory, SlotTable};
 use proto::v1::JoinRequest;
 use tokio::sync::watch;
 use tonic::service::Routes;
 use tracing::{error, info, warn};
 
 use crate::atomic_file::FileError;
-use crate::config::{BadConfig, BadTimings, NodeConfig};
-use crate::directory::{copy, follow::Follow, wire};
+use crate::config::NodeConfig;
+use crate::control::discovery_service::DiscoveryService;
+use crate::directory::{copy, wire};
 use crate::disk_space::release_reserve;
 use crate::events::GroupEvents;
 use crate::groups::Group;
-use crate::machine;
 use crate::membership::bootstrap::{self, BootstrapAction, StartRefusal, WaitReason};
-use crate::membership::data_folder::{self, Identity, IdentityError};
+use crate::membership::data_folder::{self, Identity, fresh_id};
 use crate::membership::discovery_client::DiscoveryClient;
-use crate::membership::discovery_service::DiscoveryService;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::{Answer, NodeInfo, newest_directory};
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
-use crate::membership::secrets;
+use crate::membership::secret_check;
 use crate::membership::succession::without_lost;
 use crate::node::Node;
-use crate::raft::recovery::BadLog;
-use crate::raft::service::Service;
-use crate::snapshots::format::SnapshotError;
+use crate::node::follow::Follow;
+use crate::node::service::Service;
+use crate::start_error::{StartError, blocking};
 
 /// Pause between two rounds of discovery requests.
 const ASK_EVERY: Duration = Duration::from_millis(200);
@@ -110,7 +108,8 @@ impl Startup {
                     answers.extend(self.discovery.ask_former_members(&self.local, &former, &answers).await);
                 }
             }
-            let next = match (secrets::check(&me, &without_lost(&answers, me.cluster()))?, &me.directory) {
+            let next = match (secret_check::check(&me, &without_lost(&answers, me.cluster()))?, &me.directory)
+            {
                 (Some(waiting), _) => Some(waiting),
                 (None, Some(own)) => self.rejoin(&me, own, &answers, begun.elapsed()).await?,
                 (None, None) => self.join_or_found(&me, &answers).await?,
@@ -316,92 +315,4 @@ fn set_aside(config: &NodeConfig, reason: &str) -> Result<PathBuf, StartError> {
         "The store of this node was moved to a quarantine folder; the node joins again as a new member"
     );
     Ok(folder)
-}
-
-/// Returns a random id: not 0, and below 2^48 so that a float holds it exactly.
-pub fn fresh_id() -> NodeId {
-    NodeId(rand::random_range(1..1 << 48))
-}
-
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
-) -> Result<T, StartError> {
-    let done = machine::blocking(work).await;
-    done.unwrap_or_else(|error| Err(StartError::Storage { path: PathBuf::new(), error }))
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    #[error(transparent)]
-    Config(#[from] BadConfig),
-    #[error(transparent)]
-    Timings(#[from] BadTimings),
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error(transparent)]
-    Refused(#[from] StartRefusal),
-    #[error("cannot open {path}: {error}", path = .path.display())]
-    Storage { path: PathBuf, error: io::Error },
-    #[error("{path}: {error}", path = .path.display())]
-    Log { path: PathBuf, error: BadLog },
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotError),
-    #[error("the log of group {group} begins after {purged}, its snapshot ends at {snapshot}: {path}", path = .path.display())]
-    Apart { group: GroupId, purged: u64, snapshot: u64, path: PathBuf },
-    #[error("group {group} does not start: {reason}")]
-    Group { group: GroupId, reason: String },
-}
-
-impl StartError {
-    /// Returns whether the content on the disk is damaged. An I/O error is not damage: the disk may be readable
-    /// later.
-    pub fn is_damage(&self) -> bool {
-        match self {
-            StartError::Identity(IdentityError::File(FileError::Damaged { .. }))
-            | StartError::File(FileError::Damaged { .. })
-            | StartError::Snapshot(SnapshotError::Damaged { .. })
-            | StartError::Apart { .. } => true,
-            StartError::Storage { error, .. }
-            | StartError::Log { error: BadLog::Io { error, .. }, .. }
-            | StartError::Snapshot(SnapshotError::Io { error, .. }) => is_damage(error),
-            StartError::Log { .. } => true,
-            StartError::Config(_)
-            | StartError::Timings(_)
-            | StartError::Refused(_)
-            | StartError::Snapshot(SnapshotError::AnotherVersion { .. })
-            | StartError::Identity(_)
-            | StartError::File(_)
-            | StartError::Group { .. } => false,
-        }
-    }
-}
-
-fn is_damage(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unreadable_disk_is_not_damaged() {
-        let storage = |kind| StartError::Storage { path: PathBuf::new(), error: io::Error::from(kind) };
-
-        for kind in [io::ErrorKind::PermissionDenied, io::ErrorKind::StorageFull, io::ErrorKind::Other] {
-            assert!(!storage(kind).is_damage(), "{kind}");
-        }
-        assert!(storage(io::ErrorKind::InvalidData).is_damage());
-        assert!(storage(io::ErrorKind::UnexpectedEof).is_damage());
-    }
-
-    #[test]
-    fn a_snapshot_in_another_builds_format_is_not_damaged() {
-        let path = PathBuf::new;
-
-        assert!(StartError::Snapshot(SnapshotError::Damaged { path: path(), reason: "torn" }).is_damage());
-        assert!(!StartError::Snapshot(SnapshotError::AnotherVersion { path: path() }).is_damage());
-    }
 }

@@ -15,15 +15,15 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::config::{Declared, FAR_WAIT};
-use crate::directory::DirectoryKeeper;
+use crate::control::keeper::DirectoryKeeper;
+use crate::control::members::Members;
+use crate::groups::open_groups::{GroupStarter, OpenGroups};
 use crate::membership::bootstrap::StartRefusal;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
-use crate::membership::members::Members;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
 use crate::membership::releases;
-use crate::open_groups::{GroupStarter, OpenGroups};
-use crate::opener::Opener;
+use crate::node::opener::Opener;
 use crate::peers::Peers;
 use crate::raft::group::RaftGroup;
 

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use placement::GroupId;
 
 use crate::machine;
-use crate::node::StartError;
 use crate::raft::disk::Disk;
 use crate::raft::log_files::LogFiles;
 use crate::raft::log_writer::{Job, LogWriter};
 use crate::raft::removal;
 use crate::raft::watermark::{Mark, Watermark};
+use crate::start_error::StartError;
 
 pub struct Store {
     pub folder: PathBuf,

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::config::Levels;
-use crate::directory::{self, ChangeOutcome, ChangeRequest};
+use crate::control::keeper::{self, ChangeOutcome, ChangeRequest};
 use crate::groups::Group;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
@@ -97,7 +97,7 @@ impl Upgrade {
         let status = self.status().await;
         let Some(level) = status.next_level()? else { return Ok(status.level) };
         let change = DirectoryChange::LevelRaised { version: status.version, level };
-        match directory::commit(&self.requests, change, COMMIT_WAIT).await {
+        match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
             ChangeOutcome::Committed(Ok(())) => {}
             ChangeOutcome::Committed(Err(ChangeRefused::Overtaken)) => return Err(NotRaised::Overtaken),
             _ => return Err(NotRaised::NotCommitted),

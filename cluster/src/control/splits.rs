@@ -17,9 +17,9 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
-use crate::directory::{self, ChangeOutcome, ChangeRequest};
+use crate::control::keeper::{self, ChangeOutcome, ChangeRequest};
+use crate::groups::open_groups::OpenGroups;
 use crate::membership::local_node::LocalNode;
-use crate::open_groups::OpenGroups;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// For the commit of a change. The HTTP request waits 5 s in all.
@@ -60,7 +60,7 @@ impl Splits {
         // Older builds stop at a change that they do not know.
         directory.check_split(&split)?;
         let (group, child) = (split.parent, split.child);
-        match directory::commit(&self.requests, DirectoryChange::SplitBegun(split), COMMIT_WAIT).await {
+        match keeper::commit(&self.requests, DirectoryChange::SplitBegun(split), COMMIT_WAIT).await {
             ChangeOutcome::Committed(outcome) => outcome?,
             ChangeOutcome::Unknown => return Err(NotSplit::NotCommitted),
         }
@@ -86,7 +86,7 @@ impl Splits {
             }
             if self.groups.get(split.child).is_some_and(|child| child.is_leader() && child.has_committed()) {
                 let ended =
-                    directory::commit(&self.requests, DirectoryChange::SplitEnded(split.child), COMMIT_WAIT);
+                    keeper::commit(&self.requests, DirectoryChange::SplitEnded(split.child), COMMIT_WAIT);
                 if matches!(ended.await, ChangeOutcome::Committed(Ok(()))) {
                     info!(group = %split.parent, child = %split.child, "A split has ended");
                 }

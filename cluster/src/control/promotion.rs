@@ -9,8 +9,8 @@ use std::time::Duration;
 use placement::NodeId;
 use tokio::time::Instant;
 
+use crate::control::members::Members;
 use crate::machine;
-use crate::membership::members::Members;
 use crate::membership::succession::{has_majority, successor};
 
 /// Longer than the founder needs.

@@ -1,14 +1,13 @@
 //! The gRPC service `Raft`: appends, votes, snapshots, and proposals for the groups that this node leads.
 //!
-//! Refuses messages that the `MessageFilter` rejects, messages for unknown groups, and messages that openraft would
-//! panic on. After a split the other members may have a group a moment earlier, so an unknown group does not end a stream.
+//! Refuses messages that the `MessageFilter` rejects, and messages for unknown groups.
+//! After a split the other members may have a group a moment earlier, so an unknown group does not end a stream.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 use proto::v1::raft_server::{Raft as RaftService, RaftServer};
@@ -17,21 +16,19 @@ use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::{info, warn};
 
-use super::early_appends::EarlyAppends;
-use super::group::{RaftGroup, Stopped};
-use super::network::{self, MESSAGE_LIMIT};
-use super::wire::{self, Malformed};
-use super::{LogId, SnapshotMeta, TypeConfig, Vote};
 use crate::backup::copies;
 use crate::calls::UNANSWERED;
-use crate::clocks::Stamp;
-use crate::leadership::leader_state::LeaderReport;
+use crate::groups::leader_queue::LeaderQueue;
+use crate::groups::open_groups::OpenGroups;
 use crate::machine;
 use crate::membership::local_node::LocalNode;
 use crate::membership::message_filter::{MessageFilter, Rejection};
 use crate::metrics::MESSAGES_REFUSED;
-use crate::open_groups::OpenGroups;
-use crate::propose::leader_queue::LeaderQueue;
+use crate::node::early_appends::EarlyAppends;
+use crate::peers::{self, MESSAGE_LIMIT};
+use crate::raft::group::RaftGroup;
+use crate::raft::incoming::{append_to, malformed, read_offer, stopped, vote_in};
+use crate::raft::wire::{self, Malformed};
 use crate::snapshots::SnapshotData;
 
 /// Concurrent appends of one stream; a regular peer has one or two per group.
@@ -85,7 +82,7 @@ impl Service {
 
     /// Returns the sender of a call according to its proof.
     fn proven<T>(&self, request: &Request<T>) -> Option<NodeId> {
-        self.0.local.verify_proof(&network::proof_in(request.metadata())?)
+        self.0.local.verify_proof(&peers::proof_in(request.metadata())?)
     }
 
     fn group(
@@ -129,7 +126,7 @@ impl Service {
             }
         }
         if why == Rejection::Unproven {
-            return Err(network::unproven(why.to_string(), self.0.local.nonce()));
+            return Err(peers::unproven(why.to_string(), self.0.local.nonce()));
         }
         // The other node may know that this one was removed or replaced.
         self.0.local.request_recheck();
@@ -221,14 +218,7 @@ impl RaftService for Service {
         let proven = self.proven(&request);
         let message = request.into_inner();
         let (group, ..) = self.group(message.to, proven)?;
-        let vote = wire::required_vote(message.vote).map_err(malformed)?;
-        let request = VoteRequest::new(vote, message.last.map(wire::read_log_id));
-        let response = group.vote(request).await.map_err(stopped)?;
-        Ok(Response::new(v1::VoteReply {
-            vote: Some(wire::vote(&response.vote)),
-            granted: response.vote_granted,
-            last: response.last_log_id.as_ref().map(wire::log_id),
-        }))
+        Ok(Response::new(vote_in(&group, message).await?))
     }
 
     async fn hears(&self, request: Request<v1::HearsRequest>) -> Result<Response<v1::HearsReply>, Status> {
@@ -300,23 +290,6 @@ impl RaftService for Service {
     }
 }
 
-async fn append_to(group: &RaftGroup, message: v1::AppendRequest) -> Result<v1::AppendReply, Status> {
-    let call = message.call;
-    let now = Stamp::new(message.log_now_ms, message.calendar);
-    let quorum_age = message.quorum_age_ms.map(Duration::from_millis);
-    let (our_clock, log_end) = (message.your_clock_ms, message.log_end);
-    let request = read_append(message).map_err(malformed)?;
-    let report = LeaderReport { leader_id: wire::leader_id(&request.vote), quorum_age, our_clock, log_end };
-    let response = group.append(request, report, now).await.map_err(stopped)?;
-    let resume_after = group.is_standby().then(|| group.status().committed).filter(|index| *index > 0);
-    Ok(v1::AppendReply {
-        call,
-        clock_ms: group.leader_state().clock(),
-        resume_after,
-        ..append_reply(response)
-    })
-}
-
 async fn next_piece(pieces: &mut Streaming<v1::SnapshotPiece>) -> Result<Option<v1::SnapshotPiece>, Status> {
     let piece = tokio::time::timeout(PIECE_WAIT, pieces.message()).await;
     piece.map_err(|_| Status::deadline_exceeded("the next part of the snapshot did not arrive in time"))?
@@ -344,60 +317,6 @@ async fn receive(
         true => Ok(data),
         false => Err(malformed(Malformed("length"))),
     }
-}
-
-fn read_append(message: v1::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, Malformed> {
-    let vote = wire::required_vote(message.vote)?;
-    if !vote.committed {
-        return Err(Malformed("vote"));
-    }
-    let previous = message.previous.map(wire::read_log_id);
-    let entries: Vec<_> = message.records.into_iter().map(wire::read_record).collect::<Result<_, _>>()?;
-    let mut before: Option<LogId> = previous;
-    for entry in &entries {
-        let follows =
-            entry.log_id.index == before.map_or(0, |id| id.index + 1) && Some(entry.log_id) > before;
-        if !follows {
-            return Err(Malformed("order of records"));
-        }
-        before = Some(entry.log_id);
-    }
-    let leader_commit = message.committed.map(wire::read_log_id);
-    Ok(AppendEntriesRequest { vote, prev_log_id: previous, entries, leader_commit })
-}
-
-fn read_offer(offer: v1::SnapshotOffer) -> Result<(Vote, SnapshotMeta), Malformed> {
-    let meta = SnapshotMeta {
-        last_log_id: offer.last.map(wire::read_log_id),
-        last_membership: wire::read_stored_members(offer.members)?,
-        snapshot_id: offer.snapshot_id,
-    };
-    Ok((wire::required_vote(offer.vote)?, meta))
-}
-
-fn append_reply(response: AppendEntriesResponse<u64>) -> v1::AppendReply {
-    let (mut vote, mut matching) = (None, None);
-    let outcome = match response {
-        AppendEntriesResponse::Success => AppendOutcome::Success,
-        AppendEntriesResponse::PartialSuccess(upto) => {
-            matching = upto.as_ref().map(wire::log_id);
-            AppendOutcome::Partial
-        }
-        AppendEntriesResponse::Conflict => AppendOutcome::Conflict,
-        AppendEntriesResponse::HigherVote(higher) => {
-            vote = Some(wire::vote(&higher));
-            AppendOutcome::HigherVote
-        }
-    };
-    v1::AppendReply { outcome: outcome.into(), vote, matching, ..v1::AppendReply::default() }
-}
-
-fn malformed(error: Malformed) -> Status {
-    Status::invalid_argument(error.to_string())
-}
-
-fn stopped(error: Stopped) -> Status {
-    Status::unavailable(error.to_string())
 }
 
 fn internal(error: impl std::error::Error) -> Status {

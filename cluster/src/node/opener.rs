@@ -7,12 +7,12 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::info;
 
+use crate::control::member_sync::{self, MemberSync};
 use crate::events::GroupEvents;
 use crate::groups::Group;
-use crate::membership::startup::StartError;
-use crate::open_groups::{GroupStarter, presence_groups};
+use crate::groups::open_groups::{GroupStarter, presence_groups};
 use crate::raft::applier::NewChild;
-use crate::raft::member_sync::{self, MemberSync};
+use crate::start_error::StartError;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 

@@ -7,9 +7,9 @@ use placement::GroupId;
 use tokio::time::Instant;
 
 use crate::clocks::{MINUTE, SharedClock, Stamp, TOLERANCE, TWO_CLOCKS_LEVEL};
+use crate::groups::open_groups::OpenGroups;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
-use crate::open_groups::OpenGroups;
 use crate::raft::group::RaftGroup;
 
 /// Clones share their state.

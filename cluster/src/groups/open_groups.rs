@@ -14,21 +14,21 @@ use crate::clocks::SharedClock;
 use crate::config::NodeConfig;
 use crate::events::{self, GroupEvents, SnapshotChunks};
 use crate::groups::Group;
+use crate::groups::forwarder::{Forwarder, ProposalClient};
+use crate::groups::leader_queue::{LeaderQueue, Proposer};
+use crate::groups::store::Store;
 use crate::leadership::leader_state::LeaderState;
 use crate::membership::data_folder;
 use crate::membership::local_node::LocalNode;
 use crate::membership::reconfiguration::GroupMembers;
-use crate::membership::startup::{StartError, blocking};
 use crate::peers::Peers;
 use crate::propose::Proposals;
-use crate::propose::forwarder::{Forwarder, ProposalClient};
-use crate::propose::leader_queue::{LeaderQueue, Proposer};
 use crate::raft::applier::{Applier, NewChild, SplitLink};
 use crate::raft::group::RaftGroup;
 use crate::raft::group_log::GroupLog;
 use crate::raft::network::Network;
 use crate::snapshots::{self, Snapshots};
-use crate::store::Store;
+use crate::start_error::{StartError, blocking};
 
 /// Includes the system group. Clones share the groups.
 #[derive(Clone, Default)]

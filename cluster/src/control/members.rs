@@ -13,15 +13,14 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tracing::{debug, info};
 
-use crate::directory::{self, AppliedPosition, ChangeOutcome, ChangeRequest};
+use crate::control::keeper::{self, AppliedPosition, ChangeOutcome, ChangeRequest};
+use crate::groups::open_groups::OpenGroups;
 use crate::machine;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::member_changes::{MemberAction, NotChanged, PendingRemovals, decide};
 use crate::membership::node_info::answer_by;
-use crate::open_groups::OpenGroups;
 use crate::raft::group::RaftGroup;
-use crate::raft::network;
 
 /// The members of the cluster. Clones share their state.
 #[derive(Clone)]
@@ -114,7 +113,7 @@ impl Members {
     /// for a node that is no member or has an invalid address.
     pub fn channel(&self, node: NodeId) -> Option<Channel> {
         let address = self.local.address_of(node)?;
-        let endpoint = network::endpoint(self.local.dial_address(&address)).ok()?;
+        let endpoint = machine::endpoint(self.local.dial_address(&address)).ok()?;
         Some(machine::channel(&endpoint, self.local.connector()))
     }
 
@@ -165,7 +164,7 @@ impl Members {
         for _ in 0..TRIES {
             let directory = self.local.directory();
             let Some(change) = decide(&directory, name, action, &silent)? else { return Ok(()) };
-            let result = match directory::commit(&self.requests, change, COMMIT_WAIT).await {
+            let result = match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Err(ChangeRefused::LastMember)) => {
                     return Err(NotChanged::Last(name.to_owned()));
                 }
@@ -234,7 +233,7 @@ impl Members {
             };
             let (seen, name) = (MembersVersion(directory.members_version), directory.name_of(node));
             let change = DirectoryChange::MemberRemoved { seen, node };
-            match directory::commit(&self.requests, change, COMMIT_WAIT).await {
+            match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Ok(())) => info!(name, id = %node, "A member has left the cluster"),
                 _ => debug!(name, "The removal of a member is not committed yet"),
             }

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 
-use super::wire;
+use crate::directory::wire;
 use crate::membership::local_node::LocalNode;
 
 /// Concurrent streams. Further ones are refused with RESOURCE_EXHAUSTED.

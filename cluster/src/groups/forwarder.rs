@@ -18,13 +18,12 @@ use tracing::info;
 use crate::calls::{ANSWER_WAIT, Call, Calls};
 use crate::config::Limits;
 use crate::events::Event;
+use crate::groups::leader_queue::LeaderQueue;
 use crate::membership::local_node::EnvelopeHeader;
-use crate::peers::Peers;
+use crate::peers::{Peer, Peers};
 use crate::propose::Proposals;
-use crate::propose::leader_queue::LeaderQueue;
 use crate::propose::pending_proposals::{SentCommand, Uncommitted};
 use crate::raft::group::{Leadership, LeadershipWatch};
-use crate::raft::network::Peer;
 
 const TICK: Duration = Duration::from_millis(100);
 /// Pause after the leader refused a batch or did not answer.

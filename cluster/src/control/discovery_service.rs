@@ -19,12 +19,13 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 use tracing::info;
 
-use crate::directory::{self, ChangeOutcome, wire};
+use crate::control::keeper::{self, ChangeOutcome};
+use crate::control::members::Members;
+use crate::directory::wire;
 use crate::membership::local_node::LocalNode;
 use crate::membership::member_changes::member_to_replace;
-use crate::membership::members::Members;
 use crate::membership::node_info::introduce;
-use crate::membership::secrets::Nonce;
+use crate::secrets::Nonce;
 
 /// Concurrent join requests; another one is refused and has to be repeated.
 const JOINING: usize = 8;
@@ -124,7 +125,7 @@ impl Members {
             Some(old) => DirectoryChange::MemberReplaced { seen, old, new: node, member },
             None => DirectoryChange::MemberAdded { seen, node, member },
         };
-        match directory::commit(&self.requests, change, COMMIT_WAIT).await {
+        match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
             ChangeOutcome::Committed(Ok(())) => {
                 let replaced = old.map(|old| old.to_string());
                 info!(name, id = %node, replaced, "Admitted a new member");

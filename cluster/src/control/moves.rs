@@ -19,10 +19,10 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use crate::config::Spread;
-use crate::directory::{self, AppliedPosition, ChangeOutcome};
+use crate::control::keeper::{self, AppliedPosition, ChangeOutcome};
+use crate::control::splits::Splits;
 use crate::groups::Group;
 use crate::metrics::{GROUPS_MOVING, SLOTS_HELD};
-use crate::splits::Splits;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const COMMIT_WAIT: Duration = Duration::from_millis(1500);
@@ -153,7 +153,7 @@ impl Moves {
 
     async fn commit(&self, change: DirectoryChange) -> bool {
         matches!(
-            directory::commit(&self.splits.requests, change, COMMIT_WAIT).await,
+            keeper::commit(&self.splits.requests, change, COMMIT_WAIT).await,
             ChangeOutcome::Committed(Ok(()))
         )
     }

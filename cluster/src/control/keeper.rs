@@ -1,0 +1,313 @@
+//! The directory of the cluster's members: `DirectoryKeeper` is the consumer of the system group, whose log holds it.
+//!
+//! The keeper applies the committed changes, saves a copy, and publishes the directory on this node. It proposes the
+//! bootstrap and this node's present start, and repeats that until the directory has them. The published directory is
+//! never older than the copy on the disk.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use placement::directory::{ChangeRefused, DirectoryChange};
+use placement::{Directory, NodeId, secrets};
+use prost::Message;
+use proto::v1::DirectoryRecord;
+use tokio::sync::{mpsc, oneshot};
+use tracing::{debug, error, info, warn};
+
+use crate::directory::{copy, wire};
+use crate::events::{CaptureReply, Entry, Event, GroupEvents};
+use crate::groups::Group;
+use crate::membership::local_node::LocalNode;
+use crate::metrics::{DIRECTORY_REFUSED, DIRECTORY_VERSION, LEVEL, MEMBERS};
+use crate::raft::group::RaftGroup;
+use crate::start_error::blocking;
+
+const TICK: Duration = Duration::from_millis(100);
+/// Changes that wait for the keeper.
+const REQUESTS: usize = 16;
+/// Positions per log entry, one for each of its commands; the same in all groups.
+const PLACES: u64 = 1024;
+
+/// The last entry of the system group that the keeper has applied. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct AppliedPosition(Arc<AtomicU64>);
+
+impl AppliedPosition {
+    /// Returns whether the published directory is at most a lease old.
+    pub fn is_current(&self, system: &RaftGroup) -> bool {
+        let applied = self.0.load(Ordering::Relaxed);
+        system.leader_state().lease_until(applied).is_some() && applied >= system.status().committed
+    }
+}
+
+pub struct DirectoryKeeper {
+    group: Group,
+    events: GroupEvents,
+    requests: mpsc::Receiver<ChangeRequest>,
+    local: LocalNode,
+    data: PathBuf,
+    /// The directory according to the log.
+    state: Directory,
+    /// The last applied entry. Copied to `read` once the directory is published.
+    applied: u64,
+    read: AppliedPosition,
+    next_ticket: u64,
+    /// Ticket of the announcement that is not committed yet.
+    announcing: Option<u64>,
+    waiting: BTreeMap<u64, oneshot::Sender<ChangeOutcome>>,
+}
+
+/// A change to be proposed, with the receiver of its outcome.
+pub struct ChangeRequest {
+    pub change: DirectoryChange,
+    pub reply: oneshot::Sender<ChangeOutcome>,
+}
+
+/// The outcome of a change.
+pub enum ChangeOutcome {
+    Committed(Result<(), ChangeRefused>),
+    /// No leader accepted it in time, the outcome is unknown, or it could not be decoded.
+    Unknown,
+}
+
+/// Proposes a change through the keeper and waits for its outcome.
+pub async fn commit(
+    requests: &mpsc::Sender<ChangeRequest>,
+    change: DirectoryChange,
+    wait: Duration,
+) -> ChangeOutcome {
+    let (reply, outcome) = oneshot::channel();
+    if requests.try_send(ChangeRequest { change, reply }).is_err() {
+        return ChangeOutcome::Unknown;
+    }
+    match tokio::time::timeout(wait, outcome).await {
+        Ok(Ok(outcome)) => outcome,
+        _ => ChangeOutcome::Unknown,
+    }
+}
+
+impl DirectoryKeeper {
+    /// Returns the keeper and the sender for change requests.
+    pub fn new(
+        group: Group,
+        events: GroupEvents,
+        local: LocalNode,
+        data: PathBuf,
+    ) -> (DirectoryKeeper, mpsc::Sender<ChangeRequest>) {
+        let (sender, requests) = mpsc::channel(REQUESTS);
+        let keeper = DirectoryKeeper {
+            group,
+            events,
+            requests,
+            local,
+            data,
+            state: Directory::default(),
+            applied: 0,
+            read: AppliedPosition::default(),
+            next_ticket: 0,
+            announcing: None,
+            waiting: BTreeMap::new(),
+        };
+        (keeper, sender)
+    }
+
+    pub fn read(&self) -> AppliedPosition {
+        self.read.clone()
+    }
+
+    /// Ends when the group does, or with the reason why the directory cannot be kept.
+    pub async fn run(mut self) -> Option<String> {
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                event = self.events.next() => match event {
+                    Some(event) => if let Err(error) = self.take(event) {
+                        return Some(format!("the system group cannot be followed: {error}"));
+                    },
+                    None => return None,
+                },
+                Some(ChangeRequest { change, reply }) = self.requests.recv() => {
+                    if let Some(ticket) = self.propose(&change) {
+                        self.waiting.insert(ticket, reply);
+                    }
+                }
+                _ = tick.tick() => self.announce(),
+            }
+            self.publish().await;
+            self.read.0.store(self.applied, Ordering::Relaxed);
+        }
+    }
+
+    fn take(&mut self, event: Event) -> Result<(), wire::BadRecord> {
+        match event {
+            Event::Committed(entry) => self.perform(entry)?,
+            Event::Failed { ticket } | Event::Lost { ticket } => self.finish(ticket, ChangeOutcome::Unknown),
+            Event::Restore { index, chunks, .. } => {
+                self.state = restored(chunks)?;
+                self.applied = index;
+            }
+            Event::Capture(reply) => self.capture(reply),
+            Event::Leadership { .. } | Event::Split { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn perform(&mut self, entry: Entry) -> Result<(), wire::BadRecord> {
+        for (place, submitted) in (0..PLACES).zip(entry.commands) {
+            let at = entry.index * PLACES + place;
+            let outcome = perform(&mut self.state, at, submitted.origin, submitted.command)?;
+            let own =
+                submitted.origin == self.group.node() && submitted.incarnation == self.group.incarnation();
+            if own {
+                self.finish(submitted.ticket, outcome);
+            }
+        }
+        self.applied = entry.index;
+        Ok(())
+    }
+
+    fn finish(&mut self, ticket: u64, outcome: ChangeOutcome) {
+        if self.announcing == Some(ticket) {
+            self.announcing = None;
+        }
+        if let Some(reply) = self.waiting.remove(&ticket) {
+            // The requester may have given up.
+            let _ = reply.send(outcome);
+        }
+    }
+
+    /// Proposes what the directory lacks: the bootstrap, if this node leads, or this node's present start.
+    fn announce(&mut self) {
+        if self.announcing.is_some() {
+            return;
+        }
+        let published = self.local.directory();
+        let change = if !self.state.is_bootstrapped() {
+            if published.is_bootstrapped() || !self.group.is_leader() {
+                return;
+            }
+            let (cluster, slots) = (published.cluster, published.slots.clone());
+            let mut members = published.members.clone();
+            // The initial directory may have an older address of this node; after a restore it has none.
+            members.insert(self.group.node(), self.local.directory_entry());
+            DirectoryChange::Bootstrapped { cluster, slots, members }
+        } else {
+            let node = self.group.node();
+            let member = self.local.directory_entry();
+            match self.state.members.get(&node) {
+                Some(known) if *known != member && known.incarnation <= member.incarnation => {
+                    DirectoryChange::NodeUp { node, member }
+                }
+                _ => return,
+            }
+        };
+        self.announcing = self.propose(&change);
+    }
+
+    fn propose(&mut self, change: &DirectoryChange) -> Option<u64> {
+        self.next_ticket += 1;
+        self.group.propose(self.next_ticket, wire::change(change)).ok()?;
+        Some(self.next_ticket)
+    }
+
+    async fn publish(&mut self) {
+        let known = self.local.directory();
+        if self.state.version <= known.version {
+            return;
+        }
+        let directory = self.state.clone();
+        info!(
+            cluster = %directory.cluster,
+            version = directory.version,
+            level = directory.level,
+            members = directory.members.len(),
+            "The directory changed"
+        );
+        if known.is_bootstrapped() && directory.level > known.level {
+            info!(
+                level = directory.level,
+                "The cluster's level was raised: older releases cannot take part from now on"
+            );
+        }
+        let (node, own) = (self.group.node(), self.local.member().secrets);
+        let others = directory.members.iter().filter(|(id, _)| **id != node);
+        let members = others.map(|(_, member)| (member.name.as_str(), member.secrets.as_slice()));
+        if let Some(conflict) = secrets::conflict(&own, members) {
+            error!(%conflict, "Members do not accept each other's signatures: watchers miss NOTIFYs");
+        }
+        metrics::gauge!(DIRECTORY_VERSION).set(directory.version as f64);
+        let is_standby = directory.standby.contains(&node);
+        let of_site = if is_standby { directory.standby.len() } else { directory.active().count() };
+        metrics::gauge!(MEMBERS).set(of_site as f64);
+        metrics::gauge!(LEVEL).set(f64::from(directory.level));
+        let (data, copied) = (self.data.clone(), directory.clone());
+        // An older copy remains valid.
+        if let Err(error) = blocking(move || Ok(copy::write(&data, &copied)?)).await {
+            error!(%error, "Cannot keep a copy of the directory");
+        }
+        self.local.set_directory(directory);
+    }
+
+    fn capture(&self, reply: CaptureReply) {
+        let record = wire::record(&self.state);
+        reply.send(Box::new(std::iter::once_with(move || record.encode_to_vec().into())));
+    }
+}
+
+/// Applies one command. An invalid change is refused, as on every other node. A change of an unknown kind may be
+/// valid for newer builds, so this node must not continue.
+fn perform(
+    state: &mut Directory,
+    at: u64,
+    origin: NodeId,
+    command: Bytes,
+) -> Result<ChangeOutcome, wire::BadRecord> {
+    let change = match wire::read_change(command) {
+        Ok(change) => change,
+        Err(wire::BadRecord::UnknownKind) => return Err(wire::BadRecord::UnknownKind),
+        Err(unreadable) => {
+            metrics::counter!(DIRECTORY_REFUSED, "reason" => "unreadable").increment(1);
+            warn!(%origin, %unreadable, "Refused an invalid change of the directory");
+            return Ok(ChangeOutcome::Unknown);
+        }
+    };
+    let done = state.apply(at, change);
+    if let Err(refused) = &done {
+        metrics::counter!(DIRECTORY_REFUSED, "reason" => "invalid").increment(1);
+        debug!(%origin, %refused, "A change of the directory was refused");
+    }
+    Ok(ChangeOutcome::Committed(done))
+}
+
+fn restored(chunks: Vec<Bytes>) -> Result<Directory, wire::BadRecord> {
+    let chunk = chunks.into_iter().next().ok_or(wire::BadRecord::Part("the snapshot"))?;
+    wire::read_record(DirectoryRecord::decode(chunk)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::{self, directory_change::Kind};
+
+    use super::*;
+
+    #[test]
+    fn an_invalid_change_is_refused_and_an_unknown_kind_stops_the_node() {
+        let mut state = Directory::default();
+        let mut perform =
+            |command: &'static [u8]| perform(&mut state, 1_024, NodeId(2), Bytes::from_static(command));
+        let without_member = v1::MemberAdded { seen: 1, member: None };
+        let without_member = v1::DirectoryChange { kind: Some(Kind::Added(without_member)) };
+
+        assert!(matches!(perform(&[0xff]), Ok(ChangeOutcome::Unknown)));
+        assert!(matches!(perform(b""), Ok(ChangeOutcome::Unknown)));
+        assert!(matches!(perform(without_member.encode_to_vec().leak()), Ok(ChangeOutcome::Unknown)));
+        // Field 99 of a later build.
+        assert!(matches!(perform(&[0x9a, 0x06, 0x00]), Err(wire::BadRecord::UnknownKind)));
+        assert_eq!(state, Directory::default());
+    }
+}

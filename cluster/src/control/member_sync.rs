@@ -1,0 +1,95 @@
+//! Keeps the members of each Raft group in line with the directory. A withdrawn leader transfers its leadership first.
+
+use std::time::Duration;
+
+use placement::{Directory, GroupId, NodeId};
+use tokio::time::Instant;
+use tracing::{debug, info};
+
+use crate::control::keeper::AppliedPosition;
+use crate::groups::open_groups::OpenGroups;
+use crate::membership::local_node::LocalNode;
+use crate::membership::reconfiguration::{LeaveDeadlines, MemberStep};
+use crate::raft::group::RaftGroup;
+
+/// Interval at which the members of a group are checked.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// How long a withdrawn leader without a successor stays leader: the successor may have to become a voter first.
+const AWAY_AGAIN: Duration = Duration::from_secs(1);
+
+/// What `sync_members` needs to know which members should vote.
+#[derive(Clone)]
+pub struct MemberSync {
+    pub local: LocalNode,
+    pub system: RaftGroup,
+    pub groups: OpenGroups,
+    pub read: AppliedPosition,
+    /// See `Timings::leave_grace`.
+    pub leave_grace: Duration,
+}
+
+/// Changes the members of a group to match the directory while this node leads the group.
+pub async fn sync_members(
+    group: RaftGroup,
+    MemberSync { local, system, groups, read, leave_grace }: MemberSync,
+) {
+    let (me, name) = (local.identity().id, group.id().to_string());
+    let (mut leave_deadlines, mut lead_until) = (LeaveDeadlines::default(), Instant::now());
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let (directory, members, leads) = (local.directory(), group.members(), group.is_leader());
+        // Only a leader knows which members are silent.
+        let live = if leads { members.live.clone() } else { directory.members.keys().copied().collect() };
+        let wanted = match directory.holders_of(group.id()) {
+            Some(holders) => leave_deadlines.wanted_holders(
+                (&directory, holders),
+                &members,
+                &live,
+                leave_grace / 2,
+                Instant::now(),
+            ),
+            None => leave_deadlines.wanted_voters(&directory, &live, leave_grace, Instant::now()),
+        };
+        // An outdated directory could add a removed voter again.
+        if !leads || !directory.is_bootstrapped() || !read.is_current(&system) {
+            continue;
+        }
+        if !group.may_lead(me) && Instant::now() >= lead_until {
+            if group.hand_over_leadership().await {
+                info!(
+                    group = name,
+                    "Transferred the leadership, since this manager is drained or gives the group away"
+                );
+                continue;
+            }
+            lead_until = Instant::now() + AWAY_AGAIN;
+        }
+        let wanted = match group.id() {
+            GroupId::SYSTEM if !wanted.leaving.is_empty() => {
+                wanted.keep_until_left(&groups.certain_members(&directory))
+            }
+            _ => wanted,
+        };
+        let Some(step) = members.next_step(&wanted.with_leader(me)) else {
+            continue;
+        };
+        let text = describe(&step, &directory);
+        match group.apply_step(step).await {
+            Ok(()) => info!(group = name, step = text, "Changed the members of a group"),
+            Err(reason) => {
+                debug!(group = name, step = text, reason, "Did not change the members of a group")
+            }
+        }
+    }
+}
+
+fn describe(step: &MemberStep, directory: &Directory) -> String {
+    let name = |node: &NodeId| directory.name_of(*node);
+    match step {
+        MemberStep::AddLearner(node) => format!("{} becomes a learner", name(node)),
+        MemberStep::RemoveLearner(node) => format!("{} is no longer a learner", name(node)),
+        MemberStep::SetVoters(voters) => {
+            format!("{} vote", voters.iter().map(name).collect::<Vec<_>>().join(", "))
+        }
+    }
+}
