@@ -8,14 +8,15 @@ use std::path::{Path, PathBuf};
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("cluster", &["placement", "proto", "tls"]),
-    ("crates/core/placement", &[]),
+    ("crates/protocol/address", &[]),
+    ("crates/core/placement", &["address"]),
     ("crates/protocol/sip", &["limits"]),
     ("crates/support/allocator", &[]),
-    ("crates/support/notation", &["placement"]),
+    ("crates/support/notation", &["address"]),
     ("crates/support/settings", &["notation"]),
     ("crates/support/tls", &["settings"]),
     ("crates/support/http-client", &["tls"]),
-    ("crates/support/traces", &["placement", "proto", "sip", "tls"]),
+    ("crates/support/traces", &["address", "proto", "sip", "tls"]),
     ("crates/protocol/presence", &["sip"]),
     (
         "crates/core/presence-agent",
@@ -39,7 +40,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/core/facts", &["calendar", "call-rules", "placement", "presence", "xcap"]),
     ("crates/core/people", &["call-rules", "notation", "placement", "proto", "sip"]),
     ("crates/support/limits", &[]),
-    ("crates/support/sheets", &["notation", "placement", "proto", "settings"]),
+    ("crates/support/sheets", &["notation", "address", "proto", "settings"]),
     ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
     ("crates/roles/dispatcher", &["proxy", "sip", "placement", "proto", "tls", "traces"]),
     (
@@ -89,10 +90,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     ("crates/protocol/xcap", &[]),
-    ("crates/protocol/call-rules", &["notation", "presence", "sip", "placement"]),
+    ("crates/protocol/call-rules", &["notation", "presence", "sip", "address"]),
     ("crates/protocol/calendar", &["presence"]),
     ("crates/features/connectors", &["http-client", "presence", "sip", "placement", "settings", "tls"]),
-    ("crates/protocol/ami", &["notation", "placement", "presence", "sip"]),
+    ("crates/protocol/ami", &["notation", "address", "presence", "sip"]),
     (
         "crates/features/pbx",
         &["ami", "connectors", "placement", "presence", "proxy", "settings", "sip", "tls"],
@@ -120,6 +121,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 
 /// Crates without I/O, clocks and randomness.
 const PURE: &[&str] = &[
+    "crates/protocol/address",
     "crates/core/placement",
     "crates/protocol/sip",
     "crates/support/notation",

@@ -8,9 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
-use proxy::upstream::relay::Path;
-use proxy::upstream::servers::{Server, ServerList, Service, Target};
-use proxy::{Note, Proxy, Settings, Timings, Unsent};
+use proxy::upstream::servers::{Server, ServerList, Service};
+use proxy::{Note, Path, Proxy, Settings, Target, Timings, Unsent};
 use sip::{Instant, Limits, Message, Secret, Transport};
 
 use crate::coverage::{Coverage, Seen};

@@ -3,20 +3,16 @@
 //! Every manager and dispatcher, of any release, computes the same result from the same values. Entity-tags and To-tags
 //! contain slots, so the hash must never change.
 
-mod address;
 pub mod directory;
-mod hash;
 pub mod host_port;
 pub mod node_id;
 pub mod plan;
-pub mod presentity_key;
 pub mod rendezvous;
 pub mod secrets;
 pub mod slot;
 
-pub use address::BadAddress;
+pub use address::hash::hash;
+pub use address::{BadAddress, PresentityKey};
 pub use directory::Directory;
-pub use hash::hash;
 pub use node_id::{ClusterId, GroupId, NodeId};
-pub use presentity_key::PresentityKey;
 pub use slot::{Slot, SlotTable, Split};

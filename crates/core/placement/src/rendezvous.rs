@@ -1,7 +1,9 @@
 //! Rendezvous hashing: every caller computes the same order of nodes for a key, and when a node is removed only its keys
 //! move.
 
-use crate::{NodeId, hash};
+use address::hash;
+
+use crate::NodeId;
 
 /// Returns the nodes in the order of preference for `key`.
 pub fn order(key: &[u8], nodes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {

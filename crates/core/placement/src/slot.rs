@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 use std::sync::Arc;
 
-use crate::{GroupId, PresentityKey, hash};
+use address::hash;
+
+use crate::{GroupId, PresentityKey};
 
 /// One of the [`Slot::COUNT`] partitions of the presentities.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

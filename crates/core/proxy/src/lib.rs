@@ -7,6 +7,7 @@
 //! [`hop`] reaches it at another dispatcher. `direct` has the routes of calls without an upstream.
 
 pub mod branch;
+pub mod contact;
 pub mod deliver;
 mod direct;
 pub mod forward;
@@ -27,6 +28,6 @@ mod settings;
 pub mod throttle;
 pub mod upstream;
 
-pub use network::{DropReason, Network, Note, Queue, Unsent};
+pub use network::{DropReason, Network, Note, Queue, Target, Unsent};
 pub use proxy::Proxy;
-pub use settings::{DomainUpstream, Limits, Settings, Timings};
+pub use settings::{DomainUpstream, Limits, Path, Settings, Timings};

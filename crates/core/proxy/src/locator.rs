@@ -11,10 +11,10 @@ use sip::control::Location;
 use sip::{Instant, Message};
 
 use crate::branch::Key;
+use crate::contact::{ShortToken, is_same, push_id};
 use crate::incoming::Caller;
 use crate::local_addresses::Flow;
 use crate::registrations::user_part;
-use crate::upstream::contact::{ShortToken, is_same, push_id};
 
 pub struct Locator {
     max_waiting: usize,

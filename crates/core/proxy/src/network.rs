@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use sip::Message;
+use sip::{Message, Transport};
 
 use crate::branch::Key;
 use crate::local_addresses::Flow;
@@ -12,7 +12,6 @@ use crate::managers::ManagerId;
 use crate::oversize::OversizePolicy;
 use crate::refusal::Refusal;
 use crate::throttle::Excess;
-use crate::upstream::servers::Target;
 use sip::remote::RemoteServer;
 
 /// Sends the messages of a [`crate::Proxy`]. No method waits: a message is put into a bounded queue or not sent.
@@ -169,4 +168,11 @@ pub enum Queue {
     Hop,
     /// Calls and phones that are observed.
     Observed,
+}
+
+/// The address and transport of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Target {
+    pub transport: Transport,
+    pub address: SocketAddr,
 }

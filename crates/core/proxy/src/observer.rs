@@ -24,9 +24,9 @@ use presence::format::dialog_info::Direction;
 use sip::{Instant, Message, Method, Name};
 
 use crate::branch::Key;
+use crate::contact;
 use crate::local_addresses::Flow;
 use crate::settings::Settings;
-use crate::upstream::contact;
 
 /// Call [`Self::register`], [`Self::registered`], [`Self::request`] and [`Self::response`] for messages after they were handled.
 /// Send what [`Self::poll_report`] returns, and pass in the result: [`Self::confirmed`], [`Self::refuted`] or [`Self::failed`].

@@ -18,12 +18,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use sip::Instant;
+use sip::{Instant, Message};
 
 use crate::branch::Key;
+use crate::local_addresses::Flow;
 use crate::managers::{ManagerHealths, ManagerId, Order};
 use crate::settings::{Limits, Timings};
-use crate::upstream::relay::Relayed;
 
 mod answered;
 mod pending_request;
@@ -281,6 +281,13 @@ impl PendingRequests {
         self.bytes -= entry.request.len();
         Some(entry)
     }
+}
+
+/// A request as a phone sent it.
+#[derive(Clone)]
+pub struct Relayed {
+    pub request: Message,
+    pub from: Flow,
 }
 
 #[cfg(test)]

@@ -26,12 +26,12 @@ use crate::managers::Managers;
 use crate::network::{DropReason, Network, Note, Queue, Unsent};
 use crate::observer::Observer;
 use crate::oversize::{self, OversizePolicy, OversizeRequests};
-use crate::pending_requests::{PendingRequests, Priority};
+use crate::pending_requests::{PendingRequests, Priority, Relayed};
 use crate::refusal::{self, Refusal};
 use crate::registrations::Registrations;
 use crate::settings::Settings;
 use crate::throttle::{Admission, Credentials, Excess, Source, Throttle};
-use crate::upstream::relay::{Relay, Relayed};
+use crate::upstream::relay::Relay;
 use crate::upstream::routing_policy::RoutingPolicy;
 use crate::upstream::set::Upstreams;
 

@@ -10,9 +10,9 @@ use placement::PresentityKey;
 use sip::{Contacts, Instant, Message, Name, NameAddr, Uri};
 
 use crate::branch::Key;
+use crate::contact::is_same;
 use crate::forward;
 use crate::local_addresses::{Flow, LocalAddresses};
-use crate::upstream::contact::is_same;
 
 pub struct Registrations {
     /// The REGISTERs without a final response.

@@ -6,10 +6,9 @@ use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 use sip::Rate;
 
+use crate::contact::ContactForm;
 use crate::oversize::OversizePolicy;
 use crate::throttle::RefusalLimits;
-use crate::upstream::contact::ContactForm;
-use crate::upstream::relay::Path;
 
 /// The settings of a proxy. A field without `skip` is a key of `[dispatcher]`; `vedette.toml` explains each key.
 #[derive(Clone, Debug, Deserialize)]
@@ -228,4 +227,16 @@ impl Default for Timings {
 
 fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     u64::deserialize(deserializer).map(Duration::from_secs)
+}
+
+/// When to add a Path to a REGISTER (RFC 3327), through which the upstream can reach the phone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Path {
+    /// For phones that support it, as the RFC recommends.
+    Supported,
+    /// For all phones. A phone ignores the Path in the response (RFC 3327 5.1), so it needs no support.
+    #[default]
+    Always,
+    Never,
 }

@@ -12,19 +12,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use failover::Failover;
 use health::UpstreamHealth;
-use relay::Relayed;
-use servers::{ServerList, Target, Targets};
+use servers::{ServerList, Targets};
 use sip::{Instant, Message, RequestWriter, Scheme, Transport};
 
 use crate::branch::Key;
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
+use crate::network::Target;
+use crate::pending_requests::Relayed;
 use crate::registrations::Way;
 use crate::settings::Settings;
 
 pub mod acknowledge;
 pub mod branch;
-pub mod contact;
 pub mod failover;
 pub mod health;
 pub mod locate;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 
-use proxy::upstream::servers::{Server, ServerList, Service, Target};
-use proxy::{DomainUpstream, Network, Note, Proxy, Settings, Unsent};
+use proxy::upstream::servers::{Server, ServerList, Service};
+use proxy::{DomainUpstream, Network, Note, Proxy, Settings, Target, Unsent};
 use sip::control::{Location, Offer, Onward};
 use sip::{Edit, Instant, Limits, Message, Method, Name, ResponseWriter, Secret, Transport};
 

@@ -7,9 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
-use proxy::upstream::relay::Path;
-use proxy::upstream::servers::{Server, ServerList, Service, Target};
-use proxy::{Network, Note, Proxy, Settings, Timings, Unsent};
+use proxy::upstream::servers::{Server, ServerList, Service};
+use proxy::{Network, Note, Path, Proxy, Settings, Target, Timings, Unsent};
 use sip::{
     FlowToken, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Signed, Transport,
 };

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::deliveries::{Delivery, DeliveryResult, DeliveryRules, Description, OwnStates};
 use crate::graph::Graph;
-use crate::guard::Client;
+use crate::guard::{Client, normalized};
 use crate::http_service::HttpService;
 use crate::settings::{BadSettings, Flaw, Settings, Target};
 use crate::webhook::Webhook;
@@ -129,11 +129,6 @@ impl Service {
             Target::Http(http) => Service::Http(HttpService::new(http, client.guard())?),
         })
     }
-}
-
-/// Returns a domain in the form in which domains are compared.
-pub fn normalized(domain: &str) -> String {
-    domain.trim_end_matches('.').to_lowercase()
 }
 
 fn rules(settings: &Settings, service: &Service) -> Result<DeliveryRules, Flaw> {

@@ -33,11 +33,12 @@ mod webhook;
 
 use std::time::Duration;
 
-pub use connector::{Connector, normalized};
+pub use connector::Connector;
 pub use connectors::{BadConnectors, Connectors, Network};
 pub use deliveries::{
     Counts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, Full, Outcomes, OwnStates,
 };
+pub use guard::normalized;
 pub use run::run;
 pub use secret::Secret;
 pub use state::State;

@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use settings::Problem;
 
-use crate::connector::normalized;
-use crate::guard::Origin;
+use crate::guard::{Origin, normalized};
 use crate::settings::{
     Flaw, GraphSettings, HttpSettings, Settings, Target, WebhookSettings, connections, presentities,
 };

@@ -26,7 +26,8 @@ mod sealed;
 mod store;
 
 pub use query::{Query, Span, Who};
-pub use recorder::{Applied, Recorder};
+pub use recorder::Recorder;
+pub use store::Applied;
 pub use store::{Limits, Merge, Store};
 
 /// The time of a day, in milliseconds.

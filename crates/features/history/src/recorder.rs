@@ -15,7 +15,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::warn;
 
 use crate::metrics::{QUEUE_FULL, failed};
-use crate::store::{Limits, Store};
+use crate::store::{Applied, Limits, Store};
 use crate::{Change, Gap, Query, day_of};
 
 /// Messages and changes that wait to be written.
@@ -23,17 +23,6 @@ const QUEUE: usize = 8_192;
 const QUEUED_CHANGES: usize = 65_536;
 /// Missing changes in memory before they are written.
 const BATCH: usize = 50_000;
-
-/// A part of the log of a group that was applied: the positions above `after`, up to `upto`.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Applied {
-    pub group: u32,
-    pub after: u64,
-    pub upto: u64,
-    pub changes: Vec<Change>,
-    /// Presentities whose history was deleted, with the positions of that. All changes before are removed.
-    pub deleted: Vec<(Box<str>, u64)>,
-}
 
 /// Clones write to the same record.
 #[derive(Clone)]

@@ -21,7 +21,6 @@ use tracing::{info, warn};
 
 use crate::journal::{self, Frame, Journal, State};
 use crate::metrics::{CHANGES, DAYS_DROPPED, failed, show};
-use crate::recorder::Applied;
 use crate::sealed::{self, Effort, Sealed, UNFINISHED, Writer, damaged};
 use crate::{Change, Gap, Query, Span, date, day_of};
 
@@ -582,6 +581,17 @@ fn by_day(changes: Vec<Change>) -> BTreeMap<u32, Vec<Change>> {
 fn warn_damaged(path: &Path) {
     failed();
     warn!(file = %path.display(), error = %damaged(), "Skipping a damaged part of the record");
+}
+
+/// A part of the log of a group that was applied: the positions above `after`, up to `upto`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Applied {
+    pub group: u32,
+    pub after: u64,
+    pub upto: u64,
+    pub changes: Vec<Change>,
+    /// Presentities whose history was deleted, with the positions of that. All changes before are removed.
+    pub deleted: Vec<(Box<str>, u64)>,
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ use presence::status::Status;
 use proxy::upstream::locate::Destination;
 use sip::digest::ClientAccount;
 
-use crate::pbxs::PbxLimits;
 use crate::settings::{AmiSettings, Calls, Lamps, PbxSettings};
 
 /// A PBX with valid settings.
@@ -337,6 +336,35 @@ fn template(field: &str, text: &str, example: &str) -> Result<NameTemplate, BadP
 
 pub(crate) fn invalid(field: &str, rest: &str) -> BadPbx {
     BadPbx::Invalid(format!("`{field}` {rest}"))
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct PbxLimits {
+    /// PBXs that come through the API. Above: the API answers FAILED_PRECONDITION.
+    pub stored: usize,
+    /// Subscriptions of one group at one PBX, and the names that its AMI reports. Above: further names have no state.
+    pub subscriptions: usize,
+    /// New requests of all groups to one PBX per second. Above: they wait.
+    pub requests_per_second: u32,
+    /// Bytes of an AMI message. Above: it is skipped.
+    pub ami_message: usize,
+    /// Messages of one AMI connection per second. Above: reading pauses.
+    pub ami_messages_per_second: u32,
+    /// Calls that the users of one group start at one PBX. Above: the API answers RESOURCE_EXHAUSTED.
+    pub calls_per_minute: u32,
+}
+
+impl Default for PbxLimits {
+    fn default() -> PbxLimits {
+        PbxLimits {
+            stored: 1_000,
+            subscriptions: 5_000,
+            requests_per_second: 50,
+            ami_message: 16_384,
+            ami_messages_per_second: 5_000,
+            calls_per_minute: 60,
+        }
+    }
 }
 
 #[cfg(test)]

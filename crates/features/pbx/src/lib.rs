@@ -20,8 +20,9 @@ mod settings;
 mod stored;
 
 pub use ami_link::{AmiEvent, AmiLink, CallOrder, list_extensions};
+pub use checked::PbxLimits;
 pub use checked::{BadPbx, CheckedPbx};
-pub use pbxs::{PbxLimits, Pbxs};
+pub use pbxs::Pbxs;
 pub use resolver::{DnsAnswer, Locate, Resolved, Resolver};
 pub use stored::{PbxAuthor, StoredPbx};
 

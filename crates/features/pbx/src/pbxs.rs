@@ -10,7 +10,7 @@ use connectors::guard::Guard;
 use ipnet::IpNet;
 use tls::ExternalTls;
 
-use crate::checked::{BadPbx, CheckedPbx, invalid};
+use crate::checked::{BadPbx, CheckedPbx, PbxLimits, invalid};
 use crate::resolver::Resolver;
 use crate::settings::PbxSettings;
 use crate::stored::StoredPbx;
@@ -24,22 +24,6 @@ pub struct Pbxs {
     pub resolver: Resolver,
     /// For AMI; `None` if this system trusts no CA.
     pub tls: Option<Arc<ExternalTls>>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct PbxLimits {
-    /// PBXs that come through the API. Above: the API answers FAILED_PRECONDITION.
-    pub stored: usize,
-    /// Subscriptions of one group at one PBX, and the names that its AMI reports. Above: further names have no state.
-    pub subscriptions: usize,
-    /// New requests of all groups to one PBX per second. Above: they wait.
-    pub requests_per_second: u32,
-    /// Bytes of an AMI message. Above: it is skipped.
-    pub ami_message: usize,
-    /// Messages of one AMI connection per second. Above: reading pauses.
-    pub ami_messages_per_second: u32,
-    /// Calls that the users of one group start at one PBX. Above: the API answers RESOURCE_EXHAUSTED.
-    pub calls_per_minute: u32,
 }
 
 impl Pbxs {
@@ -85,19 +69,6 @@ impl Pbxs {
         networks.ok_or_else(|| {
             BadPbx::Invalid(format!("`domain`: {domain:?} is not served here; use one of `domains`"))
         })
-    }
-}
-
-impl Default for PbxLimits {
-    fn default() -> PbxLimits {
-        PbxLimits {
-            stored: 1_000,
-            subscriptions: 5_000,
-            requests_per_second: 50,
-            ami_message: 16_384,
-            ami_messages_per_second: 5_000,
-            calls_per_minute: 60,
-        }
     }
 }
 

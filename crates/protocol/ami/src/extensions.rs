@@ -5,14 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use address::PresentityKey;
 use bytes::Bytes;
-use placement::PresentityKey;
-use presence::format::dialog_info::{self, Dialog, Direction};
+use presence::format::dialog_info::{self, Dialog, DialogState, Direction};
 use presence::format::message_summary::MessageSummary;
 use presence::package;
-use presence::status::{DialogState, Status};
+use presence::status::Status;
 
-use crate::lamps::{LIT, OWN_SUBTYPE};
 use crate::message::AmiMessage;
 use crate::{NameTemplate, SessionSettings, is_name, shortened};
 
@@ -74,6 +73,9 @@ pub(crate) struct Full;
 const MAX_DEVICES: usize = 32;
 const MAX_DEVICE_NAME: usize = 160;
 const MAX_MESSAGE: usize = 200;
+/// FreePBX writes BUSY.
+pub(crate) const LIT: &str = "INUSE";
+pub(crate) const OWN_SUBTYPE: &str = "Vedette";
 
 impl Extensions {
     pub fn handle_event(&mut self, event: &AmiMessage, settings: &SessionSettings) -> Result<(), Full> {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use presence::status::Status;
 
-use crate::extensions::{Extensions, Full};
+use crate::extensions::{Extensions, Full, LIT, OWN_SUBTYPE};
 use crate::message::Action;
 use crate::{NameTemplate, is_name, shortened};
 
@@ -48,11 +48,8 @@ struct Wanted {
     note: String,
 }
 
-/// FreePBX writes BUSY.
-pub(crate) const LIT: &str = "INUSE";
 /// NOT_INUSE would show an unregistered phone as idle.
 const DARK: &str = "UNAVAILABLE";
-pub(crate) const OWN_SUBTYPE: &str = "Vedette";
 const PROVIDER: &str = "CustomPresence:";
 const MAX_NOTE: usize = 100;
 

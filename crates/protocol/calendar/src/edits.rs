@@ -5,14 +5,14 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 
-use jiff::civil::{Date, DateTime, Time};
+use jiff::civil::Date;
 
 use crate::BadCalendar;
 use crate::component::{Component, Property, read_components};
 use crate::event::{self, Event, EventReader};
 use crate::file::Packed;
+use crate::identity::{Occurrence, Uid, hash};
 use crate::value::Moment;
 use crate::zone::{Instant, Zone};
 
@@ -26,21 +26,6 @@ pub struct Edits {
     /// The last days of edited series that are cancelled or have an UNTIL, by their SEQUENCE. They outdate older changes of later days.
     last_days: BTreeMap<(Uid, u32), Date>,
     tails: BTreeMap<Uid, Tails>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Uid(u64);
-
-/// An occurrence, as EXDATE or RECURRENCE-ID names it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Occurrence {
-    At(Instant),
-    /// A time without a zone is in the zone of the series.
-    Local(DateTime),
-    /// Some programs write the date alone, also of events with a time.
-    On(Date),
-    /// Exchange names a whole day by its midnight in some zone.
-    WholeDay(Date),
 }
 
 /// The changes of all later occurrences of one series.
@@ -77,6 +62,31 @@ type Version = (u32, u32);
 const MAX_REMOVALS: usize = 100_000;
 const MAX_LAST_DAYS: usize = 20_000;
 const MAX_TAILS: usize = 5_000;
+
+impl Uid {
+    /// Returns the identities of an event, the exact one first; none if its RECURRENCE-ID is invalid.
+    fn identities(self, component: &Component, reader: &mut EventReader) -> Vec<Identity> {
+        let Some(original) = component.property("RECURRENCE-ID") else { return vec![self.identity(None)] };
+        self.named_in(original, component.line, reader).take(2).collect()
+    }
+
+    /// Returns the identities of the occurrences that a property may name.
+    fn named_in<'p>(
+        self,
+        property: &'p Property,
+        line: usize,
+        reader: &mut EventReader,
+    ) -> impl Iterator<Item = Identity> + use<'p> {
+        let (zone, moments) =
+            (reader.named_zone(property, line), property.value.split(',').filter_map(Moment::parse));
+        let names = moments.flat_map(move |moment| Occurrence::named(moment, zone.as_ref()));
+        names.map(move |name| self.identity(Some(name)))
+    }
+
+    fn identity(self, occurrence: Option<Occurrence>) -> Identity {
+        hash((self, occurrence))
+    }
+}
 
 impl Edits {
     /// `identities`: how many the file has at most.
@@ -184,51 +194,6 @@ impl Edits {
     }
 }
 
-impl Uid {
-    pub fn of(component: &Component) -> Option<Uid> {
-        let uid = component.property("UID").filter(|uid| !uid.value.is_empty() && component.name == "VEVENT");
-        uid.map(|uid| Uid(hash(&uid.value)))
-    }
-
-    /// Returns the identities of an event, the exact one first; none if its RECURRENCE-ID is invalid.
-    fn identities(self, component: &Component, reader: &mut EventReader) -> Vec<Identity> {
-        let Some(original) = component.property("RECURRENCE-ID") else { return vec![self.identity(None)] };
-        self.named_in(original, component.line, reader).take(2).collect()
-    }
-
-    /// Returns the identities of the occurrences that a property may name.
-    fn named_in<'p>(
-        self,
-        property: &'p Property,
-        line: usize,
-        reader: &mut EventReader,
-    ) -> impl Iterator<Item = Identity> + use<'p> {
-        let (zone, moments) =
-            (reader.named_zone(property, line), property.value.split(',').filter_map(Moment::parse));
-        let names = moments.flat_map(move |moment| Occurrence::named(moment, zone.as_ref()));
-        names.map(move |name| self.identity(Some(name)))
-    }
-
-    fn identity(self, occurrence: Option<Occurrence>) -> Identity {
-        hash((self, occurrence))
-    }
-}
-
-impl Occurrence {
-    /// Returns what a value may name, the exact meaning first. `zone` is that of TZID.
-    pub fn named(moment: Moment, zone: Option<&Zone>) -> impl Iterator<Item = Occurrence> + use<> {
-        let exact = match (moment, zone) {
-            (Moment::Date(date), _) => Occurrence::On(date),
-            (Moment::Utc(at), _) => Occurrence::At(Zone::UTC.instant(at)),
-            (Moment::Local(at), Some(zone)) => Occurrence::At(zone.instant(at)),
-            (Moment::Local(at), None) => Occurrence::Local(at),
-        };
-        let at = moment.written();
-        let is_midnight = at.time() == Time::midnight() && !matches!(moment, Moment::Date(_));
-        std::iter::once(exact).chain(is_midnight.then_some(Occurrence::WholeDay(at.date())))
-    }
-}
-
 impl Tails {
     /// Returns the change that applies to the occurrence with this original begin.
     pub fn at(&self, begin: Instant) -> Option<&Tail> {
@@ -271,10 +236,4 @@ fn version(component: &Component) -> Version {
     let seconds =
         |stamp: &Property| Zone::UTC.instant(Moment::parse(&stamp.value)?.written()).try_into().ok();
     (sequence.unwrap_or(0), stamp.and_then(seconds).unwrap_or(0))
-}
-
-fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
 }

@@ -6,7 +6,7 @@ use jiff::civil::{DateTime, Time};
 
 use crate::Kind;
 use crate::component::{Component, Property};
-use crate::edits::{Occurrence, Uid};
+use crate::identity::{Occurrence, Uid};
 use crate::passed_over::{PassedOver, quote};
 use crate::rule::{Counting, Rule, Work};
 use crate::timeline::Appearance;

@@ -25,6 +25,7 @@ mod component;
 mod edits;
 mod event;
 mod file;
+mod identity;
 mod passed_over;
 mod rule;
 mod search;

@@ -4,8 +4,9 @@ use jiff::ToSpan;
 use jiff::civil::DateTime;
 
 use crate::component::{Component, Flaw};
-use crate::edits::{Edits, Occurrence, Rank, Tails, Uid};
+use crate::edits::{Edits, Rank, Tails};
 use crate::event::{Event, EventReader, Repetitions};
+use crate::identity::{Occurrence, Uid};
 use crate::rule::Work;
 use crate::timeline::{Appearance, Timeline};
 use crate::value::{Length, Moment};

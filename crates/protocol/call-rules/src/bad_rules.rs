@@ -1,11 +1,11 @@
 //! Why settings are refused.
 
-use crate::rules::CallRules;
+pub(crate) const MAX_BYTES: usize = 32 * 1024;
 
 /// The text names the value, the reason and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRules {
-    #[error("the call rules have {0} bytes, more than {limit}; remove some of them", limit = CallRules::MAX_BYTES)]
+    #[error("the call rules have {0} bytes, more than {MAX_BYTES}; remove some of them")]
     TooLarge(usize),
     /// `what`: the part of the document.
     #[error("the call rules have {count} {what}, more than {limit}; remove some of them")]

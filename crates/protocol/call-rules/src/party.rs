@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use address::{BadAddress, PresentityKey};
 use notation::{BadInput, ListedParty, Party, Pattern, is_dash, normalise_number};
-use placement::{BadAddress, PresentityKey};
 use sip::Scheme;
 
 use crate::json::{Line, quoted};

@@ -1,7 +1,7 @@
 //! Finds what valid rules have that their author probably does not mean.
 
+use address::PresentityKey;
 use notation::Hours;
-use placement::PresentityKey;
 use presence::status::Status;
 use presence::time::Timestamp;
 

@@ -5,7 +5,7 @@ use presence::status::Status;
 use presence::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::bad_rules::BadRules;
+use crate::bad_rules::{self, BadRules};
 use crate::document::{Condition, Document, Forward};
 use crate::party::{Callers, Identity};
 use crate::target::Target;
@@ -62,7 +62,7 @@ pub enum Decision {
 
 impl CallRules {
     /// The maximum size of a document, as it is sent and as it is stored.
-    pub const MAX_BYTES: usize = 32 * 1024;
+    pub const MAX_BYTES: usize = bad_rules::MAX_BYTES;
     pub const MAX_FORWARDS: usize = 64;
     /// Numbers, patterns and addresses in both lists.
     pub const MAX_CALLERS: usize = 256;

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use address::PresentityKey;
 use notation::{BadInput, Party, normalise_number};
-use placement::PresentityKey;
 use sip::{Scheme, Uri};
 
 use crate::json::quoted;

@@ -6,7 +6,8 @@
 //! that serves the request.
 
 use crate::fault::Fault;
-use crate::header::{CSeq, Contacts, Name, NameAddr, Via, lex};
+use crate::header::{CSeq, Contacts, Name, NameAddr, Via};
+use crate::lex;
 use crate::message::Message;
 use crate::method::Method;
 use crate::uri::{Scheme, Uri};

@@ -10,12 +10,12 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 
 use crate::digits::push_decimal;
-use crate::header::{Name, Via, lex};
+use crate::header::{Name, Via};
 use crate::header_lines::{Line, Names};
 use crate::message::Message;
 use crate::wire::StartLine;
 use crate::write::{push_clean, push_line};
-use crate::{host, status};
+use crate::{host, lex, status};
 
 pub struct Edit<'a> {
     message: &'a Message,

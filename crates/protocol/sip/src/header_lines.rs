@@ -2,7 +2,6 @@
 //! most queries.
 
 use crate::header::Name;
-use crate::wire::Span;
 
 /// One header line. The spans are relative to the start of the message.
 pub(crate) struct Line {
@@ -75,3 +74,20 @@ impl Names {
 
 // Every name needs a bit.
 const _: () = assert!((Name::Other as u8) < 64);
+
+#[derive(Clone, Copy)]
+pub(crate) struct Span {
+    pub start: u32,
+    pub end: u32,
+}
+
+impl Span {
+    pub fn of(self, bytes: &[u8]) -> &[u8] {
+        &bytes[self.start as usize..self.end as usize]
+    }
+
+    pub fn new(start: usize, end: usize) -> Span {
+        // Cannot truncate, because a message is cut to `LONGEST` first.
+        Span { start: start as u32, end: end as u32 }
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use crate::header::lex;
+use crate::lex;
 
 /// Splits `host[:port]`. White space around the colon is allowed, as in Via. An IPv6 reference keeps its brackets.
 pub(crate) fn split_host_port(text: &str) -> Option<(&str, Option<u16>)> {

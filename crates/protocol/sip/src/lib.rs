@@ -17,6 +17,7 @@ pub mod header;
 mod header_lines;
 mod host;
 mod leaky_bucket;
+mod lex;
 mod line_ends;
 mod message;
 mod method;

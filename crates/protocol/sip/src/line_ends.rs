@@ -7,7 +7,8 @@
 use bytes::Bytes;
 use memchr::{memchr, memchr_iter, memmem};
 
-use crate::header::{Name, lex};
+use crate::header::Name;
+use crate::lex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LineEnds {

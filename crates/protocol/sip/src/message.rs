@@ -13,8 +13,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::fault::{Fault, NotSip};
-use crate::header::{CSeq, Contacts, Event, Name, NameAddr, Params, SubscriptionState, Via, lex};
+use crate::header::{CSeq, Contacts, Event, Name, NameAddr, Params, SubscriptionState, Via};
 use crate::header_lines::Line;
+use crate::lex;
 use crate::method::Method;
 use crate::wire::{self, Limits, Scanned, StartLine};
 

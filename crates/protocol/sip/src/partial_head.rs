@@ -5,7 +5,7 @@
 
 use memchr::memchr_iter;
 
-use crate::header::lex;
+use crate::lex;
 use crate::wire::Limits;
 
 #[derive(Default)]

@@ -12,10 +12,9 @@ use std::net::SocketAddr;
 pub use comparison::are_equivalent;
 use percent_encoding::percent_decode_str;
 
-use crate::header::lex;
 use crate::header::params::Params;
-use crate::host;
 use crate::transport::Transport;
+use crate::{host, lex};
 
 /// The parts of a URI, with their escapes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

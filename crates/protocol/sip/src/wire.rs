@@ -12,8 +12,9 @@ use bytes::Bytes;
 use memchr::memchr2;
 
 use crate::fault::{Fault, NotSip};
-use crate::header::{Name, lex};
-use crate::header_lines::{Line, Lines};
+use crate::header::Name;
+use crate::header_lines::{Line, Lines, Span};
+use crate::lex;
 use crate::line_ends::{ContentLength, LineEnds, unfold};
 use crate::method::Method;
 
@@ -57,23 +58,6 @@ pub(crate) struct Head {
 pub(crate) enum StartLine {
     Request { method: Method, text: Span, uri: Span },
     Response { status: u16 },
-}
-
-#[derive(Clone, Copy)]
-pub(crate) struct Span {
-    pub start: u32,
-    pub end: u32,
-}
-
-impl Span {
-    pub fn of(self, bytes: &[u8]) -> &[u8] {
-        &bytes[self.start as usize..self.end as usize]
-    }
-
-    pub fn new(start: usize, end: usize) -> Span {
-        // Cannot truncate, because a message is cut to `LONGEST` first.
-        Span { start: start as u32, end: end as u32 }
-    }
 }
 
 /// The largest message for offsets of 32 bits, with room for the growth by unfolding.

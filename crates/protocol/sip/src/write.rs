@@ -8,9 +8,9 @@ use std::fmt::{self, Display, Write};
 use bytes::Bytes;
 
 use crate::digits::push_decimal;
-use crate::header::{Name, lex};
+use crate::header::Name;
 use crate::message::Message;
-use crate::status;
+use crate::{lex, status};
 
 /// A response: Via, From, To, Call-ID and CSeq of the request, then the added headers.
 pub struct ResponseWriter<'a> {

@@ -8,11 +8,10 @@ use std::ops::Range;
 
 use roxmltree::{Error, Node};
 
-use crate::refusal::{Refusal, quotable};
-use crate::selector::Name;
+use crate::name::Name;
+use crate::refusal::{DOCUMENT_BYTES, Refusal, quotable};
+use crate::text::escape;
 
-/// The size of a document in bytes. The store has a lower limit for some usages.
-pub const DOCUMENT_BYTES: usize = 2 << 20;
 /// Nested elements, the root included.
 const DEPTH: usize = 32;
 /// Attributes of an element with its namespace declarations. roxmltree compares each with each.
@@ -42,11 +41,6 @@ pub fn to_text(bytes: &[u8]) -> Result<&str, Refusal> {
     }
     // With a zero it is UTF-16.
     std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).ok_or(Refusal::NotUtf8)
-}
-
-/// Escapes text for an element or an attribute in double quotes.
-pub fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 impl<'a> Document<'a> {

@@ -6,9 +6,10 @@
 use std::ops::Range;
 
 use crate::document::{Document, Element, to_text};
+use crate::name::Name;
 use crate::refusal::{Refusal, quotable};
 use crate::schema;
-use crate::selector::{Name, NodeSelector, Selection, Step, Terminal, unquote};
+use crate::selector::{NodeSelector, Selection, Step, Terminal, unquote};
 use crate::target::Target;
 use crate::usage::Usage;
 

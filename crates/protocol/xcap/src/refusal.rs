@@ -1,6 +1,9 @@
 //! Why a request is refused, its HTTP status, and the conflict report of a 409 (RFC 4825 section 11).
 
-use crate::document::{DOCUMENT_BYTES, escape};
+use crate::text::escape;
+
+/// The size of a document in bytes. The store has a lower limit for some usages.
+pub const DOCUMENT_BYTES: usize = 2 << 20;
 
 /// A refused request. Its text names the value, the reason and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -97,7 +100,7 @@ impl Refusal {
             Refusal::CannotDelete(_) => "cannot-delete",
             Refusal::NotValid { .. } => "schema-validation-error",
             Refusal::NotUnique { path, .. } => {
-                content = format!("<exists field=\"{}\"/>", escape(&crate::selector::encode(path)));
+                content = format!("<exists field=\"{}\"/>", escape(&crate::text::encode(path)));
                 "uniqueness-failure"
             }
             Refusal::Constraint(_) => "constraint-failure",

@@ -2,34 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 
 use crate::document::{Document, Element};
+use crate::name::Name;
 use crate::refusal::{Refusal, quotable};
+use crate::text::encode;
 use crate::usage::Usage;
 
 const STEPS: usize = 64;
-
-/// What a path may contain unescaped (RFC 3986 section 3.3).
-const PATH: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~')
-    .remove(b'!')
-    .remove(b'$')
-    .remove(b'&')
-    .remove(b'\'')
-    .remove(b'(')
-    .remove(b')')
-    .remove(b'*')
-    .remove(b'+')
-    .remove(b',')
-    .remove(b';')
-    .remove(b'=')
-    .remove(b':')
-    .remove(b'@')
-    .remove(b'/');
 
 /// Selects an element, an attribute, or the namespace declarations around an element.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,13 +38,6 @@ pub struct Step {
     /// From 1, among the children with the name.
     pub position: Option<usize>,
     attribute: Option<(Name, String)>,
-}
-
-/// A name with its namespaces; one of them must fit. No namespace is an empty one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Name {
-    pub namespaces: Vec<String>,
-    pub local: String,
 }
 
 /// What a step selects.
@@ -220,42 +194,6 @@ impl Step {
     }
 }
 
-impl Name {
-    /// `default`: the namespaces of a name without a prefix.
-    fn parse(
-        text: &str,
-        default: &[&str],
-        bindings: &BTreeMap<String, String>,
-        step: &str,
-    ) -> Result<Name, Refusal> {
-        let (prefix, local) = match text.split_once(':') {
-            Some((prefix, local)) => (Some(prefix), local),
-            None => (None, text),
-        };
-        if !is_name(local) || !prefix.is_none_or(is_name) {
-            return Err(Refusal::UnknownStep(quotable(step)));
-        }
-        let namespaces = match prefix {
-            None => default.iter().map(|&namespace| namespace.to_owned()).collect(),
-            Some("xml") => vec!["http://www.w3.org/XML/1998/namespace".to_owned()],
-            Some(prefix) => {
-                let namespace = bindings.get(prefix).cloned();
-                vec![namespace.ok_or_else(|| Refusal::UndeclaredPrefix(quotable(prefix)))?]
-            }
-        };
-        Ok(Name { namespaces, local: local.to_owned() })
-    }
-
-    pub fn is(&self, namespace: &str, local: &str) -> bool {
-        self.local == local && self.namespaces.iter().any(|one| one == namespace)
-    }
-}
-
-/// Escapes a path for a URI.
-pub fn encode(path: &str) -> String {
-    utf8_percent_encode(path, PATH).to_string()
-}
-
 /// Splits a selector at the slashes outside quotes.
 fn split(selector: &str) -> impl Iterator<Item = &str> {
     let mut quote = None;
@@ -282,14 +220,6 @@ fn resolve_references(value: &str) -> String {
     let value =
         value.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&apos;", "'");
     value.replace("&amp;", "&")
-}
-
-/// Rejects what could end a name; other characters that XML does not allow are in no document.
-fn is_name(text: &str) -> bool {
-    let is_part =
-        |one: char| !one.is_ascii() || one.is_ascii_alphanumeric() || matches!(one, '-' | '_' | '.');
-    text.starts_with(|first: char| !first.is_ascii() || first.is_ascii_alphabetic() || first == '_')
-        && text.chars().all(is_part)
 }
 
 /// Reads the `xmlns(prefix=namespace)` parts of a query; those of other schemes are ignored. In all of them `^` escapes

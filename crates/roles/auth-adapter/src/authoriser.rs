@@ -335,7 +335,7 @@ impl CallGuard {
                 rules.deadline.as_millis()
             ))),
         };
-        metrics::call(began.elapsed(), called.as_ref().err());
+        metrics::call(began.elapsed(), called.as_ref().err().map(Failure::label));
         called
     }
 }

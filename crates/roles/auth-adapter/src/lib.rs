@@ -18,7 +18,6 @@ mod account_rules;
 mod accounts;
 mod authoriser;
 pub mod backend;
-mod billing_connector;
 mod breaker;
 mod cache;
 pub mod config;

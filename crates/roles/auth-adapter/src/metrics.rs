@@ -5,7 +5,6 @@ use std::time::Duration;
 use ::metrics::{counter, gauge, histogram};
 use metric_list::metric_list;
 
-use crate::backend::Failure;
 use crate::breaker::State;
 use crate::request::Method;
 
@@ -65,15 +64,12 @@ pub(crate) fn full() {
     counter!(FULL).increment(1);
 }
 
-pub(crate) fn call(took: Duration, failure: Option<&Failure>) {
+pub(crate) fn call(took: Duration, failure: Option<&'static str>) {
     counter!(CALLS).increment(1);
     histogram!(CALL_SECONDS).record(took.as_secs_f64());
-    let reason = match failure {
-        None => return,
-        Some(Failure::Unanswered(_)) => "unanswered",
-        Some(Failure::Bad(_) | Failure::Unclear(_)) => "bad",
-    };
-    counter!(CALLS_FAILED, "reason" => reason).increment(1);
+    if let Some(reason) = failure {
+        counter!(CALLS_FAILED, "reason" => reason).increment(1);
+    }
 }
 
 pub(crate) fn gauges(cached: usize, in_flight: usize, breaker: State, is_down: bool) {

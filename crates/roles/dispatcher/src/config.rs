@@ -12,8 +12,8 @@ use proxy::upstream::locate::Destination;
 use sip::Secret;
 use tokio::sync::watch;
 
-use crate::directory::cluster::Cluster;
-use crate::transport::origins::Origins;
+use crate::cluster::Cluster;
+use crate::origins::Origins;
 
 #[derive(Clone, Debug)]
 pub struct Config {

@@ -17,17 +17,16 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 use tracing::{debug, info, warn};
 
+use crate::cluster::{Cluster, Replaced};
 use crate::config::Manager;
 use crate::metrics::{DIRECTORY_LOST, DIRECTORY_VERSION};
 
-pub mod cluster;
 pub(crate) mod domains;
 mod foreign_clusters;
 pub mod known;
 pub mod locate;
 pub mod secrets;
 
-use cluster::{Cluster, Replaced};
 use foreign_clusters::ForeignClusters;
 use known::{DirectoryRefused, KnownDirectory};
 use locate::{ListedManager, Locator};

@@ -27,11 +27,12 @@ use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::receiver::Receiver;
 use crate::status::Status;
+use crate::tasks::phone::PhoneListener;
+use crate::tasks::{hop_link, manager_link, outbound};
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
 use crate::transport::descriptors::Descriptors;
 use crate::transport::outbound_connections::{ConnectRequest, OutboundConnections};
-use crate::transport::phone::PhoneListener;
 use crate::transport::{self, BindError};
 use crate::upstream::Upstream;
 use crate::virtual_addresses;
@@ -290,7 +291,7 @@ async fn keep_members(receiver: Arc<Receiver>, tasks: TaskTracker, closing: Canc
     loop {
         let wanted = managers.borrow_and_update().clone();
         for link in receiver.set_members(&wanted) {
-            tasks.spawn(link.run(receiver.clone(), closing.clone()));
+            tasks.spawn(manager_link::run(link, receiver.clone(), closing.clone()));
         }
         if managers.changed().await.is_err() {
             return;
@@ -360,7 +361,7 @@ async fn open_connections(
     closing: CancellationToken,
 ) {
     while let Some(connect_request) = connect_requests.recv().await {
-        tasks.spawn(connect_request.serve(receiver.clone(), closing.clone()));
+        tasks.spawn(outbound::serve(connect_request, receiver.clone(), closing.clone()));
     }
 }
 
@@ -378,14 +379,14 @@ async fn open_hops(
     closing: CancellationToken,
 ) {
     while let Some(link) = wanted.recv().await {
-        tasks.spawn(closing.clone().run_until_cancelled_owned(link.run(receiver.clone())));
+        tasks.spawn(closing.clone().run_until_cancelled_owned(hop_link::run(link, receiver.clone())));
     }
 }
 
 /// Updates the addresses and the CA of an upstream.
 async fn keep_upstream(position: usize, receiver: Arc<Receiver>) {
     let upstream = &receiver.upstreams[position];
-    tokio::join!(upstream.keep_located(position, &receiver), upstream.keep_fresh());
+    tokio::join!(upstream.keep_located(position, &receiver.proxy), upstream.keep_fresh());
 }
 
 /// Runs the timers of the proxy. A new deadline is at least `Timings::pause` ahead, so it is rarely before the time that `tick`

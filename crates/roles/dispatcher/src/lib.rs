@@ -2,8 +2,9 @@
 //!
 //! It stores only the phones' flows (sockets and connections) and a limited number of pending requests: any dispatcher can handle
 //! any request, and a restart loses only connections. The crate `proxy` has the rules and no I/O. [`transport`] and `link` have the
-//! sockets, [`directory`] finds the managers; `receiver` and `sender` connect the proxy to them.
+//! sockets, [`directory`] finds the managers; `receiver` connects the proxy to them, and `tasks` runs the connections.
 
+pub mod cluster;
 pub mod config;
 pub mod directory;
 pub mod dispatcher;
@@ -14,10 +15,11 @@ mod inbound_links;
 mod link;
 mod members;
 pub mod metrics;
+pub mod origins;
 mod outbox;
 mod receiver;
-mod sender;
 mod status;
+mod tasks;
 mod tracer;
 pub mod transport;
 pub mod upstream;

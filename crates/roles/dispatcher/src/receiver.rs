@@ -2,6 +2,8 @@
 //!
 //! No method waits. The socket determines whether a message is from a phone or a manager, never its content.
 
+pub mod sender;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -13,8 +15,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use proxy::local_addresses::{Flow, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
-use proxy::upstream::servers::Target;
-use proxy::{DropReason, Proxy, Queue};
+use proxy::{DropReason, Proxy, Queue, Target};
 use sip::{Frame, Framed, Instant, Message, Transport};
 use tracing::{debug, info, trace};
 
@@ -26,7 +27,7 @@ use crate::link::Link;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
-use crate::sender::Sender;
+use crate::receiver::sender::Sender;
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
 use crate::transport::descriptors::Descriptors;

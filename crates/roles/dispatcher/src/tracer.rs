@@ -8,7 +8,7 @@ use proxy::branch::Key;
 use sip::{Message, Method, RequestKey, RequestKeys};
 use traces::{AttributeValue, OpenRequests, Span, SpanId, SpanKind, Traces};
 
-use crate::directory::cluster::Cluster;
+use crate::cluster::Cluster;
 
 pub struct Tracer {
     traces: Traces,

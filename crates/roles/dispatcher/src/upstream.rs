@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dns::{Dns, DnsAnswers, NoDns};
+use parking_lot::Mutex;
+use proxy::Proxy;
 use proxy::local_addresses::LocalAddresses;
 use proxy::upstream::locate::{Destination, Search};
 use proxy::upstream::servers::ServerList;
@@ -15,7 +17,6 @@ use tracing::{info, warn};
 
 use crate::config;
 use crate::metrics::UpstreamMetrics;
-use crate::receiver::Receiver;
 
 pub mod dns;
 pub mod port_check;
@@ -91,7 +92,7 @@ impl Upstream {
     }
 
     /// Looks up the servers again and again, and passes them to the proxy.
-    pub async fn keep_located(&self, position: usize, receiver: &Receiver) {
+    pub async fn keep_located(&self, position: usize, proxy: &Mutex<Proxy>) {
         let Some(dns) = &self.dns else { return };
         let (mut was_known, mut before) = (true, self.known());
         let mut answers = DnsAnswers::new();
@@ -108,7 +109,7 @@ impl Upstream {
             was_known = is_known;
             if is_known && before != located.found {
                 info!(upstream = self.name(), servers = ?located.found.targets(0), "Found the servers of the upstream");
-                receiver.proxy.lock().set_servers_of(position, located.found.clone());
+                proxy.lock().set_servers_of(position, located.found.clone());
                 before = located.found;
             }
             let pause = match located.good_for {

@@ -1,6 +1,6 @@
 //! Why a text is refused.
 
-use placement::BadAddress;
+use address::BadAddress;
 
 /// Characters of a value that an error quotes.
 const QUOTED: usize = 80;

@@ -1,7 +1,7 @@
 //! Reads a length of time: a number in the unit of its place, numbers with units (`1h 30min`), `01:30:00` or ISO 8601 (`PT1H30M`).
 
 use crate::BadInput;
-use crate::number::{is_blank, is_digits};
+use crate::digits::{is_blank, is_digits};
 
 const EXAMPLE: &str = "write for example 90s, 15min, 1h 30min or 7d";
 const NO_DURATION: &str = "is not a duration";

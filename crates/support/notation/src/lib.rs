@@ -15,6 +15,7 @@
 //! spelling for each. A value prints in a form that is read as the same value. `docs/notation.md` is the manual.
 
 mod bad_input;
+mod digits;
 mod domain;
 mod duration;
 mod hours;
@@ -28,12 +29,15 @@ mod size;
 mod tokens;
 
 pub use bad_input::{BadInput, quoted};
+pub use digits::is_dash;
+pub use digits::is_separator;
+pub use digits::normalise_number;
 pub use domain::{domain, is_domain};
 pub use duration::{TimeUnit, duration, whole_number};
 pub use hours::Hours;
 pub use list::{Doubt, ListedParty, parties, without_display_name};
 pub use moment::{DayEdge, minute_of_day, moment};
-pub use number::{is_dash, is_separator, normalise_number, number};
+pub use number::number;
 pub use party::Party;
 pub use pattern::Pattern;
 pub use range::NumberRange;

@@ -3,9 +3,9 @@
 //! Commas, semicolons, tabs and line ends separate parties. A space does only between words that are each a whole party, because
 //! numbers and names have spaces too.
 
-use placement::PresentityKey;
+use address::PresentityKey;
 
-use crate::number::is_blank;
+use crate::digits::is_blank;
 use crate::party::{SIP_SCHEMES, user_in, without_scheme};
 use crate::{BadInput, Party};
 

@@ -8,7 +8,7 @@ use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::BadInput;
-use crate::number::{is_blank, is_digits};
+use crate::digits::{is_blank, is_digits};
 use crate::tokens::{self, DAY, Flaw, Token, Tokens};
 
 const EXAMPLE: &str = "write for example 2026-03-01, 2026-03-01T08:00:00Z or 2026-03-01 08:00 Europe/Vienna";

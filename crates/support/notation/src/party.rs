@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use placement::PresentityKey;
+use address::PresentityKey;
 
-use crate::number::{is_blank, is_digits, is_separator, number};
+use crate::digits::{is_blank, is_digits, is_separator};
+use crate::number::number;
 use crate::{BadInput, NumberRange, Pattern};
 
 /// Each place that takes parties refuses the kinds that it cannot compare.

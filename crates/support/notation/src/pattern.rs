@@ -16,7 +16,7 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-use crate::number::is_separator;
+use crate::digits::is_separator;
 
 /// The maximum number of characters that a pattern describes, without the rest that `.` and `!` match.
 const PLACES: usize = 64;

@@ -94,7 +94,7 @@ proptest! {
             match party {
                 Party::Pattern(pattern) => prop_assert!(pattern.matches(&pattern.example())),
                 Party::Number(number) => prop_assert_eq!(normalise_number(&number), Some(number)),
-                Party::Address(address) => prop_assert_eq!(placement::PresentityKey::of(&address.uri()), Some(address)),
+                Party::Address(address) => prop_assert_eq!(address::PresentityKey::of(&address.uri()), Some(address)),
                 _ => {}
             }
         }

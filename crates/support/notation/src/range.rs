@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::number::{is_dash, is_digits, normalise_number};
+use crate::digits::{is_dash, is_digits, normalise_number};
 use crate::{BadInput, Pattern};
 
 /// The digits of a bound; more may not fit into 64 bits.

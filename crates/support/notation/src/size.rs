@@ -1,6 +1,6 @@
 //! Reads a size: a number of bytes, or a number with a unit (`20GB`, `1.5 GiB`, and `512Mi` as in Kubernetes).
 
-use crate::number::{is_blank, is_digits};
+use crate::digits::{is_blank, is_digits};
 use crate::{BadInput, whole_number};
 
 const EXAMPLE: &str = "write for example 64KiB, 500MB or 20GiB";

@@ -3,7 +3,7 @@
 use jiff::civil::Date;
 
 use self::Token::{Mark, Number, Word};
-use crate::number::{is_blank, is_dash};
+use crate::digits::{is_blank, is_dash};
 use crate::{BadInput, quoted};
 
 /// Minutes of a day.

@@ -17,9 +17,8 @@ use serde::de::value::StringDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
 
-use crate::problem::{Problem, REST, Step, quotable};
-use crate::unquoted;
-use crate::value::{Kind, Origin, Table, Value};
+use crate::problem::{Origin, Problem, REST, Step, quotable};
+use crate::value::{Kind, Table, Value, unquoted};
 
 const BYTES: &str = "_bytes";
 const UNITS: [(&str, TimeUnit); 4] = [

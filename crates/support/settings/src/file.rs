@@ -5,8 +5,8 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error};
 
-use crate::problem::Problem;
-use crate::value::{Kind, Origin, Table, Value};
+use crate::problem::{Origin, Problem, typing};
+use crate::value::{Kind, Table, Value};
 use crate::yaml::yaml;
 
 /// Parses a settings file in TOML, YAML or JSON. The ending of `name` decides only where the text is ambiguous.
@@ -100,21 +100,4 @@ fn malformed(text: &str, lines: &Lines, error: &Error) -> Problem {
         message => message.split_whitespace().collect::<Vec<_>>().join(" "),
     });
     Problem::new(reason).on_line(line)
-}
-
-/// Detects typographic quotes, invisible characters and unfilled templates, which look right in an editor.
-pub(crate) fn typing(line: &str) -> Option<&'static str> {
-    let unquoted = || line.split(['"', '\'']).step_by(2);
-    let holds = |chars: &[char]| unquoted().any(|part| part.contains(chars));
-    if line.trim_start().starts_with("```") {
-        Some("``` is the code fence of a chat or a README: remove its two lines")
-    } else if holds(&['“', '”', '„', '‘', '’', '«', '»']) {
-        Some("a typographic quote stands here: write \" instead")
-    } else if unquoted().any(|part| part.contains("{{")) {
-        Some("a template stands here that was not filled in: write the value")
-    } else if holds(&['\u{a0}', '\u{202f}', '\u{200b}', '\u{200e}', '\u{feff}', '\u{3000}']) {
-        Some("an invisible character that is not an ordinary space stands here: type the line again")
-    } else {
-        None
-    }
 }

@@ -5,7 +5,7 @@
 //! | `encoding` | character encodings of Windows, spreadsheets and editors |
 //! | `file` | the syntax of a settings file (TOML, YAML or JSON); TOML, with the line of each value |
 //! | `yaml` | YAML and JSON, with the line of each value |
-//! | `unquoted` | a value without quotes, from a variable or a flag |
+//! | `value::unquoted` | a value without quotes, from a variable or a flag |
 //! | `value` | the tree that all syntaxes are parsed into; merges two trees |
 //! | `deserialize` | deserializes a tree; the type of a setting decides what its text means |
 //! | `home` | paths that begin with `~` |
@@ -20,7 +20,6 @@ mod file;
 mod home;
 mod problem;
 mod template;
-mod unquoted;
 mod value;
 mod yaml;
 
@@ -28,6 +27,7 @@ pub use deserialize::{milliseconds, seconds};
 pub use encoding::{Decoded, decode};
 pub use file::{Lines, parse, toml};
 pub use home::in_home;
+pub use problem::Origin;
 pub use problem::{Problem, closest};
 pub use template::{Template, percent_encode};
-pub use value::{Kind, Origin, Table, Value};
+pub use value::{Kind, Table, Value};

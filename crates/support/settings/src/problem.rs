@@ -1,10 +1,9 @@
 //! The error of an invalid value: its place, the reason and the remedy.
 
 use std::fmt::{self, Display};
+use std::sync::Arc;
 
 use serde::de::{Error, Expected, Unexpected};
-
-use crate::value::Origin;
 
 /// An invalid value. The message never quotes a text that may be a token or a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -210,5 +209,31 @@ fn needed(expected: &dyn Expected) -> String {
         "f32" | "f64" => "a number".to_owned(),
         other if other.starts_with("struct ") || other == "a map" => "a table".to_owned(),
         other => other.to_owned(),
+    }
+}
+
+/// Where a value stands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// Line of the file, from 1.
+    Line(usize),
+    /// Name of the variable, or the flag with its key.
+    Named(Arc<str>),
+}
+
+/// Detects typographic quotes, invisible characters and unfilled templates, which look right in an editor.
+pub(crate) fn typing(line: &str) -> Option<&'static str> {
+    let unquoted = || line.split(['"', '\'']).step_by(2);
+    let holds = |chars: &[char]| unquoted().any(|part| part.contains(chars));
+    if line.trim_start().starts_with("```") {
+        Some("``` is the code fence of a chat or a README: remove its two lines")
+    } else if holds(&['“', '”', '„', '‘', '’', '«', '»']) {
+        Some("a typographic quote stands here: write \" instead")
+    } else if unquoted().any(|part| part.contains("{{")) {
+        Some("a template stands here that was not filled in: write the value")
+    } else if holds(&['\u{a0}', '\u{202f}', '\u{200b}', '\u{200e}', '\u{feff}', '\u{3000}']) {
+        Some("an invisible character that is not an ordinary space stands here: type the line again")
+    } else {
+        None
     }
 }

@@ -1,11 +1,11 @@
 //! Values as they were written, each with its place.
 
+pub mod unquoted;
+
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
-use crate::problem::{Problem, Step};
-use crate::unquoted;
+use crate::problem::{Origin, Problem, Step};
 
 /// A value and where it stands.
 #[derive(Clone, PartialEq)]
@@ -33,15 +33,6 @@ pub enum Kind {
 }
 
 pub type Table = BTreeMap<String, Value>;
-
-/// Where a value stands.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// Line of the file, from 1.
-    Line(usize),
-    /// Name of the variable, or the flag with its key.
-    Named(Arc<str>),
-}
 
 /// An empty table.
 impl Default for Value {

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Span, StrInput, Tag};
 
-use crate::file::typing;
-use crate::problem::Problem;
-use crate::value::{Kind, Origin, Table, Value};
+use crate::problem::{Origin, Problem, typing};
+use crate::value::{Kind, Table, Value};
 
 /// Parses a file in YAML or JSON.
 pub fn yaml(text: &str) -> Result<Value, Problem> {

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use placement::PresentityKey;
+use address::PresentityKey;
 
 /// Spreadsheets write true and false in their own language, and databases as `t` and `f`.
 const YES: [&str; 12] = ["true", "yes", "on", "1", "y", "t", "x", "ja", "wahr", "vrai", "verdadero", "vero"];

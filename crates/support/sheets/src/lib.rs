@@ -5,7 +5,7 @@
 //! | file | what |
 //! |---|---|
 //! | `table` | rows below a header row, whatever the format |
-//! | `csv_file`, `workbook` | the two formats |
+//! | `content`, `csv_file`, `workbook` | the two formats |
 //! | `cell` | what spreadsheets do to numbers, flags and addresses |
 //! | `columns`, `sheet` | the columns and the rows of accounts |
 //! | `holder` | name, department, mail address and id, for accounts and people |
@@ -13,6 +13,7 @@
 
 mod cell;
 mod columns;
+mod content;
 mod csv_file;
 mod holder;
 mod people;
@@ -22,8 +23,9 @@ mod workbook;
 
 pub use cell::typed_user;
 pub use cell::{address, is_unchanged};
+pub use content::Content;
 pub use csv_file::misquoted;
 pub use holder::{HolderField, checked_holder};
 pub use people::{BadSheet, PeopleSheet, people};
 pub use sheet::{Sheet, accounts};
-pub use table::{Content, warning};
+pub use table::warning;

@@ -12,9 +12,10 @@ use settings::Problem;
 
 use crate::cell::{self, flag, number, plain, typed_user, with_ascii_digits};
 use crate::columns::{self, Columns};
+use crate::content::Content;
 use crate::csv_file::SEPARATORS;
 use crate::holder::{HolderColumns, HolderField, VOICEMAIL_EMAIL, is_placeholder, unguarded};
-use crate::table::{Content, Header, Names, Row, warning};
+use crate::table::{Header, Names, Row, warning};
 
 /// The rows of one file.
 const MAX_ROWS: usize = 200_000;

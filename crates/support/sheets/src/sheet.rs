@@ -17,8 +17,9 @@ use settings::{Kind, Origin, Problem, Table, Value};
 
 use crate::cell::{self, address, damage, flag, list, number, plain, without_decimals};
 use crate::columns::{Columns, KEYS, NO_NAMES};
+use crate::content::Content;
 use crate::holder::HolderField;
-use crate::table::{Content, Row, warning};
+use crate::table::{Row, warning};
 
 /// The content of a spreadsheet.
 pub struct Sheet {

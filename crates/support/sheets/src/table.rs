@@ -2,25 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use icu_normalizer::ComposingNormalizerBorrowed;
 use settings::Problem;
-
-use crate::{csv_file, workbook};
 
 /// Rows that may precede the header row, such as a title, a date and empty rows.
 pub const ABOVE_NAMES: usize = 20;
 /// The columns or lines that one warning names.
 const MAX_NAMED: usize = 10;
-
-/// The content of a file.
-pub enum Content<'a> {
-    Workbook(&'a [u8]),
-    /// `is_assumed`: the file is not in Unicode, and was read as Windows-1252.
-    Text {
-        text: String,
-        is_assumed: bool,
-    },
-}
 
 pub struct Table<'a, C> {
     pub columns: C,
@@ -54,36 +41,6 @@ pub struct Row {
 pub struct Names {
     names: Vec<(usize, String)>,
     line: usize,
-}
-
-impl<'a> Content<'a> {
-    /// Detects the format and the encoding.
-    pub fn of(bytes: &'a [u8]) -> Result<Content<'a>, Problem> {
-        if workbook::is_workbook(bytes) {
-            return Ok(Content::Workbook(bytes));
-        }
-        let decoded = settings::decode(bytes)?;
-        // Phones send a letter with its accent as one character (RFC 7616 section 4); macOS stores it as two.
-        let text = ComposingNormalizerBorrowed::new_nfc().normalize(&decoded.text).into_owned();
-        Ok(Content::Text { text, is_assumed: decoded.assumed })
-    }
-
-    /// Returns the warning about an encoding that was assumed.
-    pub fn warning(&self) -> Option<String> {
-        matches!(self, Content::Text { is_assumed: true, .. })
-            .then(|| "it is not in UTF-8 and is read as Windows-1252: save it as UTF-8".to_owned())
-    }
-
-    /// Returns the rows below the first row that `header` accepts; `None` if there is no such row.
-    pub(crate) fn table<C: Header>(
-        &self,
-        header: impl Fn(&Row) -> Result<Option<C>, Problem>,
-    ) -> Result<Option<Table<'_, C>>, Problem> {
-        match self {
-            Content::Workbook(bytes) => workbook::read(bytes, header),
-            Content::Text { text, .. } => csv_file::read(text, header),
-        }
-    }
 }
 
 impl UnreadSheet {

@@ -40,8 +40,15 @@ pub struct Incoming {
     pause: Option<Pin<Box<Sleep>>>,
 }
 
+impl InternalTls {
+    /// Accepts connections and performs their handshakes.
+    pub fn accept(&self, listener: TcpListener, protocol: Protocol) -> Incoming {
+        Incoming::new(listener, self.clone(), protocol)
+    }
+}
+
 impl Incoming {
-    pub(crate) fn new(listener: TcpListener, internal_tls: InternalTls, protocol: Protocol) -> Incoming {
+    fn new(listener: TcpListener, internal_tls: InternalTls, protocol: Protocol) -> Incoming {
         let (handshakes, started) = (JoinSet::new(), VecDeque::new());
         Incoming { listener, internal_tls, protocol, handshakes, started, pause: None }
     }

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use webpki::EndEntityCert;
 
-use crate::connect::{self, Connector};
+use crate::dial;
 use crate::identity::{Identity, provider, trust};
 use crate::pbx_verifier::PbxVerifier;
 use crate::reason::{Reason, report_failure};
@@ -94,19 +94,13 @@ impl ExternalTls {
         self.watched.check_files();
     }
 
-    /// Returns a connector for an `Endpoint` of tonic or an HTTP client. The scheme of the URI decides between TLS
-    /// (https) and plain TCP (http).
-    pub fn connector(self: &Arc<Self>, protocol: Protocol) -> Connector {
-        Connector::to_others(self.clone(), protocol)
-    }
-
     /// Performs the handshake over a connection. The certificate must be valid for `host`. The caller limits the duration.
     pub async fn open(&self, socket: TcpStream, host: &str, protocol: Protocol) -> io::Result<Stream> {
         let _ = socket.set_nodelay(true);
         let mut config = ClientConfig::clone(&self.watched.current());
         config.alpn_protocols = protocol.alpn();
         let connector = TlsConnector::from(Arc::new(config));
-        let stream = connect::handshake(&connector, socket, connect::name_of(host)?).await?;
+        let stream = dial::handshake(&connector, socket, dial::name_of(host)?).await?;
         if protocol == Protocol::Sip && !self.is_for_pbx && !is_named_in_full(&stream, host) {
             let text =
                 format!("the certificate is for {host} by a wildcard only, which proves no SIP server");

@@ -7,15 +7,16 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use rustls::pki_types::ServerName;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use crate::connect::{self, Connector, Failed};
+use crate::dial;
+use crate::dial::Failed;
 use crate::mutual::Mutual;
 use crate::plain_peers::{OutboundConnection, PlainPeers};
 use crate::reason::report_fallback;
 use crate::watched::{BadFiles, Watched};
-use crate::{Advertised, Incoming, Protocol, Stream};
+use crate::{Advertised, Protocol, Stream};
 
 /// Opens and accepts connections to other roles, with mutual TLS or without TLS. Clones share certificates and addresses.
 #[derive(Clone, Default)]
@@ -94,16 +95,6 @@ impl InternalTls {
         self.mutual.iter().for_each(|watched| watched.check_files());
     }
 
-    /// Accepts connections and performs their handshakes.
-    pub fn accept(&self, listener: TcpListener, protocol: Protocol) -> Incoming {
-        Incoming::new(listener, self.clone(), protocol)
-    }
-
-    /// Returns a connector for gRPC. The `Endpoint` has the scheme http, with TLS too.
-    pub fn connector(&self) -> Connector {
-        Connector::to_roles(self.clone())
-    }
-
     /// Opens a SIP connection to this address.
     pub async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
         self.connect_as(&address.ip().to_string(), address).await
@@ -111,7 +102,7 @@ impl InternalTls {
 
     /// As [`Self::connect`]; the connection is closed if the peer has not answered TCP for `silence` (at least 3 s).
     pub async fn connect_watched(&self, address: SocketAddr, silence: Duration) -> io::Result<Stream> {
-        let socket = connect::dial(address, Some(silence)).await?;
+        let socket = dial::dial(address, Some(silence)).await?;
         self.open(socket, &address.ip().to_string(), Protocol::Sip, Some(silence)).await
     }
 
@@ -134,17 +125,17 @@ impl InternalTls {
         let Some(watched) = &self.mutual else { return Ok(Stream::plain(socket)) };
         let mutual = watched.current();
         let (connector, peer) = (mutual.connector(protocol), socket.peer_addr()?);
-        let name = mutual.name.clone().map_or_else(|| connect::name_of(host), Ok)?;
-        let Some(plain) = &self.plain else { return connect::handshake(&connector, socket, name).await };
+        let name = mutual.name.clone().map_or_else(|| dial::name_of(host), Ok)?;
+        let Some(plain) = &self.plain else { return dial::handshake(&connector, socket, name).await };
         if plain.holds(peer) {
             return Ok(Stream::plain(socket).dialled(OutboundConnection::new(plain, peer, true)));
         }
-        match connect::try_handshake(&connector, socket, name).await {
+        match dial::try_handshake(&connector, socket, name).await {
             Ok(stream) => return Ok(stream.dialled(OutboundConnection::new(plain, peer, false))),
             Err(Failed::Network(error)) => return Err(error),
             Err(Failed::Tls(reason)) => report_fallback(&peer.to_string(), &reason),
         }
-        let socket = connect::dial(peer, silence).await?;
+        let socket = dial::dial(peer, silence).await?;
         let _ = socket.set_nodelay(true);
         Ok(Stream::plain(socket).dialled(OutboundConnection::new(plain, peer, true)))
     }

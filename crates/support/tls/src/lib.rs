@@ -16,6 +16,7 @@ mod advertised;
 mod certificate;
 mod channel;
 mod connect;
+mod dial;
 mod external;
 mod identity;
 mod internal;

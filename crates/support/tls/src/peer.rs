@@ -14,7 +14,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 use webpki::EndEntityCert;
 
-use crate::connect::name_of;
+use crate::dial::name_of;
 use crate::external::{ExternalTls, ExternalTlsFiles, system_roots};
 use crate::identity::{provider, trust};
 use crate::watched::{BadFiles, Watched};

@@ -154,7 +154,7 @@ impl SpanId {
     }
 
     fn named(trace: &RequestKey, name: &str) -> SpanId {
-        SpanId(placement::hash(&[&trace[..], name.as_bytes()].concat()).max(1).to_be_bytes())
+        SpanId(address::hash::hash(&[&trace[..], name.as_bytes()].concat()).max(1).to_be_bytes())
     }
 }
 

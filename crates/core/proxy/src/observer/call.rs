@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use placement::PresentityKey;
-use presence::format::dialog_info::{self, Dialog, Direction, Identifiers, Remote};
-use presence::status::DialogState;
+use presence::format::dialog_info::{self, Dialog, DialogState, Direction, Identifiers, Remote};
 use sip::{Instant, Message, Name};
 
 use super::Change;

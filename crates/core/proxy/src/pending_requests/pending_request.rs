@@ -7,8 +7,8 @@ use sip::Instant;
 
 use crate::branch::{self, Key};
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Order};
+use crate::pending_requests::Relayed;
 use crate::settings::Timings;
-use crate::upstream::relay::Relayed;
 
 pub(super) struct PendingRequest {
     key: Key,

@@ -12,6 +12,7 @@ use sip::{Edit, FlowToken, Instant, Message, Method, Name, Uri, uri};
 
 use super::{Proxy, full};
 use crate::branch::Key;
+use crate::contact::{self, ShortToken};
 use crate::forward::route_uri;
 use crate::hop::PhoneFlow;
 use crate::incoming::{Caller, Request};
@@ -19,9 +20,8 @@ use crate::local_addresses::Flow;
 use crate::locator::{KnownBy, Located, Locator, Lookup, Wanted};
 use crate::network::{Network, Note, Queue};
 use crate::refusal::Refusal;
-use crate::upstream::contact::ShortToken;
 use crate::upstream::routing_policy::{Route, Side};
-use crate::upstream::{branch, contact, relay};
+use crate::upstream::{branch, relay};
 
 /// Managers may not know a younger registration yet.
 const FRESH: Duration = Duration::from_secs(3);

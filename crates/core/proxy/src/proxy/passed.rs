@@ -20,7 +20,7 @@ use super::undelivered::Sender;
 use crate::forward;
 use crate::local_addresses::Flow;
 use crate::network::Network;
-use crate::upstream::relay::Relayed;
+use crate::pending_requests::Relayed;
 
 /// By the hash of Call-ID and From tag.
 pub(super) struct PassedSubscriptions(Cache<u64, Passed>);

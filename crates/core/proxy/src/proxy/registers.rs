@@ -4,11 +4,10 @@ use sip::{Edit, Instant, Message};
 
 use super::{Proxy, udp_flow};
 use crate::branch::Key;
-use crate::forward;
 use crate::local_addresses::Flow;
 use crate::network::Network;
 use crate::registrations::{Asked, CALLS, Way};
-use crate::upstream::contact;
+use crate::{contact, forward};
 
 impl Proxy {
     /// Records a REGISTER. Its response has the same key.

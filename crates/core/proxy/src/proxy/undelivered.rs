@@ -9,7 +9,7 @@ use super::Proxy;
 use crate::branch::Key;
 use crate::network::Network;
 use crate::observer::phones;
-use crate::upstream::relay::Relayed;
+use crate::pending_requests::Relayed;
 
 /// Messages that wait for the upstream at most. The response to any further one is final.
 const WAITING: usize = 2_048;

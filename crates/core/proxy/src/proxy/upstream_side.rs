@@ -14,8 +14,9 @@ use crate::forward::{self, route_uri};
 use crate::hop::PhoneFlow;
 use crate::incoming::Request;
 use crate::local_addresses::Flow;
-use crate::network::{DropReason, Network, Note, Queue, Unsent};
+use crate::network::{DropReason, Network, Note, Queue, Target, Unsent};
 use crate::observer::is_of_call;
+use crate::pending_requests::Relayed;
 use crate::refusal::Refusal;
 use crate::throttle::Source;
 use crate::upstream::PROBE;
@@ -23,9 +24,9 @@ use crate::upstream::acknowledge::acknowledgement;
 use crate::upstream::branch::{self, RelayBranch, Towards};
 use crate::upstream::failover::{Cost, FailoverOutput, NextHop, Response, ResponseAction};
 use crate::upstream::health::Received;
-use crate::upstream::relay::{self, Relayed};
+use crate::upstream::relay;
 use crate::upstream::routing_policy::{Route, Side};
-use crate::upstream::servers::{ServerList, Target};
+use crate::upstream::servers::ServerList;
 use crate::upstream::shares::NoRoom;
 
 impl Proxy {

@@ -16,9 +16,10 @@ use std::time::Duration;
 
 use sip::Instant;
 
-use super::servers::{Target, Targets};
+use super::servers::Targets;
 use super::shares::{NoRoom, Shares};
 use crate::branch::Key;
+use crate::network::Target;
 use crate::settings::{Limits, Timings};
 use crate::throttle::Source;
 

@@ -9,40 +9,22 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use placement::PresentityKey;
-use serde::Deserialize;
 use sip::{Contacts, Edit, Message, Method, Name, Scheme, Secret};
 
 use super::branch::{RelayBranch, Towards};
-use super::contact::{self, ContactForm};
 use super::failover::NextHop;
 use super::servers::Targets;
 use crate::branch::Key;
+use crate::contact;
+use crate::contact::ContactForm;
 use crate::direct::{self, DirectRoutes};
 use crate::forward::{self, Forwarder, answered_at};
 use crate::hop::{Hops, PhoneFlow};
 use crate::incoming::Request;
-use crate::local_addresses::{self, Flow, LocalAddresses, MASKED_HOST};
+use crate::local_addresses::{self, LocalAddresses, MASKED_HOST};
+use crate::pending_requests::Relayed;
 use crate::refusal::Refusal;
-use crate::settings::Settings;
-
-/// A request as a phone sent it.
-#[derive(Clone)]
-pub struct Relayed {
-    pub request: Message,
-    pub from: Flow,
-}
-
-/// When to add a Path to a REGISTER (RFC 3327), through which the upstream can reach the phone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Path {
-    /// For phones that support it, as the RFC recommends.
-    Supported,
-    /// For all phones. A phone ignores the Path in the response (RFC 3327 5.1), so it needs no support.
-    #[default]
-    Always,
-    Never,
-}
+use crate::settings::{Path, Settings};
 
 pub struct Relay {
     pub hops: Hops,

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use sip::Transport;
 use smallvec::SmallVec;
 
+use crate::network::Target;
+
 /// The servers for each transport, in the order of preference.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerList {
@@ -25,13 +27,6 @@ pub struct Server {
     /// The share of requests among servers of the same priority.
     pub weight: u16,
     pub addresses: Vec<SocketAddr>,
-}
-
-/// The address and transport of a server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Target {
-    pub transport: Transport,
-    pub address: SocketAddr,
 }
 
 /// The servers for one request, best first.

@@ -199,6 +199,11 @@ impl fmt::Display for Origin<'_> {
     }
 }
 
+/// Returns a domain in the form in which domains are compared.
+pub fn normalized(domain: &str) -> String {
+    domain.trim_end_matches('.').to_lowercase()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

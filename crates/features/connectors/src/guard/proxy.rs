@@ -74,7 +74,7 @@ impl ProxyRules {
 impl Name {
     fn parse(text: &str) -> Option<Name> {
         let parent = text.strip_prefix("*.").or_else(|| text.strip_prefix('.'));
-        let domain = crate::normalized(parent.unwrap_or(text));
+        let domain = super::normalized(parent.unwrap_or(text));
         let is_name = matches!(Host::of(&domain), Ok(Host::Name(_)));
         is_name.then_some(Name { domain, has_subdomains: parent.is_some() })
     }
@@ -86,7 +86,7 @@ fn entries(list: &[String]) -> impl Iterator<Item = &str> {
 }
 
 fn matches(names: &[Name], host: &str) -> bool {
-    let host = crate::normalized(host);
+    let host = super::normalized(host);
     names.iter().any(|name| {
         let before = host.strip_suffix(&name.domain);
         before.is_some_and(|before| before.is_empty() || name.has_subdomains && before.ends_with('.'))

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use address::PresentityKey;
 use bytes::Bytes;
 use md5::{Digest, Md5};
-use placement::PresentityKey;
 use sip::digest::ClientAccount;
 use sip::{Instant, Rate, RateLimiter};
 

@@ -16,9 +16,9 @@ use sip::Uri;
 
 use super::sources::{self, Sources};
 use super::{Composed, Contribution, Origin, View};
-use crate::format::dialog_info::{self, Dialog, DialogInfo, Direction, Remote};
+use crate::format::dialog_info::{self, Dialog, DialogInfo, DialogState, Direction, Remote};
 use crate::format::pidf::DocumentLimits;
-use crate::status::{DialogState, Status};
+use crate::status::Status;
 
 /// The id of the dialog that watchers receive.
 const ID: &str = "call";

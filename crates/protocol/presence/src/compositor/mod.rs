@@ -35,7 +35,9 @@
 //! watcher are deliberately absent.
 
 pub mod dialogs;
+pub mod other_forms;
 mod person;
+pub mod rlmi;
 mod services;
 mod sources;
 mod summary;

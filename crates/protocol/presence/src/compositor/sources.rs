@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 
 use super::{Contribution, Origin};
 use crate::document_summary::{Statement, chosen};
+use crate::format::dialog_info::DialogState;
 use crate::format::markup::Namespace;
 use crate::format::page::Page;
 use crate::format::pidf::{Document, DocumentLimits, Note, Part};
 use crate::format::schema::write_extension;
-use crate::status::{DialogState, Status};
+use crate::status::Status;
 
 /// A contribution that was parsed.
 pub struct Read<'a> {

@@ -10,7 +10,6 @@ pub use updates::{Previous, merge, published};
 use super::lexis::{escape_attribute, escape_text};
 use super::markup::{Markup, Node};
 use super::{BadDocument, DocumentLimits, quotable, xml};
-use crate::status::DialogState;
 
 /// A parsed document.
 #[derive(Debug)]
@@ -331,6 +330,24 @@ fn attribute(page: &mut String, name: &str, value: &str) {
     page.extend([" ", name, "=\""]);
     escape_attribute(value, page);
     page.push('"');
+}
+
+/// The dialog state for watchers of `dialog` (RFC 4235 section 3.7.1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DialogState {
+    Early,
+    Confirmed,
+    Terminated,
+}
+
+impl DialogState {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            DialogState::Early => "early",
+            DialogState::Confirmed => "confirmed",
+            DialogState::Terminated => "terminated",
+        }
+    }
 }
 
 #[cfg(test)]

@@ -8,22 +8,20 @@ pub mod dialog_info;
 pub(crate) mod encoding;
 pub mod feature_event;
 mod ids;
-mod lexis;
+pub(crate) mod lexis;
 mod location;
 pub(crate) mod markup;
 pub mod message_summary;
-mod multipart;
-pub(crate) mod other_forms;
+pub(crate) mod multipart;
 pub(crate) mod page;
 pub mod partial;
 pub mod pidf;
 pub mod resource_lists;
-pub mod rlmi;
 pub(crate) mod schema;
 pub(crate) mod service;
 pub(crate) mod simple;
 pub(crate) mod vocabulary;
-mod xml;
+pub(crate) mod xml;
 
 /// The limits of a document. They are not configurable, because all managers must accept the same documents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! The `presence` event package (RFC 3856).
 
 use super::{Checked, Facts, Form, PLAIN, Package, Relation};
+use crate::compositor::other_forms::{digium, xpidf};
 use crate::compositor::{self, Composed, Contribution, Origin, View, dialogs};
 use crate::document_summary::DocumentSummary;
 use crate::format::encoding::to_utf8;
-use crate::format::other_forms::{digium, xpidf};
 use crate::format::pidf::{BadDocument, Document, DocumentLimits, Tuple};
 use crate::format::{partial, quotable};
 use crate::status::Status;

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 pub use contact::{AltContact, BadContact};
 pub use source::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, PHONE, is_listed_name, is_source_name};
 
+use crate::format::dialog_info::DialogState;
 use crate::format::pidf::Basic;
 
 /// A status. The variants are in the order of precedence, the highest first.
@@ -42,24 +43,6 @@ pub enum Led {
     BlinkingRed,
     Green,
     Off,
-}
-
-/// The dialog state for watchers of `dialog` (RFC 4235 section 3.7.1).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DialogState {
-    Early,
-    Confirmed,
-    Terminated,
-}
-
-impl DialogState {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            DialogState::Early => "early",
-            DialogState::Confirmed => "confirmed",
-            DialogState::Terminated => "terminated",
-        }
-    }
 }
 
 impl Status {

@@ -1,6 +1,7 @@
 //! The table of statuses, in the order of precedence, the highest first.
 
-use super::{DialogState, Led, Status};
+use super::{Led, Status};
+use crate::format::dialog_info::DialogState;
 use crate::format::pidf::Basic;
 
 pub(super) struct Row {

@@ -1,9 +1,10 @@
 //! Presence, lamps and calls follow one decision about the status.
 
 use presence::compositor::{Composed, Contribution, Origin, View};
+use presence::format::dialog_info::DialogState;
 use presence::format::pidf::Basic;
 use presence::package::{self, Facts};
-use presence::status::{DialogState, Status};
+use presence::status::Status;
 
 use crate::support::ENTITY;
 

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use super::Algorithm;
-use crate::header::{Name, lex};
+use crate::header::Name;
 use crate::message::Message;
-use crate::secret;
+use crate::{lex, secret};
 
 /// Digest credentials as the client sent them, without quotes and escapes.
 #[derive(Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! CSeq (RFC 3261 §20.16): a number below 2^31 and a method.
 
-use super::lex;
+use crate::lex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CSeq<'a> {

@@ -1,7 +1,7 @@
 //! Event (RFC 6665 §8.2.1): a package and, if one dialog holds several subscriptions, an id.
 
-use super::lex;
 use super::params::Params;
+use crate::lex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event<'a> {

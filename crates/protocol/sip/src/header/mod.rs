@@ -3,7 +3,6 @@
 pub mod contact;
 pub mod cseq;
 pub mod event;
-pub(crate) mod lex;
 pub mod name;
 pub mod name_addr;
 pub mod params;

@@ -3,8 +3,8 @@
 //! In the short form the parameters belong to the header, not to the URI (RFC 3261 §20.10), so a tag is found in both
 //! forms. The URI is not parsed, because a From may contain any scheme.
 
-use super::lex;
 use super::params::Params;
+use crate::lex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NameAddr<'a> {

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use super::lex;
+use crate::lex;
 
 /// The parameters in a text. Each call searches the text, because there are rarely more than four.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Subscription-State (RFC 6665 §4.1.3): the state of the subscription in a NOTIFY.
 
-use super::lex;
 use super::params::Params;
+use crate::lex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubscriptionState {

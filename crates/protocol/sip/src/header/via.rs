@@ -1,8 +1,7 @@
 //! Via (RFC 3261 §20.42, RFC 3581): the path of the response, and the transaction.
 
-use super::lex;
 use super::params::Params;
-use crate::host;
+use crate::{host, lex};
 
 /// The beginning of a unique branch (RFC 3261 §8.1.1.7).
 pub const BRANCH_COOKIE: &str = "z9hG4bK";

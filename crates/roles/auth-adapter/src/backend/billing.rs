@@ -19,7 +19,7 @@ use tonic::{Code, Request, Status, Streaming};
 use tracing::{info, warn};
 
 use super::{AccountChange, AccountPieces, Backend, BadBackend, Failure};
-use crate::billing_connector::BillingConnector;
+use crate::backend::billing_connector::BillingConnector;
 use crate::metrics;
 use crate::request::AuthorisationRequest;
 use crate::response::{CheckedResponse, Digests};

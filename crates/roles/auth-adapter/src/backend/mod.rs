@@ -2,6 +2,7 @@
 
 pub mod accounts_file;
 pub mod billing;
+pub mod billing_connector;
 pub mod http_json;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -79,6 +80,16 @@ pub enum Failure {
     /// A value of the account cannot be interpreted, so its cached answers are invalid too.
     #[error("{0}")]
     Unclear(String),
+}
+
+impl Failure {
+    /// Returns the label `reason` in the metric of failed calls.
+    pub(crate) fn label(&self) -> &'static str {
+        match self {
+            Failure::Unanswered(_) => "unanswered",
+            Failure::Bad(_) | Failure::Unclear(_) => "bad",
+        }
+    }
 }
 
 /// Why a back end cannot be used as configured.

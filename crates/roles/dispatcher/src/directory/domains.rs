@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Endpoint;
 
 use super::PING_EVERY;
-use super::cluster::Cluster;
+use crate::cluster::Cluster;
 
 /// The first level with a directory of people.
 const LEVEL: u32 = 3;

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use super::cluster::Cluster;
+use crate::cluster::Cluster;
 use crate::config::Manager;
 
 /// A manager in the directory.

@@ -16,7 +16,7 @@ use tonic::transport::Endpoint;
 use tracing::error;
 
 use super::LARGEST;
-use super::cluster::Cluster;
+use crate::cluster::Cluster;
 
 const ANSWER: Duration = Duration::from_secs(1);
 

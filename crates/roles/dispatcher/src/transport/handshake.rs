@@ -19,7 +19,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-use super::origins::Origins;
+use crate::origins::Origins;
 
 /// Required in the request and the response (RFC 7118 section 4.1).
 const SUBPROTOCOL: &str = "sip";

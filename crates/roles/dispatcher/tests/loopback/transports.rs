@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use dispatcher::config::Endpoint;
-use dispatcher::transport::origins::Origin;
+use dispatcher::origins::Origin;
 use dispatcher::{BindError, Dispatcher, Listener, ListenerProtocol};
 use futures_util::{SinkExt, StreamExt};
 use sip::{Method, Name};

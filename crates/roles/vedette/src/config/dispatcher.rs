@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dispatcher::transport::origins::{Origin, Origins};
+use dispatcher::origins::{Origin, Origins};
 use dispatcher::{Config, Endpoint, Listener, ListenerProtocol, Upstream, directory};
 use proxy::upstream::locate::Destination;
 use serde::Deserialize;

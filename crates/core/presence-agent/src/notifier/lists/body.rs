@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use presence::compositor::Composed;
+use presence::compositor::rlmi::{Instance, Notification, Resource};
+use presence::compositor::{Composed, rlmi};
 use presence::format::pidf::Basic;
-use presence::format::rlmi::{self, Instance, Notification, Resource};
 use presence::format::{dialog_info, partial, resource_lists};
 use presence::package;
 

@@ -1,7 +1,7 @@
 //! A table replaces the DNS.
 
 use super::*;
-use crate::upstream::servers::Target;
+use crate::network::Target;
 
 const ALL: [Transport; 3] = [Transport::Udp, Transport::Tcp, Transport::Tls];
 

@@ -2,9 +2,9 @@ use sip::{FlowToken, Limits, ResponseWriter, Transport};
 
 use super::*;
 use crate::incoming::Caller;
-use crate::local_addresses::ListenerProtocol;
+use crate::local_addresses::{Flow, ListenerProtocol};
+use crate::network::Target;
 use crate::upstream::branch;
-use crate::upstream::servers::Target;
 
 const OWN_ROUTE: &str = "Route: <sip:192.0.2.1:5061;transport=tls;lr>, <sip:203.0.113.1;lr>\r\n";
 const INVITE: &str = "INVITE sip:bob@lab.test SIP/2.0\r\n\

@@ -6,9 +6,9 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use super::{Dialog, DialogInfo, state, with_version, write, write_dialog};
+use crate::format::dialog_info::DialogState;
 use crate::format::markup::Node;
 use crate::format::{BadDocument, DocumentLimits};
-use crate::status::DialogState;
 
 /// The stored document that a publication replaces.
 #[derive(Clone, Copy, Debug)]

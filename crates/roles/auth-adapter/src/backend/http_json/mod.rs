@@ -48,7 +48,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{AccountChange, Backend, BadBackend, Failure};
 use crate::account_rules;
-use crate::billing_connector::BillingConnector;
+use crate::backend::billing_connector::BillingConnector;
 use crate::request::AuthorisationRequest;
 
 /// The longest response, in bytes. A longer one is refused.

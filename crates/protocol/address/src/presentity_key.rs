@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::address::{self, BadAddress};
+use crate::spelling::{self, BadAddress};
 
 /// `user@host`, with the user escaped. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -14,21 +14,21 @@ pub struct PresentityKey(Arc<str>);
 
 impl PresentityKey {
     /// Maximum length in bytes. Every replica stores the key.
-    pub const MAX_LENGTH: usize = 512;
+    pub const MAX_LENGTH: usize = spelling::MAX_KEY_BYTES;
 
     /// Parses a URI of a SIP message. Returns `None` if it has no user or no domain.
     pub fn of(uri: &str) -> Option<PresentityKey> {
-        address::of_uri(uri).ok().map(PresentityKey)
+        spelling::of_uri(uri).ok().map(PresentityKey)
     }
 
     /// As [`Self::of`]; also accepts a telephone number (`tel:`), as a user of `domain`.
     pub fn of_uri_in(uri: &str, domain: &str) -> Option<PresentityKey> {
-        Self::of(uri).or_else(|| address::of_number(uri, domain).ok().map(PresentityKey))
+        Self::of(uri).or_else(|| spelling::of_number(uri, domain).ok().map(PresentityKey))
     }
 
     /// Parses a URI or `user@domain`, as people and programs write them. The error suggests a correct address.
     pub fn read(text: &str) -> Result<PresentityKey, BadAddress> {
-        address::of_typed(text).map(PresentityKey).map_err(|flaw| BadAddress::new(text, flaw))
+        spelling::of_typed(text).map(PresentityKey).map_err(|flaw| BadAddress::new(text, flaw))
     }
 
     /// Returns the account of a digest user name in `realm`. Phones send the user (`jörg`), the user with escapes
@@ -37,7 +37,7 @@ impl PresentityKey {
     /// An `@` may belong to the user (`user@isp`), so a name that contains one is a whole address only if its domain is
     /// `realm`, or if it equals `sender`, the address in From.
     pub fn of_username(username: &str, realm: &str, sender: Option<&PresentityKey>) -> Option<PresentityKey> {
-        let key = |user, domain| address::of_name(user, domain).ok().map(PresentityKey);
+        let key = |user, domain| spelling::of_name(user, domain).ok().map(PresentityKey);
         let name = without_scheme(username);
         if let Some((user, domain)) = name.rsplit_once('@') {
             let whole = key(user, domain);
@@ -52,7 +52,7 @@ impl PresentityKey {
     /// Returns the URI that `auth.proto` uses for the digest user name `username` in `realm`. Its user part is the user name
     /// as the client sent it, from which billing computes the HA1.
     pub fn claim(username: &str, realm: &str) -> String {
-        format!("sip:{}@{realm}", address::escaped(without_scheme(username)))
+        format!("sip:{}@{realm}", spelling::escaped(without_scheme(username)))
     }
 
     /// Returns the account of a URI made by [`Self::claim`], as [`Self::of_username`] does.
@@ -81,10 +81,10 @@ impl PresentityKey {
     /// As [`Self::renamed`], for the text of a key.
     pub fn renamed_text(key: &str) -> Option<PresentityKey> {
         let (user, domain) = key.rsplit_once('@')?;
-        if address::is_plain(user) {
+        if spelling::is_plain(user) {
             return None;
         }
-        let today = address::of_name(user, domain).ok().map(PresentityKey)?;
+        let today = spelling::of_name(user, domain).ok().map(PresentityKey)?;
         (today.as_str() != key).then_some(today)
     }
 
@@ -96,7 +96,7 @@ impl PresentityKey {
             return Vec::new();
         }
         let key = |user: &str| PresentityKey::restored(&format!("{user}@{}", self.domain()));
-        let decomposed = Some(address::decomposed(&user)).filter(|decomposed| *decomposed != user);
+        let decomposed = Some(spelling::decomposed(&user)).filter(|decomposed| *decomposed != user);
         [key(&user)].into_iter().chain(decomposed.as_deref().map(key)).collect()
     }
 
@@ -121,7 +121,7 @@ impl PresentityKey {
     /// Returns the user without escapes.
     pub fn user(&self) -> Cow<'_, str> {
         let user = self.0.rsplit_once('@').map_or(&*self.0, |(user, _)| user);
-        match address::unescaped(user) {
+        match spelling::unescaped(user) {
             Some(Cow::Owned(bytes)) => String::from_utf8(bytes).map_or(Cow::Borrowed(user), Cow::Owned),
             _ => Cow::Borrowed(user),
         }

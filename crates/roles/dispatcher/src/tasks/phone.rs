@@ -19,14 +19,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
-use super::connections::Connection;
-use super::proxy_protocol::{self, ConnectionSource, HeaderError};
-use super::read_timeouts::ReadTimeouts;
-use super::stream::{PONG, ReadEnd};
-use super::{tcp, websocket};
 use crate::config::Config;
 use crate::metrics::CloseReason;
 use crate::receiver::Receiver;
+use crate::tasks::{tcp, websocket};
+use crate::transport::connections::Connection;
+use crate::transport::proxy_protocol::{self, ConnectionSource, HeaderError};
+use crate::transport::read_timeouts::ReadTimeouts;
+use crate::transport::stream::{PONG, ReadEnd};
 
 /// Pause after a failed accept, usually for lack of file descriptors.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 
-use super::lexis::escape_attribute;
 use crate::compositor::Composed;
+use crate::format::dialog_info::DialogState;
+use crate::format::lexis::escape_attribute;
 use crate::format::pidf::Basic;
-use crate::status::{DialogState, Status};
+use crate::status::Status;
 
 /// XPIDF, a draft that preceded PIDF: one of three states.
 pub fn xpidf(entity: &str, composed: &Composed) -> Bytes {

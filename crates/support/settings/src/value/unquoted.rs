@@ -3,7 +3,8 @@
 //! A list is `[a, b]` or `a, b`, and a table is `{key = value}`; only a text that contains one of `,[]{}` needs quotes.
 //! There are no errors: a text that is neither a list nor a table stays a text.
 
-use crate::value::{Kind, Origin, Table, Value};
+use crate::problem::Origin;
+use crate::value::{Kind, Table, Value};
 
 /// Removes double quotes around a text.
 pub(crate) fn text(text: &str) -> String {

@@ -1,11 +1,11 @@
 //! The body of a NOTIFY for a list: its meta-information (RLMI), and a document for each active resource (RFC 4662
 //! section 5).
 
-use super::markup::Namespace;
-use super::multipart::{Multipart, PART_OVERHEAD};
-use super::page::Page;
-use super::{DocumentLimits, xml};
 use crate::compositor::Composed;
+use crate::format::markup::Namespace;
+use crate::format::multipart::{Multipart, PART_OVERHEAD};
+use crate::format::page::Page;
+use crate::format::{DocumentLimits, xml};
 
 /// What a body says about the list as a whole.
 #[derive(Clone, Copy, Debug)]

@@ -6,8 +6,8 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::phone::{CLOSE_TIMEOUT, Phone};
-use super::stream;
+use crate::tasks::phone::{CLOSE_TIMEOUT, Phone};
+use crate::transport::stream;
 
 pub async fn serve(socket: TcpStream, phone: Phone) {
     let (reading, writing) = socket.into_split();

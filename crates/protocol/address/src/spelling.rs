@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 
+pub(crate) const MAX_KEY_BYTES: usize = 512;
+
 /// Shown in errors that have no better example.
 const EXAMPLE: &str = "sip:alice@example.com";
 const EXAMPLE_DOMAIN: &str = "example.com";
@@ -144,7 +146,7 @@ fn joined(user: &[u8], domain: &str) -> Result<Arc<str>, Flaw> {
 }
 
 fn short(key: &str) -> Result<&str, Flaw> {
-    if key.len() <= crate::PresentityKey::MAX_LENGTH { Ok(key) } else { Err(Flaw::TooLong) }
+    if key.len() <= MAX_KEY_BYTES { Ok(key) } else { Err(Flaw::TooLong) }
 }
 
 fn number(uri: &str) -> Option<String> {

@@ -19,14 +19,14 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
 
-use super::frames::counted;
-use super::handshake::{self, UpgradeError, Upgraded};
-use super::phone::{CLOSE_TIMEOUT, Phone};
-use super::read_timeouts::ReadTimeouts;
-use super::stream::ReadEnd;
 use crate::config::Config;
 use crate::metrics::CloseReason;
 use crate::outbox::Outbox;
+use crate::tasks::phone::{CLOSE_TIMEOUT, Phone};
+use crate::transport::frames::counted;
+use crate::transport::handshake::{self, UpgradeError, Upgraded};
+use crate::transport::read_timeouts::ReadTimeouts;
+use crate::transport::stream::ReadEnd;
 
 /// Buffer of each connection in bytes; most connections are idle.
 const READ: usize = 4 << 10;

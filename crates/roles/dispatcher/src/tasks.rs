@@ -1,0 +1,8 @@
+//! A task for each connection. It passes what it reads to the `Receiver`, and writes what the queue of the connection holds.
+
+pub mod hop_link;
+pub mod manager_link;
+pub mod outbound;
+pub mod phone;
+pub mod tcp;
+pub mod websocket;

@@ -1,0 +1,151 @@
+//! Keeps the connection to a manager open, and pings the manager.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use proxy::branch;
+use proxy::managers::Pong;
+use sip::control::Origin;
+use sip::{Message, Method};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info};
+
+use crate::link::Link;
+use crate::outbox::Outbox;
+use crate::receiver::Receiver;
+
+/// Time for an attempt to connect.
+const CONNECT: Duration = Duration::from_secs(1);
+
+/// Connects and serves until the manager leaves or `closing` is cancelled.
+pub async fn run(link: Arc<Link>, receiver: Arc<Receiver>, closing: CancellationToken) {
+    tokio::select! {
+        () = keep(&link, &receiver) => {}
+        () = link.left.cancelled() => {}
+        () = closing.cancelled() => {}
+    }
+    disconnected(&link, &receiver);
+}
+
+async fn keep(link: &Link, receiver: &Receiver) {
+    let mut address = link.address.subscribe();
+    loop {
+        let here = *address.borrow_and_update();
+        tokio::select! {
+            () = keep_at(link, here, receiver) => {}
+            _ = address.changed() => {
+                info!(manager = link.name, from = %here, to = %link.address(), "A manager has another address");
+            }
+        }
+        disconnected(link, receiver);
+    }
+}
+
+async fn keep_at(link: &Link, address: SocketAddr, receiver: &Receiver) {
+    let (shortest, longest) = receiver.config.timings.reconnect;
+    let mut wait = shortest;
+    loop {
+        match timeout(CONNECT, connect(link, address, receiver)).await {
+            Ok(Ok(stream)) => {
+                debug!(manager = link.name, %address, "Connected to a manager");
+                link.record_failure("no ping answered yet");
+                serve(link, stream, address, receiver).await;
+                // A manager that accepts the connection but never answers may reject this dispatcher's certificate, so the
+                // pause keeps growing.
+                if receiver.proxy.lock().last_answer(link.id).is_some() {
+                    wait = shortest;
+                }
+                disconnected(link, receiver);
+                debug!(manager = link.name, %address, reason = link.failure(), "The connection to a manager ended");
+            }
+            Ok(Err(error)) => not_reached(link, error, receiver),
+            Err(_) => not_reached(link, "no connection within 1 s", receiver),
+        }
+        tokio::select! {
+            () = sleep(wait) => wait = (wait * 2).min(longest),
+            () = link.seen.notified() => wait = shortest,
+        }
+    }
+}
+
+/// Verifies the certificate against the host in the directory, or else against the address.
+async fn connect(link: &Link, address: SocketAddr, receiver: &Receiver) -> io::Result<tls::Stream> {
+    match receiver.config.cluster.host_of(&link.name) {
+        Some(host) => receiver.config.internal_tls.connect_as(&host, address).await,
+        None => receiver.config.internal_tls.connect(address).await,
+    }
+}
+
+fn not_reached(link: &Link, why: impl ToString, receiver: &Receiver) {
+    link.record_failure(why);
+    // The host may have another address now.
+    receiver.config.cluster.look_up_again(&link.name);
+}
+
+async fn serve(link: &Link, stream: tls::Stream, address: SocketAddr, receiver: &Receiver) {
+    let outbox = Arc::new(Outbox::new(link.queue));
+    receiver.proxy.lock().manager_connected(link.id);
+    *link.outbox.lock() = Some(outbox.clone());
+
+    let take = |message| match is_pong(&message) {
+        true => handle_pong(link, &message, receiver),
+        false => receiver.receive_from_manager(&message, Some(link.id), link.address().ip(), &outbox),
+    };
+    let failure = tokio::select! {
+        () = receiver.exchange_with_manager(stream, &outbox, take) => "the connection broke",
+        () = ping(link, address, receiver, &outbox) => "no answer to pings",
+    };
+    link.record_failure(failure);
+}
+
+/// Moves the requests on the connection, if there was one, to other managers.
+fn disconnected(link: &Link, receiver: &Receiver) {
+    *link.outbox.lock() = None;
+    receiver.manager_disconnected(link.id);
+}
+
+fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
+    let pong = Pong::of(answer);
+    if let (Pong::Declines, Some(status)) = (pong, answer.status()) {
+        link.record_failure(format_args!("a ping was answered {status} {}", answer.reason()));
+    }
+    receiver.manager_answered(link.id, pong);
+}
+
+/// Sends pings; returns when the manager has not answered for too long.
+async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Outbox) {
+    let mut ticks = interval(receiver.config.timings.ping);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let connected = receiver.now();
+    loop {
+        ticks.tick().await;
+        let last_answer = receiver.proxy.lock().last_answer(link.id).unwrap_or(connected);
+        if receiver.now() - last_answer >= receiver.config.timings.link_silence {
+            return;
+        }
+        // If the queue is full no ping is sent, and the missing answer has the same effect.
+        let _ = outbox.push(ping_request(link, address, receiver));
+        receiver.update_health();
+    }
+}
+
+fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes {
+    let sequence = link.pings.fetch_add(1, Ordering::Relaxed) & 0x7fff_ffff;
+    let via = [receiver.local.inner_via(), &branch::ping(sequence)].concat();
+    Origin { via, number: sequence.into() }.ping(
+        receiver.local.inner(),
+        manager,
+        &receiver.local.udp_listeners(),
+    )
+}
+
+fn is_pong(message: &Message) -> bool {
+    message.status().is_some()
+        && message.method() == Method::Options
+        && message.branch().and_then(branch::ping_sequence).is_some()
+}
