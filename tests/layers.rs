@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::imports::Imports;
+
 /// Crate folder, and the crates of the workspace that it may depend on outside its tests.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("proto", &[]),
@@ -198,6 +200,26 @@ fn a_crate_imports_only_the_layers_below_it() {
 }
 
 #[test]
+fn the_top_level_modules_of_a_crate_import_each_other_in_no_circle() {
+    let mut in_circles = Vec::new();
+    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/roles/vedette"]) {
+        let imports = Imports::read(&texts(&root().join(folder).join("src")));
+        in_circles.extend(imports.in_circles().iter().map(|import| format!("{folder}: {import}")));
+    }
+
+    assert!(in_circles.is_empty(), "move what both need to a lower module:\n{}", in_circles.join("\n"));
+}
+
+#[test]
+fn a_pure_crate_shares_no_state_behind_a_lock() {
+    for folder in PURE {
+        for (file, text) in texts(&root().join(folder).join("src")) {
+            assert!(!text.contains("Mutex") && !text.contains("RwLock"), "{folder}/src/{file} has a lock");
+        }
+    }
+}
+
+#[test]
 fn a_pure_crate_depends_on_nothing_that_does_io_and_bans_clocks_by_lint() {
     for folder in PURE {
         let impure: Vec<_> =
@@ -267,6 +289,15 @@ fn entries(folder: &str, table: &str) -> Vec<String> {
     let manifest: toml::Table = manifest.parse().expect("a manifest is TOML");
     let entries = manifest.get(table).and_then(toml::Value::as_table);
     entries.into_iter().flat_map(|table| table.keys().cloned()).collect()
+}
+
+/// Returns the Rust files by their paths below the folder.
+fn texts(folder: &Path) -> BTreeMap<String, String> {
+    let read = |file: PathBuf| {
+        let path = file.strip_prefix(folder).unwrap().display().to_string();
+        (path, std::fs::read_to_string(&file).unwrap())
+    };
+    sources(folder).into_iter().map(read).collect()
 }
 
 pub fn sources(folder: &Path) -> Vec<PathBuf> {
