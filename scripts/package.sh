@@ -53,7 +53,7 @@ main() {
   # The other files that the manual links to, at the linked paths.
   local file
   for file in {CONTRIBUTING,SECURITY,helm/README}.md helm/{values.yaml,ci/*.yaml,files/*} proto/vedette/v1/*.proto \
-    crates/roles/vedette/vedette.toml crates/roles/auth-adapter/examples/{README.md,billing/*} crates/roles/web/src/openapi.json \
+    crates/roles/vedette/vedette.toml crates/roles/auth-adapter/examples/{README.md,billing/*} crates/core/http-api/openapi.json \
     tests/{rules/list.txt,features/Cargo.toml} .cargo/deny.toml .github/workflows/release.yml; do
     install -Dm644 "$file" "$root/usr/share/doc/vedette/$file"
   done

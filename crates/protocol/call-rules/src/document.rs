@@ -25,6 +25,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::json::{self, Object, Text, quoted};
 use crate::party::Callers;
@@ -39,9 +40,12 @@ const DEFAULT: &str = "default";
 const DELAY: u32 = 20;
 const DELAYS: std::ops::RangeInclusive<u32> = 1..=600;
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// The call rules of a user in their full form, which every answer has. A request may also use the short forms of docs/calls.md.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Document {
+    /// Of the hours, such as `Europe/Vienna`.
+    #[schema(value_type = Option<String>)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<Zone>,
     #[serde(deserialize_with = "json::object", skip_serializing_if = "json::is_default")]
@@ -52,7 +56,10 @@ pub struct Document {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
+    #[schema(value_type = Vec<String>)]
     pub ring_through: Vec<Callers>,
+    /// By the name of a status; `default` is for the other statuses.
+    #[schema(value_type = BTreeMap<String, Forwarding>)]
     #[serde(deserialize_with = "json::object", skip_serializing_if = "json::is_default")]
     pub forward: Forwards,
     /// The forward for a busy phone applies at once while the user is in a call, so that a second call does not ring.
@@ -60,23 +67,27 @@ pub struct Document {
     pub busy_in_call: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DoNotDisturb {
     /// Refuses calls in the hours whatever the status is, so that the status need not be set each night.
     #[serde(skip_serializing_if = "json::is_default")]
     pub in_every_status: bool,
+    /// Such as `Mon-Fri 8:00-18:00`; without hours at any time.
     #[serde(
         deserialize_with = "json::lines",
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
+    #[schema(value_type = Vec<String>)]
     pub hours: Vec<Hours>,
+    /// Hours and dates that are left out, such as `2026-12-24`.
     #[serde(
         deserialize_with = "json::lines",
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
+    #[schema(value_type = Vec<String>)]
     pub except: Vec<Hours>,
     /// Callers who may disturb.
     #[serde(
@@ -84,6 +95,7 @@ pub struct DoNotDisturb {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
+    #[schema(value_type = Vec<String>)]
     pub ring_through: Vec<Callers>,
 }
 
@@ -95,7 +107,7 @@ pub struct Forwards {
 }
 
 /// What happens to the calls in one status. Of each list the first forward applies whose hours hold.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Forwarding {
     #[serde(deserialize_with = "forwards", skip_serializing_if = "Vec::is_empty")]
@@ -106,26 +118,33 @@ pub struct Forwarding {
     pub no_answer: Vec<Forward>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Forward {
+    /// A number or an address.
+    #[schema(value_type = String)]
     pub to: Target,
     /// Seconds, only for calls without an answer.
     #[serde(default, deserialize_with = "delay", skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 600)]
     pub after: Option<u32>,
+    /// Such as `Mon-Fri 8:00-18:00`; without hours at any time.
     #[serde(
         default,
         deserialize_with = "json::lines",
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
+    #[schema(value_type = Vec<String>)]
     pub hours: Vec<Hours>,
+    /// Hours and dates that are left out, such as `2026-12-24`.
     #[serde(
         default,
         deserialize_with = "json::lines",
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
+    #[schema(value_type = Vec<String>)]
     pub except: Vec<Hours>,
 }
 

@@ -16,6 +16,7 @@ mod typed;
 mod zone;
 
 pub use bad_rules::BadRules;
+pub use document::Document as CallRulesFields;
 pub use rules::{Call, CallRules, Decision, QuietHours};
 pub use target::Target;
 pub use target_limits::TargetLimits;

@@ -2,14 +2,16 @@
 
 use std::io::Write;
 
-use web::json::{Audit, AuditedChange};
+use http_api::json::{Audit, AuditedChange};
+use http_api::query::{AuditQuery, TableFormat};
+use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
 use super::table::Align::{Left, Whole};
 use super::table::Table;
 use super::view::moment;
-use super::{answer, query, warn};
+use super::{answer, warn};
 
 /// The entries of a table without `--limit`.
 const LATEST: u32 = 50;
@@ -40,18 +42,17 @@ pub struct Args {
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
     let Args { words, from, to, limit, format } = args;
-    let (search, count) =
-        (words.join(" "), limit.or(format.is_none().then_some(LATEST)).map(|count| count.to_string()));
-    let query = query([
-        ("search", Some(&*search).filter(|search| !search.is_empty())),
-        ("from", from.as_deref()),
-        ("to", to.as_deref()),
-        ("limit", count.as_deref()),
-    ]);
+    let query = AuditQuery {
+        search: Some(words.join(" ")).filter(|search| !search.is_empty()),
+        from,
+        to,
+        limit: limit.or(format.is_none().then_some(LATEST)).map(|count| count.to_string()),
+        format: format.is_some().then_some(TableFormat::Csv),
+    };
     if format.is_some() {
-        return client.export_audit(&query, out).await;
+        return client.export(routes::AUDIT.query(&query), out).await;
     }
-    let audit = client.audit(&query).await?;
+    let audit = client.call(routes::AUDIT.query(&query)).await?;
     answer(out, as_json, &audit, view)?;
     if audit.partial {
         warn("only changes of the directory are audited, because `manager.audit` is off");

@@ -9,6 +9,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use cluster::{BackupBegin, BackupDecoder};
+use http_api::routes;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use serde::Serialize;
@@ -118,7 +119,8 @@ async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Wri
 }
 
 async fn copy(client: &Client, out: &mut impl Write, file: &Path) -> Result<(u64, Seen), Failure> {
-    let mut response = client.backup().await?;
+    client.require_token()?;
+    let mut response = client.open(routes::BACKUP).await?;
     let (mut decoder, mut seen, mut progress) =
         (BackupDecoder::default(), Seen::default(), Progress::default());
     let mut bytes = 0;

@@ -3,15 +3,17 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use serde::Deserialize;
-use serde_json::{Value, json};
-use web::json::Health;
+use http_api::json::ShownCalendar;
+use http_api::names::FILE;
+use http_api::query::CalendarQuery;
+use http_api::routes;
+use serde_json::json;
 
 use super::client::Client;
 use super::failure::Failure;
 use super::table::printable;
 use super::view::{fields, moment};
-use super::{answer, calls, names, path_flag, query, secret, warn};
+use super::{answer, calls, names, path_flag, secret, warn};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -68,30 +70,14 @@ struct Set {
     shows_titles: bool,
 }
 
-/// The fields of the API's answer that are shown as text.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Shown {
-    url: String,
-    owner: Vec<String>,
-    time_zone: String,
-    do_not_disturb: bool,
-    shows_titles: bool,
-    busy: Vec<Value>,
-    health: Health,
-    cut_at: String,
-    passed_over: Vec<String>,
-    warning: String,
-}
-
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
     let (Step::Show { person } | Step::Set(Set { person, .. }) | Step::Remove { person }) = &args.step;
     let address = names::address(client, person.clone()).await?;
     let calendar = match args.step {
-        Step::Show { .. } => client.calendar(&address).await?,
+        Step::Show { .. } => client.call(routes::CALENDAR.at([&address])).await?,
         Step::Set(set) => {
             let calendar = set.send(client, &address).await?;
-            if calendar["health"]["status"] == "unknown" && !as_json {
+            if calendar.health.status == "unknown" && !as_json {
                 eprintln!(
                     "vedette ctl: the URL is being read; `vedette ctl calendar show {address}` has the result"
                 );
@@ -99,41 +85,45 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             calendar
         }
         Step::Remove { .. } => {
-            client.remove_calendar(&address).await?;
+            client.call(routes::REMOVE_CALENDAR.at([&address])).await?;
             return answer(out, as_json, &json!({ "removed": address }), |_| {
                 format!("removed the calendar of {address}")
             });
         }
     };
-    let shown = Shown::deserialize(&calendar)
-        .map_err(|error| Failure::NotVedette { api: client.api().into(), reason: error.to_string() })?;
-    let is_new = |remark: &&String| !shown.health.passed_over.contains(remark);
-    shown.passed_over.iter().filter(is_new).chain([&shown.warning]).for_each(|warning| warn(warning));
-    answer(out, as_json, &calendar, |_| view(&address, &shown))
+    let is_new = |remark: &&String| !calendar.health.passed_over.contains(remark);
+    calendar.passed_over.iter().filter(is_new).chain([&calendar.warning]).for_each(|warning| warn(warning));
+    answer(out, as_json, &calendar, |calendar| view(&address, calendar))
 }
 
 impl Set {
-    async fn send(self, client: &Client, address: &str) -> Result<Value, Failure> {
+    async fn send(self, client: &Client, address: &str) -> Result<ShownCalendar, Failure> {
         let typed =
             self.source.as_ref().and_then(|source| source.to_str()).filter(|source| source.contains("://"));
         let url =
             secret::of_flags("URL", self.url, self.url_file.as_deref()).await?.or(typed.map(str::to_owned));
-        let content = match url {
-            Some(url) => json!({ "url": url }).to_string().into_bytes(),
-            None => calls::bytes(&self.source.unwrap_or_default())?,
+        let query = CalendarQuery {
+            owner: self.owner,
+            time_zone: self.time_zone,
+            do_not_disturb: self.do_not_disturb.then_some(true),
+            shows_titles: self.shows_titles.then_some(true),
         };
-        let query = query([
-            ("owner", self.owner.as_deref()),
-            ("time_zone", self.time_zone.as_deref()),
-            ("do_not_disturb", self.do_not_disturb.then_some("true")),
-            ("shows_titles", self.shows_titles.then_some("true")),
-        ]);
-        client.set_calendar(address, &query, content).await
+        let call = routes::SET_CALENDAR.at([address]).query(&query);
+        let call = match url {
+            Some(url) => call.body(&ShownCalendar {
+                url,
+                do_not_disturb: self.do_not_disturb,
+                shows_titles: self.shows_titles,
+                ..ShownCalendar::default()
+            }),
+            None => call.file(FILE, calls::bytes(&self.source.unwrap_or_default())?),
+        };
+        client.call(call).await
     }
 }
 
-fn view(address: &str, calendar: &Shown) -> String {
-    let Shown { url, health, .. } = calendar;
+fn view(address: &str, calendar: &ShownCalendar) -> String {
+    let ShownCalendar { url, health, .. } = calendar;
     let time = |at: &Option<String>| at.as_deref().map(moment).unwrap_or_default();
     let status = if calendar.do_not_disturb { "do not disturb" } else { "in a meeting" };
     let fields = fields([
@@ -152,7 +142,7 @@ fn view(address: &str, calendar: &Shown) -> String {
             "meetings mean",
             format!("{status}{}", if calendar.shows_titles { ", with their titles" } else { "" }),
         ),
-        ("complete until", moment(&calendar.cut_at)),
+        ("complete until", time(&calendar.cut_at)),
         ("health", health.status.clone()),
         ("last success", time(&health.last_success)),
         ("last failure", time(&health.last_failure)),

@@ -3,7 +3,10 @@
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use web::json::CallDecision;
+use http_api::json::{CallDecision, CallRulesDocument};
+use http_api::names::JSON;
+use http_api::query::CallQuery;
+use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -29,19 +32,18 @@ pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut impl Wri
     let Calls { uri, from, set, remove } = args;
     let uri = names::address(client, uri).await?;
     if remove {
-        client.remove_call_rules(&uri).await?;
+        client.call(routes::REMOVE_CALL_RULES.at([&uri])).await?;
     }
-    let mut rules = match set {
-        Some(file) => client.set_call_rules(&uri, text(&file)?).await?,
-        None => client.call_rules(&uri).await?,
+    let CallRulesDocument { rules, warning } = match set {
+        Some(file) => client.call(routes::SET_CALL_RULES.at([&uri]).file(JSON, text(&file)?)).await?,
+        None => client.call(routes::CALL_RULES.at([&uri])).await?,
     };
-    if let Some(warning) = rules.as_object_mut().and_then(|fields| fields.remove("warning")) {
-        super::warn(warning.as_str().unwrap_or_default());
-    }
-    let decision = client.decide_call(&uri, &from).await?;
+    super::warn(&warning);
+    let query = CallQuery { called: uri.clone(), caller: from.clone() };
+    let decision = client.call(routes::DECIDE_CALL.query(&query)).await?;
     let all = serde_json::json!({ "rules": rules, "decision": decision });
     let from = if from.is_empty() { String::new() } else { format!(" from {}", printable(&from)) };
-    let rules = match rules.as_object().is_some_and(serde_json::Map::is_empty) {
+    let rules = match rules.is_empty() {
         true => "no rules".to_owned(),
         false => format!("rules: {}", serde_json::to_string_pretty(&rules)?),
     };

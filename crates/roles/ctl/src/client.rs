@@ -1,17 +1,17 @@
-//! A method for each request to the API.
+//! Sends requests for the routes of `http_api`, and turns every error into a [`Failure`].
 
 use std::io::Write;
 use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use http_api::names::WARNING;
+use http_api::{RouteCall, RoutePace, json};
 use http_client::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, LOCATION, USER_AGENT};
 use http_client::{HttpClient, HttpError, HttpRequest, HttpResponse, Method, StatusCode, Timeouts, http};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use url::{Position, Url};
-use web::json;
 
 pub use self::route::Route;
 use super::backup_progress::size;
@@ -19,15 +19,16 @@ use super::failure::Failure;
 use super::terminal::Progress;
 use super::token::{Token, TokenSource};
 
-mod directory;
 mod route;
 
 /// The server answers within 5 s, at least with an error.
 const ANSWER: Timeouts = Timeouts::total(Duration::from_secs(10));
 /// Event streams, exports and backups have data at least every 10 s.
 const STREAM: Timeouts = Timeouts { total: None, silence: Some(Duration::from_secs(25)) };
+/// The server answers an import or a calendar file after long work.
+const UPLOAD: Timeouts = Timeouts { total: None, silence: Some(Duration::from_secs(180)) };
 /// In bytes; the watchers of a presentity, the longest answer, have some megabytes.
-const MAX_ANSWER: usize = 1 << 30;
+pub const MAX_ANSWER: usize = 1 << 30;
 /// Of a reverse proxy; the API itself does not redirect.
 const MAX_REDIRECTS: usize = 10;
 /// By this name the audit log has the door `ctl`.
@@ -50,12 +51,6 @@ struct Body {
     kind: &'static str,
     /// The media type of the answer, if it is not JSON.
     accept: Option<&'static str>,
-}
-
-impl Body {
-    fn json(text: String) -> Body {
-        Body { bytes: text.into(), kind: "application/json", accept: None }
-    }
 }
 
 impl Client {
@@ -101,232 +96,48 @@ impl Client {
         self.api.as_str().trim_end_matches('/')
     }
 
-    pub async fn status(&self) -> Result<json::ClusterStatus, Failure> {
-        self.get(&["v1", "status"], &[]).await
-    }
-
-    pub async fn presence(&self, uri: &str, consistent: bool) -> Result<json::PresentityState, Failure> {
-        let query: &[_] = if consistent { &[("consistent", "true")] } else { &[] };
-        self.get(&["v1", "presence", uri], query).await
-    }
-
-    pub async fn history(&self, uri: &str, query: &[(&str, &str)]) -> Result<json::History, Failure> {
-        self.get(&["v1", "history", uri], query).await
-    }
-
-    /// Returns the history in a format of the API.
-    pub async fn exported(&self, uri: &str, query: &[(&str, &str)]) -> Result<String, Failure> {
-        let mut response = self.open(&["v1", "history", uri], query, ANSWER).await?;
-        let body = response.read(MAX_ANSWER).await.map_err(|error| self.unreachable(&error))?;
-        Ok(String::from_utf8_lossy(&body).into_owned())
-    }
-
-    /// Writes the histories of many presentities, without a total time-out.
-    pub async fn export(&self, query: &[(&str, &str)], out: &mut impl Write) -> Result<(), Failure> {
-        let sent = self.open(&["v1", "history"], query, STREAM).await;
-        self.copy(sent.map_err(|failure| older_api(failure, "exports"))?, out).await
-    }
-
-    pub async fn delete_history(&self, uri: &str) -> Result<(), Failure> {
-        self.delete(&["v1", "history", uri]).await
-    }
-
-    pub async fn sources(&self, uri: &str) -> Result<json::Sources, Failure> {
-        self.get(&["v1", "presence", uri, "sources"], &[]).await
-    }
-
-    pub async fn watchers(&self, uri: &str) -> Result<json::Watchers, Failure> {
-        self.get(&["v1", "watchers", uri], &[]).await
-    }
-
-    /// Opens an event stream, which has no end.
-    pub async fn events(&self, uri: &str) -> Result<HttpResponse, Failure> {
-        self.open(&["v1", "events"], &[("presentity", uri)], STREAM).await
-    }
-
-    pub async fn publish(
+    /// Returns the reply to a request, and prints the warning in its header.
+    pub async fn call<Query, Sent, Reply: DeserializeOwned>(
         &self,
-        uri: &str,
-        source: &str,
-        body: &json::SetSource,
-    ) -> Result<json::SourceChanged, Failure> {
-        self.put(&["v1", "presence", uri, "sources", source], serde_json::to_string(body)?).await
-    }
-
-    pub async fn remove(&self, uri: &str, source: &str) -> Result<json::SourceChanged, Failure> {
-        self.command(Method::DELETE, &["v1", "presence", uri, "sources", source]).await
-    }
-
-    pub async fn rules(&self, owner: &str) -> Result<json::Rules, Failure> {
-        self.get(&["v1", "rules", owner], &[]).await.map_err(|failure| older_api(failure, "rules"))
-    }
-
-    pub async fn set_rule(&self, owner: &str, id: &str, rule: &json::Rule) -> Result<json::Rules, Failure> {
-        self.put(&["v1", "rules", owner, id], serde_json::to_string(rule)?).await
-    }
-
-    pub async fn remove_rule(&self, owner: &str, id: &str) -> Result<json::Rules, Failure> {
-        self.command(Method::DELETE, &["v1", "rules", owner, id]).await
-    }
-
-    pub async fn list(&self, uri: &str) -> Result<json::List, Failure> {
-        self.get(&["v1", "lists", uri], &[("names", "true")]).await
-    }
-
-    pub async fn set_list(&self, uri: &str, list: &json::List) -> Result<json::List, Failure> {
-        self.require_token()?;
-        let mut url = self.url(&["v1", "lists", uri])?;
-        url.set_query(Some("warning=true"));
-        self.decoded(self.send(Method::PUT, url, Body::json(serde_json::to_string(list)?), ANSWER).await?)
-            .await
-    }
-
-    pub async fn remove_list(&self, uri: &str) -> Result<(), Failure> {
-        self.delete(&["v1", "lists", uri]).await
-    }
-
-    pub async fn explain(
-        &self,
-        watcher: &str,
-        presentity: &str,
-        event: &str,
-    ) -> Result<json::Explanation, Failure> {
-        let query = [("watcher", watcher), ("presentity", presentity), ("event", event)];
-        self.get(&["v1", "explain"], &query).await.map_err(|failure| older_api(failure, "explanations"))
-    }
-
-    pub async fn call_rules(&self, uri: &str) -> Result<Value, Failure> {
-        let response = self.open(&["v1", "call-rules", uri], &[], ANSWER).await;
-        let response = response.map_err(|failure| older_api(failure, "call rules"))?;
+        call: impl Into<RouteCall<Query, Sent, Reply>>,
+    ) -> Result<Reply, Failure> {
+        let response = self.open(call).await?;
         show_warning(&response);
         self.decoded(response).await
     }
 
-    pub async fn set_call_rules(&self, uri: &str, rules: String) -> Result<Value, Failure> {
-        self.put(&["v1", "call-rules", uri], rules).await
-    }
-
-    pub async fn remove_call_rules(&self, uri: &str) -> Result<(), Failure> {
-        self.delete(&["v1", "call-rules", uri]).await
-    }
-
-    pub async fn decide_call(&self, called: &str, caller: &str) -> Result<json::CallDecision, Failure> {
-        self.get(&["v1", "call-decision"], &[("called", called), ("caller", caller)]).await
-    }
-
-    pub async fn connectors(&self) -> Result<json::Connectors, Failure> {
-        self.get(&["v1", "connectors"], &[]).await.map_err(|failure| older_api(failure, "connectors"))
-    }
-
-    pub async fn connector(&self, name: &str) -> Result<json::Connector, Failure> {
-        self.get(&["v1", "connectors", name], &[]).await
-    }
-
-    pub async fn set_connector(&self, name: &str, settings: String) -> Result<json::Connector, Failure> {
-        self.put(&["v1", "connectors", name], settings).await
-    }
-
-    pub async fn remove_connector(&self, name: &str) -> Result<(), Failure> {
-        self.delete(&["v1", "connectors", name]).await
-    }
-
-    pub async fn pbxs(&self) -> Result<json::Pbxs, Failure> {
-        self.get(&["v1", "pbxs"], &[]).await.map_err(|failure| older_api(failure, "PBXs"))
-    }
-
-    pub async fn pbx(&self, domain: &str) -> Result<json::Pbx, Failure> {
-        self.get(&["v1", "pbxs", domain], &[]).await
-    }
-
-    pub async fn set_pbx(&self, domain: &str, settings: String) -> Result<json::Pbx, Failure> {
-        self.put(&["v1", "pbxs", domain], settings).await
-    }
-
-    pub async fn remove_pbx(&self, domain: &str) -> Result<(), Failure> {
-        self.delete(&["v1", "pbxs", domain]).await
-    }
-
-    pub async fn upgrade(&self) -> Result<json::UpgradeStatus, Failure> {
-        self.get(&["v1", "upgrade"], &[]).await.map_err(|failure| older_api(failure, "upgrades"))
-    }
-
-    pub async fn finish_upgrade(&self) -> Result<json::UpgradeStatus, Failure> {
-        self.command(Method::POST, &["v1", "upgrade", "finish"])
-            .await
-            .map_err(|failure| older_api(failure, "upgrades"))
-    }
-
-    pub async fn confirm_time(&self, time: jiff::Timestamp) -> Result<(), Failure> {
-        let body = serde_json::json!({ "time": format!("{time:.0}") }).to_string();
-        let answer = self.write(Method::POST, &["v1", "clock", "confirmation"], body).await;
-        answer.map(drop).map_err(|failure| older_api(failure, "confirmations of the time"))
-    }
-
-    pub async fn promote(&self) -> Result<json::Promotion, Failure> {
-        let body = serde_json::json!({ "first_site_is_stopped": true }).to_string();
-        let answer = self.write(Method::POST, &["v1", "site", "promotion"], body).await;
-        self.decoded(answer.map_err(|failure| older_api(failure, "sites"))?).await
-    }
-
-    pub async fn members(&self) -> Result<json::Members, Failure> {
-        self.get(&["v1", "members"], &[]).await.map_err(|failure| older_api(failure, "members"))
-    }
-
-    pub async fn add_member(&self, name: &str) -> Result<json::Members, Failure> {
-        self.command(Method::PUT, &["v1", "members", name]).await
-    }
-
-    pub async fn split_group(&self, split_from: Option<u32>) -> Result<json::GroupSplit, Failure> {
-        let body = serde_json::json!(json::NewGroup { split_from }).to_string();
-        self.decoded(self.write(Method::POST, &["v1", "groups"], body).await?).await
-    }
-
-    pub async fn drain_member(&self, name: &str) -> Result<json::Members, Failure> {
-        self.command(Method::POST, &["v1", "members", name, "drain"]).await
-    }
-
-    pub async fn remove_member(&self, name: &str) -> Result<json::Members, Failure> {
-        self.command(Method::DELETE, &["v1", "members", name]).await
-    }
-
-    /// Reads a backup without a total time-out: the server sends data at least every 5 s.
-    pub async fn backup(&self) -> Result<HttpResponse, Failure> {
-        self.require_token()?;
-        self.open(&["v1", "backup"], &[], STREAM).await.map_err(|failure| older_api(failure, "backups"))
-    }
-
-    async fn get<T: DeserializeOwned>(&self, path: &[&str], query: &[(&str, &str)]) -> Result<T, Failure> {
-        self.decoded(self.open(path, query, ANSWER).await?).await
-    }
-
-    async fn put<T: DeserializeOwned>(&self, path: &[&str], json: String) -> Result<T, Failure> {
-        self.decoded(self.write(Method::PUT, path, json).await?).await
-    }
-
-    /// Sends a write without a body.
-    async fn command<T: DeserializeOwned>(&self, method: Method, path: &[&str]) -> Result<T, Failure> {
-        self.decoded(self.write(method, path, String::new()).await?).await
-    }
-
-    async fn delete(&self, path: &[&str]) -> Result<(), Failure> {
-        match self.write(Method::DELETE, path, String::new()).await?.status {
-            StatusCode::NO_CONTENT => Ok(()),
-            // Such as the log-in page of a proxy.
-            status => Err(Failure::NotVedette { api: self.api().into(), reason: answered(status) }),
-        }
-    }
-
-    async fn open(
+    /// Returns the response to a request before its body is read, if it is a success.
+    pub async fn open<Query, Sent, Reply>(
         &self,
-        path: &[&str],
-        query: &[(&str, &str)],
-        timeouts: Timeouts,
+        call: impl Into<RouteCall<Query, Sent, Reply>>,
     ) -> Result<HttpResponse, Failure> {
-        self.send(Method::GET, self.url_with(path, query)?, Body::default(), timeouts).await
+        let RouteCall { route, path, parameters, content, accept, .. } = call.into();
+        if route.is_write() {
+            self.require_token()?;
+        }
+        let mut url = self.url(&Vec::from_iter(path.iter().map(String::as_str)))?;
+        if !parameters.is_empty() {
+            url.query_pairs_mut().extend_pairs(parameters);
+        }
+        let timeouts = match route.pace {
+            RoutePace::Prompt => ANSWER,
+            RoutePace::Stream => STREAM,
+            RoutePace::Upload => UPLOAD,
+        };
+        let method = route.method.as_str().parse().expect("the routes have methods of HTTP");
+        let (kind, bytes) = content.unwrap_or_default();
+        // Boxed, so that each type of route does not get a copy of this large future.
+        Box::pin(self.send(method, url, Body { bytes: bytes.into(), kind, accept }, timeouts)).await
     }
 
-    /// Writes the body of an export as it arrives.
-    async fn copy(&self, mut response: HttpResponse, out: &mut impl Write) -> Result<(), Failure> {
+    /// Writes a reply of any length as it arrives.
+    pub async fn export<Query, Sent, Reply>(
+        &self,
+        mut call: RouteCall<Query, Sent, Reply>,
+        out: &mut impl Write,
+    ) -> Result<(), Failure> {
+        call.route.pace = RoutePace::Stream;
+        let mut response = self.open(call).await?;
         show_warning(&response);
         let (mut progress, mut written) = (Progress::of_output(), 0);
         let broken = |error| Failure::Unreachable {
@@ -341,12 +152,7 @@ impl Client {
         Ok(out.flush()?)
     }
 
-    async fn write(&self, method: Method, path: &[&str], json: String) -> Result<HttpResponse, Failure> {
-        self.require_token()?;
-        self.send(method, self.url(path)?, Body::json(json), ANSWER).await
-    }
-
-    fn require_token(&self) -> Result<(), Failure> {
+    pub fn require_token(&self) -> Result<(), Failure> {
         self.token.read().map(drop).map_err(Failure::Usage)
     }
 
@@ -382,8 +188,8 @@ impl Client {
             return Ok(response);
         }
         let mut failure = self.refusal(response).await;
-        if let Failure::Refused { status: 401, hint, .. } = &mut failure {
-            *hint = match self.token.read() {
+        if let Failure::Refused { status: 401, refusal } = &mut failure {
+            refusal.hint = match self.token.read() {
                 _ if url.origin() != self.api.origin() => {
                     format!(
                         "--api redirects to {}, which gets no token; use that server",
@@ -431,7 +237,7 @@ impl Client {
     async fn refusal(&self, response: HttpResponse) -> Failure {
         let status = response.status;
         match self.decoded::<json::Refusal>(response).await {
-            Ok(json::Refusal { error, hint }) => Failure::Refused { status: status.as_u16(), error, hint },
+            Ok(refusal) => Failure::of_api(status.as_u16(), refusal),
             // A proxy in front of the API answers in its own format when the API does not answer.
             Err(_) if status.is_server_error() => {
                 Failure::Unreachable { api: self.api().into(), reason: answered(status) }
@@ -440,9 +246,18 @@ impl Client {
         }
     }
 
-    async fn decoded<T: DeserializeOwned>(&self, mut response: HttpResponse) -> Result<T, Failure> {
+    pub async fn text(&self, mut response: HttpResponse) -> Result<String, Failure> {
         let body = response.read(MAX_ANSWER).await.map_err(|error| self.unreachable(&error))?;
-        serde_json::from_slice(&body)
+        Ok(String::from_utf8_lossy(&body).into_owned())
+    }
+
+    /// Reads JSON. Only 204 is read as `()`, so the log-in page of a proxy does not pass for a deletion.
+    pub async fn decoded<T: DeserializeOwned>(&self, response: HttpResponse) -> Result<T, Failure> {
+        let body = match response.status {
+            StatusCode::NO_CONTENT => "null".to_owned(),
+            _ => self.text(response).await?,
+        };
+        serde_json::from_str(&body)
             .map_err(|error| Failure::NotVedette { api: self.api().into(), reason: error.to_string() })
     }
 
@@ -452,14 +267,6 @@ impl Client {
             return Failure::Usage(format!("{api}: {error}; name the file of its CA with --api-ca"));
         }
         Failure::Unreachable { api: self.api().into(), reason: error.to_string() }
-    }
-
-    fn url_with(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Url, Failure> {
-        let mut url = self.url(path)?;
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
-        }
-        Ok(url)
     }
 
     fn url(&self, path: &[&str]) -> Result<Url, Failure> {
@@ -479,21 +286,7 @@ impl Client {
 }
 
 fn show_warning(response: &HttpResponse) {
-    crate::warn(
-        response.headers.get("vedette-warning").and_then(|text| text.to_str().ok()).unwrap_or_default(),
-    );
-}
-
-/// Explains a 404 of a role with an older release, whose API does not have the path.
-pub fn older_api(failure: Failure, what: &str) -> Failure {
-    match failure {
-        Failure::Refused { status: 404, .. } => Failure::Refused {
-            status: 404,
-            error: format!("the role that serves this API runs an older release without support for {what}"),
-            hint: "upgrade that role, then try again".into(),
-        },
-        failure => failure,
-    }
+    crate::warn(response.headers.get(WARNING).and_then(|text| text.to_str().ok()).unwrap_or_default());
 }
 
 fn answered(status: StatusCode) -> String {
@@ -564,7 +357,10 @@ mod tests {
         let client =
             Client::new(&format!("http://{}", serve(api).await)).unwrap().with_token("secret".into());
 
-        let done = client.remove("alice@vedette.test", "door/phone").await.unwrap();
+        let done = client
+            .call(http_api::routes::REMOVE_SOURCE.at(["alice@vedette.test", "door/phone"]))
+            .await
+            .unwrap();
 
         assert_eq!((&*done.presentity, &*done.source), ("alice@vedette.test", "door/phone"));
     }
@@ -583,7 +379,7 @@ mod tests {
             .route("/loop", get(async || Redirect::temporary("/loop")));
         let api = format!("http://ann:p%40ss@{}", serve(api).await);
         let client = Client::new(&api).unwrap().with_token("secret".into());
-        let sent = async |path| client.get::<Vec<String>>(&[path], &[]).await;
+        let sent = async |path| client.get::<Vec<String>>(path).await;
 
         assert_eq!(sent("near").await.unwrap(), ["Basic YW5uOnBAc3M=", "Bearer secret"]);
         assert_eq!(sent("far").await.unwrap(), [""; 0]);
@@ -606,6 +402,13 @@ mod tests {
     fn an_api_that_is_no_http_url_is_wrong_usage() {
         for api in ["127.0.0.1:8080", "localhost:8080", "ftp://vedette.test", "", "http://"] {
             assert!(matches!(Client::new(api), Err(Failure::Usage(_))), "{api}");
+        }
+    }
+
+    impl Client {
+        /// Requests a path that is no route of the API.
+        pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+            self.decoded(self.send(Method::GET, self.url(&[path])?, Body::default(), ANSWER).await?).await
         }
     }
 

@@ -2,8 +2,9 @@
 
 use std::io::Write;
 
+use http_api::json::{ConfirmTime, Work};
+use http_api::routes;
 use jiff::{SignedDuration, Timestamp};
-use web::json::Work;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -34,7 +35,7 @@ pub async fn run(
 ) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
         Step::Status => {
-            let clock = client.status().await?.work.into_iter().find(|work| work.kind == "clock");
+            let clock = client.call(routes::STATUS).await?.work.into_iter().find(|work| work.kind == "clock");
             let clock = clock.ok_or_else(|| {
                 Failure::NotDone(
                     "no manager of version 0.4.0 or later answers; `vedette ctl status` shows the managers"
@@ -51,7 +52,7 @@ pub async fn run(
                 ))?;
             }
             let now = Timestamp::now();
-            client.confirm_time(now).await?;
+            client.call(routes::CONFIRM_TIME.body(&ConfirmTime { time: format!("{now:.0}") })).await?;
             let confirmed = serde_json::json!({ "time": format!("{now:.0}") });
             super::answer(out, as_json, &confirmed, |_| {
                 "the cluster has the time of the managers' clocks".to_owned()

@@ -3,8 +3,10 @@
 use std::io::Write;
 use std::path::PathBuf;
 
+use http_api::json::{Connector, ConnectorState, Connectors};
+use http_api::names::JSON;
+use http_api::routes;
 use serde_json::Value;
-use web::json::{Connector, ConnectorState, Connectors};
 
 use super::calls::text;
 use super::client::Client;
@@ -25,17 +27,17 @@ pub struct Args {
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
     let Some(name) = args.name else {
-        return super::answer(out, as_json, &client.connectors().await?, list);
+        return super::answer(out, as_json, &client.call(routes::CONNECTORS).await?, list);
     };
     if args.remove {
-        client.remove_connector(&name).await?;
+        client.call(routes::REMOVE_CONNECTOR.at([&name])).await?;
         return super::answer(out, as_json, &serde_json::json!({ "removed": name }), |_| {
             format!("{} is removed\n", printable(&name))
         });
     }
     let connector = match args.set {
-        Some(file) => client.set_connector(&name, text(&file)?).await?,
-        None => client.connector(&name).await?,
+        Some(file) => client.call(routes::SET_CONNECTOR.at([&name]).file(JSON, text(&file)?)).await?,
+        None => client.call(routes::CONNECTOR.at([&name])).await?,
     };
     super::answer(out, as_json, &connector, one)
 }
@@ -113,7 +115,7 @@ teams     webhook  all                     -              0  2026-01-01T00:00:00
 
     #[test]
     fn the_api_documents_every_setting_of_a_connector() {
-        let document: Value = serde_json::from_str(include_str!("../../web/src/openapi.json")).unwrap();
+        let document: Value = serde_json::from_str(&http_api::openapi::document()).unwrap();
         let documented = document["components"]["schemas"]["Connector"]["properties"].as_object().unwrap();
         let documented: BTreeSet<_> = documented.keys().map(String::as_str).collect();
 

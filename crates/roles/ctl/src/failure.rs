@@ -3,12 +3,12 @@
 use std::io;
 use std::process::ExitCode;
 
+use http_api::json::{ErrorCode, Refusal};
 use serde_json::json;
 
-use super::client::older_api;
 use super::table::{printable, printable_lines};
 
-/// The error for a path that the API lacks.
+/// The error for a path that the API lacks, from a release whose errors have no codes.
 pub const NO_SUCH_PATH: &str = "there is nothing at this path";
 /// The beginnings of remedies that name requests of the API, and the remedies with commands.
 const REMEDIES: [(&str, &str); 2] = [
@@ -24,8 +24,8 @@ pub enum Failure {
     Unreachable { api: String, reason: String },
     #[error("the server at {api} is not Vedette's API ({reason}): set --api URL or VEDETTE_API to the API")]
     NotVedette { api: String, reason: String },
-    #[error("refused ({status}): {}; {}", printable(.error), printable(.hint))]
-    Refused { status: u16, error: String, hint: String },
+    #[error("refused ({status}): {}", printable(&explanation(*.status, .refusal)))]
+    Refused { status: u16, refusal: Refusal },
     #[error("{failed} of {of} checks failed")]
     ChecksFailed { failed: usize, of: usize },
     /// A SIP round trip failed.
@@ -43,6 +43,26 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Returns an error of the API in words for the user of a command.
+    pub fn of_api(status: u16, mut refusal: Refusal) -> Failure {
+        if refusal.code == ErrorCode::UnknownRoute || refusal.error == NO_SUCH_PATH {
+            refusal.code = ErrorCode::UnknownRoute;
+            refusal.error =
+                "the role that serves this API runs an older release without support for this command".into();
+            refusal.hint = "upgrade that role, then try again".into();
+        }
+        if let Some((_, remedy)) = REMEDIES.iter().find(|(request, _)| refusal.hint.starts_with(request)) {
+            refusal.hint = (*remedy).to_owned();
+        }
+        Failure::Refused { status, refusal }
+    }
+
+    /// Returns a refusal that the command decides by an answer of the API.
+    pub fn refused(status: u16, error: String, hint: String) -> Failure {
+        let code = ErrorCode::of_status(status);
+        Failure::Refused { status, refusal: Refusal { code, error, hint, request_id: String::new() } }
+    }
+
     /// Writes the error to standard error, as text or as one line of JSON. Returns the exit status.
     pub fn report(&self, as_json: bool) -> ExitCode {
         let text = if as_json { self.json().to_string() } else { format!("vedette ctl: {self}") };
@@ -53,8 +73,11 @@ impl Failure {
     /// Has the fields of the API's errors, and `status` if the API refused.
     fn json(&self) -> serde_json::Value {
         match self {
-            Failure::Refused { status, error, hint } => {
-                json!({ "error": error, "hint": hint, "status": status, "exit_code": self.exit_status() })
+            Failure::Refused { status, refusal } => {
+                let mut fields = json!(refusal);
+                fields["status"] = (*status).into();
+                fields["exit_code"] = self.exit_status().into();
+                fields
             }
             _ => json!({ "error": self.to_string(), "hint": "", "exit_code": self.exit_status() }),
         }
@@ -78,20 +101,7 @@ impl Failure {
     }
 
     pub fn is_of_older_api(&self) -> bool {
-        matches!(self, Failure::Refused { status: 404, error, .. } if error == NO_SUCH_PATH)
-    }
-
-    /// Explains a refusal of a command whose 404 usually concerns a person or a name, and not the path.
-    pub fn explained(mut self) -> Failure {
-        if self.is_of_older_api() {
-            return older_api(self, "this command");
-        }
-        if let Failure::Refused { hint, .. } = &mut self
-            && let Some((_, remedy)) = REMEDIES.iter().find(|(request, _)| hint.starts_with(request))
-        {
-            *hint = (*remedy).to_owned();
-        }
-        self
+        matches!(self, Failure::Refused { refusal, .. } if refusal.code == ErrorCode::UnknownRoute)
     }
 
     /// Returns whether the error may be temporary.
@@ -102,6 +112,14 @@ impl Failure {
             _ => false,
         }
     }
+}
+
+/// Names the request only for a failure of the server, whose operator can look it up.
+fn explanation(status: u16, Refusal { error, hint, request_id, .. }: &Refusal) -> String {
+    if status < 500 || request_id.is_empty() {
+        return format!("{error}; {hint}");
+    }
+    format!("{error}; {hint} (request {request_id})")
 }
 
 fn remedy_for_silence(reason: &str) -> &'static str {

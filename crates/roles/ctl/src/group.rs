@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
+use http_api::json::{ClusterStatus, GroupHolders, GroupSplit, Member, NewGroup, NodeStatus};
+use http_api::routes;
 use serde::Serialize;
 use tokio::time::Instant;
-use web::json::{ClusterStatus, GroupHolders, GroupSplit, Member, NodeStatus};
 
 use super::client::Client;
 use super::failure::Failure;
@@ -94,10 +95,10 @@ pub async fn run(
     out: &mut impl Write,
 ) -> Result<(), Failure> {
     let cluster = match step.unwrap_or(Step::List) {
-        Step::List => client.status().await?,
+        Step::List => client.call(routes::STATUS).await?,
         Step::Split { group } => {
-            let before = client.status().await?;
-            let split = client.split_group(group).await?;
+            let before = client.call(routes::STATUS).await?;
+            let split = client.call(routes::SPLIT_GROUP.body(&NewGroup { split_from: group })).await?;
             eprintln!("vedette: half of group {} is moving to group {}", split.group, split.child);
             until_ended(client, split, &before).await?
         }
@@ -161,7 +162,7 @@ async fn until_ended(
     let (begun, mut progress, mut is_cut_off) = (Instant::now(), Progress::default(), false);
     loop {
         let has_ended = |node: &NodeStatus| node.splitting != Some(split) && has(node, split.child);
-        let status = client.status().await;
+        let status = client.call(routes::STATUS).await;
         if status.as_ref().is_ok_and(|now| is_dropped(split, before, now)) {
             let reason =
                 "a promotion or a restore has replaced the cluster without the split: repeat the command";
@@ -347,7 +348,7 @@ splits and moves still to come: 4";
 
     #[test]
     fn an_election_of_the_system_group_is_no_outage_while_most_managers_answer() {
-        let lines = |mut managers: Vec<web::json::ManagerStatus>| {
+        let lines = |mut managers: Vec<http_api::json::ManagerStatus>| {
             for node in managers.iter_mut().filter_map(|manager| manager.status.as_mut()) {
                 node.holders.push(GroupHolders {
                     group: 1,
@@ -383,7 +384,7 @@ splits and moves still to come: 4";
             let mut leader = up(1, "leader");
             let node = leader.status.as_mut().unwrap();
             (node.cluster, node.groups[1].slots) = (cluster.to_owned(), slots);
-            node.groups.push(web::json::GroupStatus { group: 2, ..node.groups[1].clone() });
+            node.groups.push(http_api::json::GroupStatus { group: 2, ..node.groups[1].clone() });
             ClusterStatus { managers: vec![leader], work: vec![] }
         };
         let (split, before) = (GroupSplit { group: 1, child: 2 }, status("lost", 512));
@@ -399,7 +400,7 @@ splits and moves still to come: 4";
             let mut manager = up(1, "leader");
             let node = manager.status.as_mut().unwrap();
             node.splitting = Some(GroupSplit { group: 1, child: 2 });
-            node.groups.push(web::json::GroupStatus { group: 2, ..node.groups[1].clone() });
+            node.groups.push(http_api::json::GroupStatus { group: 2, ..node.groups[1].clone() });
             node.holders.push(GroupHolders { group: 1, voters, former: vec![], is_moving: false });
             progress(&ClusterStatus { managers: vec![manager], work: vec![] }).join("\n")
         };

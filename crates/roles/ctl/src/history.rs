@@ -2,6 +2,9 @@
 
 use std::io::Write;
 
+use http_api::query::{ExportFormat, ExportQuery, HistoryFormat, HistoryQuery};
+use http_api::routes;
+
 use super::client::Client;
 use super::failure::Failure;
 use super::{answer, names, view, warn};
@@ -47,24 +50,17 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
         eprintln!("vedette ctl: {position} is read as a log position; write a date as 2026-12-24");
     }
     let limit = limit.map(|limit| limit.to_string());
-    let format = format.map(|format| match format {
-        Format::Csv => "csv",
-        Format::Ndjson => "ndjson",
-    });
+
     let one = uri.as_deref().filter(|uri| uri.trim_start_matches(['*', '@']).contains(['@', ':']));
-    let mut query = Vec::new();
-    let mut add = |name, value| query.extend(Option::map(value, |value| (name, value)));
-    // HTTP roles of level 1 know `since` only.
-    add(if one.is_some() { "since" } else { "from" }, from.as_deref());
-    add("to", to.as_deref());
-    add("limit", limit.as_deref());
+
     match (one, format) {
         (_, _) if delete => {
             let Some(uri) = one else {
                 return Err(Failure::Usage("--delete needs the address of one presentity".to_owned()));
             };
-            let before = client.history(uri, &[]).await;
-            client.delete_history(uri).await?;
+            let latest = HistoryQuery { limit: Some("1".into()), ..HistoryQuery::default() };
+            let before = client.call(routes::HISTORY.at([uri]).query(&latest)).await;
+            client.call(routes::DELETE_HISTORY.at([uri])).await?;
             if before.is_ok_and(|history| history.changes.is_empty()) {
                 warn(&format!("{uri} had no recorded changes; check how the address is written"));
             }
@@ -72,15 +68,22 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
             answer(out, as_json, &deleted, |_| format!("Deleted the recorded changes of {uri}"))
         }
         (Some(uri), format) => {
+            let format = match format {
+                Some(Format::Csv) => HistoryFormat::Csv,
+                Some(Format::Ndjson) => HistoryFormat::Ndjson,
+                None => HistoryFormat::Json,
+            };
+            let query = HistoryQuery { format, since: from.clone(), to: to.clone(), limit: limit.clone() };
+            // The warning of the API names parameters. It is replaced below by one that names flags.
+            let response = client.open(routes::HISTORY.at([uri]).query(&query)).await?;
             let count = match format {
-                Some(format) => {
-                    add("format", Some(format));
-                    let text = client.exported(uri, &query).await?;
+                HistoryFormat::Csv | HistoryFormat::Ndjson => {
+                    let text = client.text(response).await?;
                     out.write_all(text.as_bytes())?;
-                    text.lines().count().saturating_sub(usize::from(format == "csv"))
+                    text.lines().count().saturating_sub(usize::from(format == HistoryFormat::Csv))
                 }
-                None => {
-                    let history = client.history(uri, &query).await?;
+                HistoryFormat::Json => {
+                    let history = client.decoded(response).await?;
                     answer(out, as_json, &history, view::history)?;
                     history.changes.len()
                 }
@@ -100,9 +103,13 @@ pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl W
             "--limit needs the address of one presentity; shorten an export with --from and --to".to_owned(),
         )),
         (None, format) => {
-            add("domain", uri.as_deref());
-            add("format", Some(format.unwrap_or(if as_json { "ndjson" } else { "csv" })));
-            client.export(&query, out).await
+            let format = match format {
+                Some(Format::Ndjson) => ExportFormat::Ndjson,
+                None if as_json => ExportFormat::Ndjson,
+                Some(Format::Csv) | None => ExportFormat::Csv,
+            };
+            let query = ExportQuery { format, domain: uri, from, to };
+            client.export(routes::EXPORT_HISTORY.query(&query), out).await
         }
     }
 }

@@ -45,10 +45,12 @@ use clap::error::{ContextKind, ContextValue};
 use client::Client;
 use failure::Failure;
 use futures_util::future::LocalBoxFuture;
+use http_api::json;
+use http_api::query::PresenceQuery;
+use http_api::routes;
 use serde::Serialize;
 pub use token::token_file;
 pub use view::span;
-use web::json;
 
 /// The environment variable that names the settings file of a role.
 pub const CONFIG_VARIABLE: &str = "VEDETTE_CONFIG";
@@ -406,19 +408,26 @@ async fn perform(
     }
     match command {
         Command::Status => {
-            answer(out, as_json, &client.status().await?, view::status)?;
+            answer(out, as_json, &client.call(routes::STATUS).await?, view::status)?;
             if as_json { Ok(()) } else { pbx::add_to_status(client, out).await }
         }
-        Command::Presence { uri, consistent } => {
-            answer(out, as_json, &client.presence(&uri, consistent).await?, view::presence)
+        Command::Presence { uri, consistent } => answer(
+            out,
+            as_json,
+            &client.call(routes::PRESENCE.at([&uri]).query(&PresenceQuery { consistent })).await?,
+            view::presence,
+        ),
+        Command::Sources { uri } => {
+            answer(out, as_json, &client.call(routes::SOURCES.at([&uri])).await?, view::sources)
         }
-        Command::Sources { uri } => answer(out, as_json, &client.sources(&uri).await?, view::sources),
-        Command::Watchers { uri } => answer(out, as_json, &client.watchers(&uri).await?, view::watchers),
+        Command::Watchers { uri } => {
+            answer(out, as_json, &client.call(routes::WATCHERS.at([&uri])).await?, view::watchers)
+        }
         Command::Watch { uri } => watch::until_interrupted(client, &uri, as_json, out).await,
         Command::History(args) => history::run(client, args, as_json, out).await,
         Command::Publish(Publish { uri, source, remove: true, .. }) => {
-            let before = client.sources(&uri).await.ok();
-            let done = client.remove(&uri, &source).await?;
+            let before = client.call(routes::SOURCES.at([&uri])).await.ok();
+            let done = client.call(routes::REMOVE_SOURCE.at([&uri, &source])).await?;
             if let Some(before) =
                 before.filter(|before| before.sources.iter().all(|live| live.source != source))
             {
@@ -436,22 +445,19 @@ async fn perform(
                 contacts: publish.contact,
                 mailbox: None,
             };
-            let done = client.publish(&publish.uri, &publish.source, &body).await?;
+            let done =
+                client.call(routes::SET_SOURCE.at([&publish.uri, &publish.source]).body(&body)).await?;
             warn(&done.warning);
             answer(out, as_json, &done, |done| view::published(done, &body))
         }
         Command::Policy(args) => policy::policy(client, args, as_json, out).await,
         Command::List(args) => policy::list(client, args, as_json, out).await,
         Command::Calls(args) => calls::run(client, args, as_json, out).await,
-        Command::Calendar(args) => {
-            calendar::run(client, args, as_json, out).await.map_err(Failure::explained)
-        }
-        Command::People(args) => people::run(client, args, as_json, out).await.map_err(Failure::explained),
-        Command::Tenant(args) => tenant::run(client, args, as_json, out).await.map_err(Failure::explained),
-        Command::Token(args) => {
-            stored_tokens::run(client, args, as_json, out).await.map_err(Failure::explained)
-        }
-        Command::Audit(args) => audit::run(client, args, as_json, out).await.map_err(Failure::explained),
+        Command::Calendar(args) => calendar::run(client, args, as_json, out).await,
+        Command::People(args) => people::run(client, args, as_json, out).await,
+        Command::Tenant(args) => tenant::run(client, args, as_json, out).await,
+        Command::Token(args) => stored_tokens::run(client, args, as_json, out).await,
+        Command::Audit(args) => audit::run(client, args, as_json, out).await,
         Command::Connectors(args) => connectors::run(client, args, as_json, out).await,
         Command::Pbx(args) => pbx::run(client, args, as_json, out).await,
         Command::Explain(args) => policy::explain(client, args, as_json, out).await,
@@ -493,11 +499,6 @@ fn answer<T: Serialize>(
         if as_json { serde_json::to_string_pretty(value)? } else { table::printable_lines(&view(value)) };
     writeln!(out, "{}", text.trim_end())?;
     Ok(())
-}
-
-/// Returns the parameters that have a value.
-fn query<'a, const N: usize>(parameters: [(&'a str, Option<&'a str>); N]) -> Vec<(&'a str, &'a str)> {
-    parameters.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
 /// Returns the values of a flag that replaces a list; `None` without the flag. An empty value empties the list.

@@ -1,8 +1,8 @@
 //! Reads the file of `vedette ctl list --set`: a table from a spreadsheet, the JSON of the API, or an entry in each line.
 
 use csv::{ReaderBuilder, StringRecord, Trim};
+use http_api::json::List;
 use notation::{ListedParty, Party};
-use web::json::List;
 
 /// The heads of columns, in lower case and without spaces. If a table has several of a kind, the first here counts.
 const ADDRESS_HEADS: [&str; 9] =

@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::time::Duration;
 
+use http_api::json::{ClusterStatus, MemberState, Members};
+use http_api::routes;
 use tokio::time::Instant;
-use web::json::{ClusterStatus, MemberState, Members};
 
 use super::client::Client;
 use super::failure::Failure;
@@ -52,21 +53,21 @@ pub async fn run(
     out: &mut impl Write,
 ) -> Result<(), Failure> {
     let members = match step.unwrap_or(Step::List) {
-        Step::List => client.members().await?,
+        Step::List => client.call(routes::MEMBERS).await?,
         Step::Add { name } | Step::Drain { name, undo: true } => {
-            let members = client.add_member(&name).await?;
+            let members = client.call(routes::ADD_MEMBER.at([&name])).await?;
             if members.members.iter().all(|member| member.name != name) {
                 eprintln!("vedette: there is no manager {name} yet: it joins when it is started");
             }
             members
         }
         Step::Drain { name, undo: false } => {
-            let members = client.drain_member(&name).await?;
+            let members = client.call(routes::DRAIN_MEMBER.at([&name])).await?;
             until_idle(client, &name).await?;
             members
         }
         Step::Remove { name } => {
-            let members = client.remove_member(&name).await?;
+            let members = client.call(routes::REMOVE_MEMBER.at([&name])).await?;
             until_removed(client, &name, members).await?
         }
     };
@@ -77,7 +78,7 @@ async fn until_removed(client: &Client, name: &str, mut members: Members) -> Res
     let (mut deadline, mut progress) = (Instant::now() + REMOVAL, Progress::default());
     while members.members.iter().any(|member| member.name == name) {
         // Its groups move first, one after the other.
-        if client.status().await.is_ok_and(|cluster| progress.show(&cluster)) {
+        if client.call(routes::STATUS).await.is_ok_and(|cluster| progress.show(&cluster)) {
             deadline = Instant::now() + REMOVAL;
         }
         if Instant::now() >= deadline {
@@ -88,7 +89,7 @@ async fn until_removed(client: &Client, name: &str, mut members: Members) -> Res
         }
         tokio::time::sleep(LOOK_EVERY).await;
         // The manager behind the API may be the one that leaves.
-        match client.members().await {
+        match client.call(routes::MEMBERS).await {
             Ok(now) => members = now,
             Err(failure) if failure.may_pass() => {}
             Err(failure) => return Err(failure),
@@ -102,7 +103,7 @@ async fn until_idle(client: &Client, name: &str) -> Result<(), Failure> {
     let (mut deadline, mut report_at) = (Instant::now() + DRAIN, Instant::now() + REPORT_EVERY);
     let mut fewest = u64::MAX;
     loop {
-        let left = match client.status().await {
+        let left = match client.call(routes::STATUS).await {
             Ok(cluster) => {
                 let (owned, led) = duties(&cluster, name);
                 if owned + led == 0 {

@@ -3,6 +3,8 @@
 //! A text with `@` or a scheme is never looked up. If the server cannot look a name up (an older release, an unfinished upgrade, no
 //! right to read the directory), the command gets the text as it was typed.
 
+use http_api::routes;
+
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -11,7 +13,7 @@ pub async fn address(client: &Client, text: String) -> Result<String, Failure> {
     if !is_short(&text) {
         return Ok(text);
     }
-    match client.named(&text).await {
+    match client.call(routes::NAME.at([&text])).await {
         Ok(found) => Ok(found.address),
         Err(failure) if failure.is_of_older_api() => Ok(text),
         Err(failure @ (Failure::Refused { status: 400 | 404, .. } | Failure::Unreachable { .. })) => {
@@ -31,8 +33,8 @@ pub async fn address_or_domain(client: &Client, text: String) -> Result<String, 
     if !text.contains('.') {
         return address(client, text).await;
     }
-    match client.named(&text).await {
-        Ok(found) if client.person(&found.address).await.is_ok() => Ok(found.address),
+    match client.call(routes::NAME.at([&text])).await {
+        Ok(found) if client.call(routes::PERSON.at([&found.address])).await.is_ok() => Ok(found.address),
         _ => Ok(text),
     }
 }
@@ -63,7 +65,16 @@ fn is_short(text: &str) -> bool {
 
 /// Returns the domains that the token covers; `None` if the server does not tell them.
 async fn domains(client: &Client) -> Option<Vec<String>> {
-    Some(client.tenants().await.ok()?.tenants.into_iter().flat_map(|tenant| tenant.domains).collect())
+    Some(
+        client
+            .call(routes::TENANTS)
+            .await
+            .ok()?
+            .tenants
+            .into_iter()
+            .flat_map(|tenant| tenant.domains)
+            .collect(),
+    )
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use web::json::{Pbx, PbxLinkState, PbxState, Pbxs};
+use http_api::json::{Pbx, PbxLinkState, PbxState, Pbxs};
+use http_api::names::JSON;
+use http_api::routes;
 
 use super::calls::text;
 use super::client::Client;
@@ -25,16 +27,16 @@ pub struct Args {
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
     let Some(domain) = args.domain else {
-        return super::answer(out, as_json, &client.pbxs().await?, list);
+        return super::answer(out, as_json, &client.call(routes::PBXS).await?, list);
     };
     if args.remove {
-        client.remove_pbx(&domain).await?;
+        client.call(routes::REMOVE_PBX.at([&domain])).await?;
         let text = format!("the PBX of {} is removed", printable(&domain));
         return super::answer(out, as_json, &serde_json::json!({ "removed": domain }), |_| text.clone());
     }
     let pbx = match args.set {
-        Some(file) => client.set_pbx(&domain, text(&file)?).await?,
-        None => client.pbx(&domain).await?,
+        Some(file) => client.call(routes::SET_PBX.at([&domain]).file(JSON, text(&file)?)).await?,
+        None => client.call(routes::PBX.at([&domain])).await?,
     };
     // All values are JSON, so this cannot fail.
     super::answer(out, as_json, &pbx, |pbx| {
@@ -45,7 +47,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
 /// Adds the PBXs to the output of `status`. Without a token, and at an older release, there are none.
 pub async fn add_to_status(client: &Client, out: &mut impl Write) -> Result<(), Failure> {
     if client.has_token()
-        && let Some(all) = client.pbxs().await.ok().filter(|all| !all.pbxs.is_empty())
+        && let Some(all) = client.call(routes::PBXS).await.ok().filter(|all| !all.pbxs.is_empty())
     {
         writeln!(out, "\n{}", list(&all).trim_end())?;
     }

@@ -5,15 +5,17 @@ mod import;
 use std::io::Write;
 use std::path::PathBuf;
 
+use http_api::json::{Erased, People, Person, PersonInvited, PersonSessions, SetPerson};
+use http_api::query::{PeopleSearch, TableFormat};
+use http_api::routes;
 use url::Url;
-use web::json::{Erased, People, Person, PersonInvited, PersonSessions, SetPerson};
 
 use super::client::Client;
 use super::failure::Failure;
 use super::table::Align::{Left, Whole};
 use super::table::{Table, printable};
 use super::view::{fields, moment, or_dash, span};
-use super::{answer, list_flag, names, path_flag, query, secret, terminal, warn};
+use super::{answer, list_flag, names, path_flag, secret, terminal, warn};
 
 /// The people in one answer of the API.
 const PAGE: u32 = 1000;
@@ -148,13 +150,14 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             answer(out, as_json, &find(client, Some(&words.join(" ")), filter).await?, list)
         }
         Step::Show { person } => {
-            let person = client.person(&address(person).await?).await?;
+            let person = client.call(routes::PERSON.at([&address(person).await?])).await?;
             warn(&person.warning);
             answer(out, as_json, &person, show)
         }
         Step::Add { address, fields } => {
             let address = names::in_only_domain(client, address).await?;
-            let person = client.add_person(&SetPerson { address, ..fields.read().await? }).await?;
+            let person =
+                client.call(routes::ADD_PERSON.body(&SetPerson { address, ..fields.read().await? })).await?;
             warn(&person.warning);
             answer(out, as_json, &person, show)
         }
@@ -166,25 +169,36 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
                     "there is nothing to change: add a flag such as --name or --role".into(),
                 ));
             }
-            let person = client.set_person(&address, &change).await?;
+            let person = client.call(routes::CHANGE_PERSON.at([&address]).body(&change)).await?;
             warn(&person.warning);
             answer(out, as_json, &person, show)
         }
         Step::Import(args) => import::run(client, args, as_json, out).await,
-        Step::Export { person: Some(person) } => client.export_person(&address(person).await?, out).await,
+        Step::Export { person: Some(person) } => {
+            client.export(routes::EXPORT_PERSON.at([&address(person).await?]), out).await
+        }
         Step::Export { person: None } if as_json => {
             answer(out, true, &find(client, None, Filter::default()).await?, list)
         }
-        Step::Export { person: None } => client.export_people(&[], out).await,
+        Step::Export { person: None } => {
+            let table = PeopleSearch { format: Some(TableFormat::Csv), ..PeopleSearch::default() };
+            client.export(routes::PEOPLE.query(&table), out).await
+        }
         Step::Invite { person, base_url } => {
             answer(out, as_json, &invite(client, &address(person).await?, base_url).await?, invited)
         }
-        Step::Sessions { person, end: None, end_all: false } => {
-            answer(out, as_json, &client.sessions(&address(person).await?).await?, sessions)
-        }
+        Step::Sessions { person, end: None, end_all: false } => answer(
+            out,
+            as_json,
+            &client.call(routes::SESSIONS.at([&address(person).await?])).await?,
+            sessions,
+        ),
         Step::Sessions { person, end, .. } => {
             let address = address(person).await?;
-            let ended = client.end_sessions(&address, end.as_deref()).await?;
+            let ended = match &end {
+                Some(id) => client.call(routes::END_SESSION.at([&address, id])).await?,
+                None => client.call(routes::END_SESSIONS.at([&address])).await?,
+            };
             let what = end.map_or("all sessions".to_owned(), |id| format!("the session {id}"));
             answer(out, as_json, &ended, |_| format!("ended {what} of {address}"))
         }
@@ -220,15 +234,15 @@ async fn find(client: &Client, search: Option<&str>, filter: Filter) -> Result<P
         (filter, People { next: Some(0), ..People::default() });
     let limit = limit.unwrap_or(u32::MAX);
     while let Some(offset) = all.next.filter(|offset| *offset < limit) {
-        let [from, count] = [offset, PAGE.min(limit - offset)].map(|number| number.to_string());
-        let query = query([
-            ("search", search),
-            ("department", department.as_deref()),
-            ("status", status.as_deref()),
-            ("offset", Some(&from)),
-            ("limit", Some(&count)),
-        ]);
-        let mut page = client.people(&query).await?;
+        let query = PeopleSearch {
+            search: search.map(str::to_owned),
+            department: department.clone(),
+            status: status.clone(),
+            offset: Some(offset.to_string()),
+            limit: Some(PAGE.min(limit - offset).to_string()),
+            format: None,
+        };
+        let mut page = client.call(routes::PEOPLE.query(&query)).await?;
         all.people.append(&mut page.people);
         all = People { people: all.people, next: page.next.filter(|next| *next > offset), ..page };
     }
@@ -250,7 +264,7 @@ async fn invite(client: &Client, address: &str, base_url: Option<Url>) -> Result
             "the settings of a role do not have the URL of the pages: add --base-url URL".into(),
         ));
     }
-    let mut invited = client.invite(address).await?;
+    let mut invited = client.call(routes::INVITE.at([address])).await?;
     if let Some(base) = base_url {
         invited.link = format!("{}/invitation?code={}", base.as_str().trim_end_matches('/'), invited.code);
     }
@@ -259,7 +273,7 @@ async fn invite(client: &Client, address: &str, base_url: Option<Url>) -> Result
 
 async fn erase(client: &Client, typed: String, is_confirmed: bool) -> Result<Erased, Failure> {
     let address = names::address(client, typed.clone()).await?;
-    let person = match client.person(&address).await {
+    let person = match client.call(routes::PERSON.at([&address])).await {
         Ok(person) => person,
         // An address that is not in the directory may have state too.
         Err(Failure::Refused { status: 404, .. }) => Person { address: address.clone(), ..Person::default() },
@@ -284,7 +298,7 @@ async fn erase(client: &Client, typed: String, is_confirmed: bool) -> Result<Era
         ))?;
         person.address
     };
-    let erased = client.erase_person(&address).await?;
+    let erased = client.call(routes::ERASE_PERSON.at([&address])).await?;
     warn(&erased.warning);
     Ok(erased)
 }

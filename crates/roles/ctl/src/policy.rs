@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 
+use http_api::json::{Explanation, List, Rule, Rules};
+use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
+use http_api::routes;
 use notation::{BadInput, ListedParty, Party};
-use web::json::{Explanation, List, Rule, Rules};
 
 use super::client::Client;
 use super::failure::Failure;
@@ -128,10 +130,10 @@ pub async fn policy(
     let id = id(&names);
     names.extend(watchers.iter().map(whole));
     let rules = match args.handling {
-        None => client.rules(&owner).await?,
+        None => client.call(routes::RULES.at([&owner])).await?,
         Some(Handling::Remove) => match leave_other_rules(client, &owner, &id, &names, |_| false).await? {
             Some(rules) if rules.rules.iter().all(|rule| rule.id != id) => rules,
-            _ => client.remove_rule(&owner, &id).await?,
+            _ => client.call(routes::REMOVE_RULE.at([&owner, &id])).await?,
         },
         Some(handling) => {
             let handling = handling.name().to_owned();
@@ -158,7 +160,8 @@ async fn set(
     names: &[String],
 ) -> Result<Rules, Failure> {
     let stays = |present: &Rule| is_timed(rule) && stays_beside(present, rule);
-    let present = if is_timed(rule) { client.rules(owner).await?.rules } else { Vec::new() };
+    let present =
+        if is_timed(rule) { client.call(routes::RULES.at([owner])).await?.rules } else { Vec::new() };
     let id = match present.iter().any(|present| present.id == id && stays(present)) {
         true => format!(
             "{id}_at_{:x}",
@@ -167,10 +170,10 @@ async fn set(
         false => id,
     };
     // The other rules stay as they are if this one is refused.
-    let mut rules = client.set_rule(owner, &id, rule).await?;
+    let mut rules = client.call(routes::SET_RULE.at([owner, &id]).body(rule)).await?;
     if leave_other_rules(client, owner, &id, names, stays).await?.is_some() {
         // The warning depends on the other rules.
-        rules = client.set_rule(owner, &id, rule).await?;
+        rules = client.call(routes::SET_RULE.at([owner, &id]).body(rule)).await?;
     }
     super::warn(&rules.warning);
     if let Some(Rule { handling, .. }) =
@@ -243,7 +246,9 @@ async fn leave_other_rules(
     let names: BTreeSet<_> = watchers.iter().map(|name| plain(name)).collect();
     let is_named = |watcher: &String| names.contains(plain(watcher));
     let mut changed = None;
-    for mut rule in client.rules(owner).await?.rules.into_iter().filter(|rule| !stays(rule)) {
+    for mut rule in
+        client.call(routes::RULES.at([owner])).await?.rules.into_iter().filter(|rule| !stays(rule))
+    {
         let before = rule.watchers.len();
         rule.watchers.retain(|one| !is_named(one));
         if rule.id == id || rule.watchers.len() == before {
@@ -259,14 +264,14 @@ async fn leave_other_rules(
             rule.except.retain(is_of_rule);
         }
         changed = Some(match rule.watchers.is_empty() {
-            true => client.remove_rule(owner, &rule.id).await?,
+            true => client.call(routes::REMOVE_RULE.at([owner, &rule.id])).await?,
             false if rule.has_more => {
                 return Err(Failure::Usage(format!(
                     "the rule {:?} names these watchers too, and has parts that only XCAP can change: remove them there",
                     rule.id
                 )));
             }
-            false => client.set_rule(owner, &rule.id, &rule).await?,
+            false => client.call(routes::SET_RULE.at([owner, &rule.id]).body(&rule)).await?,
         });
     }
     Ok(changed)
@@ -290,8 +295,8 @@ pub async fn list(
     }
     let uri = in_only_domain(client, uri).await?;
     if remove {
-        let before = client.list(&uri).await;
-        client.remove_list(&uri).await?;
+        let before = client.call(routes::LIST.at([&uri])).await;
+        client.call(routes::REMOVE_LIST.at([&uri])).await?;
         if before.map_or_else(
             |failure| matches!(failure, Failure::Refused { status: 404, .. }),
             |list| list.entries.is_empty(),
@@ -301,19 +306,21 @@ pub async fn list(
         let removed = List { list: uri, ..List::default() };
         return super::answer(out, as_json, &removed, |list| format!("removed {}\n", printable(&list.list)));
     }
-    let list = match set {
-        Some(file) => {
-            let list = super::list_file::read(&super::calls::text(&file)?);
-            client
-                .set_list(
-                    &uri,
-                    &list.map_err(|reason| Failure::Usage(format!("{}: {reason}", file.display())))?,
-                )
-                .await?
-        }
-        None if entries.is_empty() => client.list(&uri).await?,
-        None => client.set_list(&uri, &List { entries, ..List::default() }).await?,
-    };
+    let list =
+        match set {
+            Some(file) => {
+                let list = super::list_file::read(&super::calls::text(&file)?);
+                client
+                    .call(routes::SET_LIST.at([&uri]).body(
+                        &list.map_err(|reason| Failure::Usage(format!("{}: {reason}", file.display())))?,
+                    ))
+                    .await?
+            }
+            None if entries.is_empty() => {
+                client.call(routes::LIST.at([&uri]).query(&ListQuery { names: true })).await?
+            }
+            None => store_list(client, &uri, &List { entries, ..List::default() }).await?,
+        };
     super::warn(&list.warning);
     super::answer(out, as_json, &list, |list| {
         let line = |entry: &String| match list.names.get(entry) {
@@ -334,7 +341,8 @@ pub async fn explain(
 ) -> Result<(), Failure> {
     let (watcher, presentity) =
         (address(client, args.watcher).await?, address(client, args.presentity).await?);
-    let found = client.explain(&watcher, &presentity, &args.event).await?;
+    let query = ExplainQuery { watcher, presentity, event: args.event };
+    let found = client.call(routes::EXPLAIN.query(&query)).await?;
     super::answer(out, as_json, &found, view_explanation)
 }
 
@@ -442,8 +450,13 @@ fn view_explanation(found: &Explanation) -> String {
         }
         text += &format!("\n{}", table.render());
     }
-    let sources = web::json::Sources { presentity: found.presentity.clone(), sources: found.sources.clone() };
+    let sources =
+        http_api::json::Sources { presentity: found.presentity.clone(), sources: found.sources.clone() };
     text + "\n" + &super::view::sources(&sources)
+}
+
+async fn store_list(client: &Client, uri: &str, list: &List) -> Result<List, Failure> {
+    client.call(routes::SET_LIST.at([uri]).query(&SetListQuery { warning: true }).body(list)).await
 }
 
 #[cfg(test)]

@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::time::Duration;
 
+use http_api::json::{ClusterStatus, NodeStatus, Promote, Promotion, Refusal, StandbyCopy};
+use http_api::routes;
 use tokio::time::Instant;
-use web::json::{ClusterStatus, NodeStatus, Promotion, StandbyCopy};
 
 use super::client::Client;
 use super::failure::Failure;
@@ -35,15 +36,15 @@ pub async fn run(
     out: &mut impl Write,
 ) -> Result<(), Failure> {
     let Some(Step::Promote { yes }) = step else {
-        return super::answer(out, as_json, &client.status().await?, sites);
+        return super::answer(out, as_json, &client.call(routes::STATUS).await?, sites);
     };
     if !yes {
         confirm(
             "A site that still runs loses its later changes when it meets the new cluster. Is the serving site stopped?",
         )?;
     }
-    let promotion = client.promote().await.map_err(|mut failure| {
-        if let Failure::Refused { status: 503, hint, .. } = &mut failure {
+    let promotion = client.call(routes::PROMOTE_SITE.body(&Promote { first_site_is_stopped: true })).await.map_err(|mut failure| {
+        if let Failure::Refused { status: 503, refusal: Refusal { hint, .. } } = &mut failure {
             *hint = "a stored token needs a site that serves: use that of `http.token`, or --config; otherwise repeat the command".to_owned();
         }
         failure
@@ -64,7 +65,7 @@ async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Fail
     while begun.elapsed() < PROMOTION {
         let waited = begun.elapsed();
         // The API may be part of the founder's process, which starts again.
-        match client.status().await {
+        match client.call(routes::STATUS).await {
             Ok(status) if nodes(&status).any(serves) => return Ok(()),
             Ok(status) if is_abandoned(&status, promotion) => {
                 return Err(Failure::NotDone(format!(

@@ -2,7 +2,8 @@
 
 use std::io::Write;
 
-use web::json::{NewToken, StoredToken, StoredTokens};
+use http_api::json::{NewToken, StoredToken, StoredTokens};
+use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -56,7 +57,7 @@ enum Step {
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
     match args.step.unwrap_or(Step::List) {
-        Step::List => answer(out, as_json, &client.tokens().await?, list),
+        Step::List => answer(out, as_json, &client.call(routes::TOKENS).await?, list),
         Step::Add { expires: Some(0), .. } => Err(Failure::Usage(
             "`--expires 0` leaves the token no time: write a duration such as 90d, or leave it out for no end".to_owned(),
         )),
@@ -65,13 +66,12 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
                 ("user", Some(person)) => names::address(client, person).await?,
                 (_, Some(scope)) => scope,
                 ("user" | "operator", None) => String::new(),
-                (_, None) => match &client.tenants().await?.tenants[..] {
+                (_, None) => match &client.call(routes::TENANTS).await?.tenants[..] {
                     [only] => only.name.clone(),
                     _ => String::new(),
                 },
             };
-            let token = client
-                .add_token(&NewToken { name, role, scope, ends, expires: expires.unwrap_or(0) })
+            let token = client.call(routes::ADD_TOKEN.body(&NewToken { name, role, scope, ends, expires: expires.unwrap_or(0) }))
                 .await?;
 crate::warn(&token.warning);
             if !as_json {
@@ -80,12 +80,12 @@ crate::warn(&token.warning);
             }
             answer(out, as_json, &token, |token| token.token.clone())
         }
-        Step::Revoke { name } => match client.revoke_token(&name).await {
+        Step::Revoke { name } => match client.call(routes::REVOKE_TOKEN.at([&name])).await {
             Ok(token) => { crate::warn(&token.warning); answer(out, as_json, &token, |token| format!("revoked {}", printable(&token.name))) }
-            Err(Failure::Refused { status: 404, error, hint }) => {
-                let all = client.tokens().await?.tokens;
-                let hint = names::did_you_mean(&name, all.iter().map(|token| &*token.name), &hint);
-                Err(Failure::Refused { status: 404, error, hint })
+            Err(Failure::Refused { status: 404, mut refusal }) => {
+                let all = client.call(routes::TOKENS).await?.tokens;
+                refusal.hint = names::did_you_mean(&name, all.iter().map(|token| &*token.name), &refusal.hint);
+                Err(Failure::Refused { status: 404, refusal })
             }
             Err(failure) => Err(failure),
         },

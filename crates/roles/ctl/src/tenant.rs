@@ -3,7 +3,8 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use web::json::{SetTenant, Tenant, TenantIssuer, Tenants};
+use http_api::json::{SetTenant, Tenant, TenantIssuer, Tenants};
+use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -70,13 +71,13 @@ struct Set {
 }
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
-    let all = client.tenants().await?;
+    let all = client.call(routes::TENANTS).await?;
     match args.step.unwrap_or(Step::List) {
         Step::List => answer(out, as_json, &all, list),
         Step::Show { name } => answer(out, as_json, find(&all, &name)?, show),
         Step::Add(set) if find(&all, &set.name).is_ok_and(|tenant| tenant.defined_in != "file") => {
             let error = format!("there is a tenant {} already", set.name);
-            Err(Failure::Refused { status: 409, error, hint: "change it with `tenant set`".into() })
+            Err(Failure::refused(409, error, "change it with `tenant set`".into()))
         }
         Step::Add(set) | Step::Set(set) => {
             let stored = match find(&all, &set.name) {
@@ -85,11 +86,16 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
                 found => found?.clone(),
             };
             let change = set.change(stored.issuer).await?;
-            answer(out, as_json, &client.set_tenant(&stored.name, &change).await?, show)
+            answer(
+                out,
+                as_json,
+                &client.call(routes::SET_TENANT.at([&stored.name]).body(&change)).await?,
+                show,
+            )
         }
         Step::Remove { name } => {
             let Tenant { name, defined_in, .. } = find(&all, &name)?;
-            client.remove_tenant(name).await?;
+            client.call(routes::REMOVE_TENANT.at([name])).await?;
             let what = if defined_in == "file" { "the options of the tenant" } else { "the tenant" };
             answer(out, as_json, &serde_json::json!({ "removed": name }), |_| {
                 format!("removed {what} {name}")
@@ -141,7 +147,7 @@ fn find<'t>(Tenants { tenants }: &'t Tenants, name: &str) -> Result<&'t Tenant, 
                 "`tenant set NAME --domains LIST` adds one",
             ),
         };
-        Failure::Refused { status: 404, error: format!("no tenant has the name {name:?}"), hint }
+        Failure::refused(404, format!("no tenant has the name {name:?}"), hint)
     })
 }
 

@@ -3,7 +3,8 @@
 use std::io::Write;
 
 use cluster::{LEVEL, ReleaseTooOld};
-use web::json::{ClusterStatus, Diverged, MemberState, Members, UpgradeStatus};
+use http_api::json::{ClusterStatus, Diverged, MemberState, Members, UpgradeStatus};
+use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -33,12 +34,14 @@ pub async fn run(
     out: &mut impl Write,
 ) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
-        Step::Status => super::answer(out, as_json, &client.upgrade().await?, view::upgrade),
-        Step::Finish => super::answer(out, as_json, &client.finish_upgrade().await?, view::upgrade),
+        Step::Status => super::answer(out, as_json, &client.call(routes::UPGRADE).await?, view::upgrade),
+        Step::Finish => {
+            super::answer(out, as_json, &client.call(routes::FINISH_UPGRADE).await?, view::upgrade)
+        }
         Step::Check => {
-            let status = client.status().await?;
-            let upgrade = if_known(client.upgrade().await)?;
-            let state = State { status, upgrade, members: if_known(client.members().await)? };
+            let status = client.call(routes::STATUS).await?;
+            let upgrade = if_known(client.call(routes::UPGRADE).await)?;
+            let state = State { status, upgrade, members: if_known(client.call(routes::MEMBERS).await)? };
             let obstacles = state.obstacles();
             if !obstacles.is_empty() {
                 let skip = "If the upgrade is the remedy, skip this check; in the chart that is `--set upgradeCheck=false`";
@@ -113,7 +116,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use web::json::MemberSupport;
+    use http_api::json::MemberSupport;
 
     use super::*;
     use crate::view::tests::up;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use web::json::{
+use http_api::json::{
     ClusterStatus, GroupCounts, History, ManagerStatus, Member, MemberSupport, NodeStatus, PresentityState,
     SetSource, Source, SourceChanged, Sources, UpgradeStatus, Watchers,
 };
@@ -235,7 +235,7 @@ pub fn time(now: SystemTime) -> String {
     format!("{:02}:{:02}:{:02}Z", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
 }
 
-fn work(all: &[web::json::Work]) -> String {
+fn work(all: &[http_api::json::Work]) -> String {
     let mut table = Table::new([("WORK", Left), ("STATE", Whole), ("LAST SUCCESS", Whole), ("REMARK", Left)]);
     for work in all {
         let last_success = work.health.last_success.clone().unwrap_or_else(|| "never".to_owned());

@@ -5,8 +5,10 @@
 use std::io::Write;
 use std::time::{Duration, SystemTime};
 
+use http_api::json::PresentityState;
+use http_api::query::EventsQuery;
+use http_api::routes;
 use http_client::HttpResponse;
-use web::json::PresentityState;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -32,7 +34,7 @@ pub async fn until_interrupted(
 }
 
 async fn follow(client: &Client, uri: &str, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
-    let mut stream = client.events(uri).await?;
+    let mut stream = open(client, uri).await?;
     let mut screen = Screen { out, as_json, shown: None };
     loop {
         let reason = screen.show_all(stream).await?;
@@ -46,7 +48,7 @@ async fn again(client: &Client, uri: &str) -> Result<HttpResponse, Failure> {
     let mut unauthorised = 1..MAX_UNAUTHORISED;
     loop {
         tokio::time::sleep(RETRY).await;
-        match client.events(uri).await {
+        match open(client, uri).await {
             Err(failure) if failure.may_pass() => {}
             Err(Failure::Refused { status: 401, .. }) if unauthorised.next().is_some() => {}
             answered => return answered,
@@ -100,6 +102,11 @@ impl<W: Write> Screen<'_, W> {
         self.shown = Some(state);
         Ok(())
     }
+}
+
+async fn open(client: &Client, uri: &str) -> Result<HttpResponse, Failure> {
+    let query = EventsQuery { presentity: vec![uri.to_owned()], ..EventsQuery::default() };
+    client.open(routes::EVENTS.query(&query)).await
 }
 
 #[cfg(test)]

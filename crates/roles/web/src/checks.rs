@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use axum::http::StatusCode;
+use http_api::json::ErrorCode;
 use notation::{BadInput, ListedParty, Party};
 use placement::PresentityKey;
 use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_listed_name, is_source_name};
@@ -89,6 +90,7 @@ pub fn lifetime(expires: u64) -> Result<u32, ApiError> {
 pub fn needs_level_3(what_needs: &str) -> ApiError {
     let error = format!("{what_needs} level 3, and the upgrade of the cluster is not finished");
     ApiError::new(StatusCode::CONFLICT, error, "finish the upgrade with `vedette ctl upgrade finish`")
+        .with_code(ErrorCode::UpgradeUnfinished)
 }
 
 pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {

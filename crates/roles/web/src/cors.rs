@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use axum::Router;
-use axum::http::{HeaderValue, Uri, header};
+use axum::http::{HeaderName, HeaderValue, Uri, header};
+use http_api::names;
 use serde::Deserialize;
 use tower_http::cors::{AllowHeaders, AllowMethods, AllowOrigin, CorsLayer};
 
@@ -35,7 +36,9 @@ pub fn share(routes: Router, origins: &[CorsOrigin]) -> Router {
         header::ETAG,
         header::CONTENT_DISPOSITION,
         header::WWW_AUTHENTICATE,
-        crate::api::WARNING,
+        HeaderName::from_static(names::WARNING),
+        HeaderName::from_static(names::ERROR_CODE),
+        HeaderName::from_static(names::REQUEST_ID),
     ];
     let cors = CorsLayer::new()
         .allow_origin(allowed)

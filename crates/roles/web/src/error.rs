@@ -1,14 +1,16 @@
-//! The errors of the API: a status, the reason and the remedy. HTTP returns them as a status and a JSON body, gRPC as
-//! a code with a message.
+//! The errors of the API: a status, a stable code, the reason and the remedy. HTTP returns them as a status and a JSON body, gRPC as
+//! a status with a message and metadata.
+
+use std::fmt;
 
 use axum::Json;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use http_api::json::{self, ErrorCode};
+use http_api::names::{ERROR_CODE, REQUEST_ID};
 use sip::TooOften;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
-
-use crate::json;
-use crate::refusals::Why;
 
 /// Seconds after which a client may retry if there was no leader: longer than an election.
 const ELECTION: u64 = 2;
@@ -25,10 +27,20 @@ const CHALLENGE: HeaderValue = HeaderValue::from_static("Bearer realm=\"vedette\
 #[error("{error}: {hint}")]
 pub struct ApiError {
     status: StatusCode,
+    code: ErrorCode,
+    request_id: RequestId,
     error: String,
     hint: String,
     invitation: Invitation,
 }
+
+/// Joins the answer to a failed request and its line in the log. It is made with the error, so a request that succeeds needs no id.
+#[derive(Clone, Copy, Debug)]
+struct RequestId(u64);
+
+/// The reason of a refusal, as an extension of the response.
+#[derive(Clone)]
+pub struct Why(pub String);
 
 /// The headers that tell the client how to proceed.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +53,19 @@ enum Invitation {
 
 impl ApiError {
     pub fn new(status: StatusCode, error: impl Into<String>, hint: impl Into<String>) -> ApiError {
-        ApiError { status, error: error.into(), hint: hint.into(), invitation: Invitation::None }
+        ApiError {
+            status,
+            code: ErrorCode::of_status(status.as_u16()),
+            request_id: RequestId(rand::random()),
+            error: error.into(),
+            hint: hint.into(),
+            invitation: Invitation::None,
+        }
+    }
+
+    /// Sets a more specific code than that of the status.
+    pub fn with_code(self, code: ErrorCode) -> ApiError {
+        ApiError { code, ..self }
     }
 
     pub fn bad_request(error: impl Into<String>, hint: impl Into<String>) -> ApiError {
@@ -88,7 +112,21 @@ impl ApiError {
 
     /// Returns the JSON body.
     pub fn refusal(&self) -> json::Refusal {
-        json::Refusal { error: self.error.clone(), hint: self.hint.clone() }
+        json::Refusal {
+            error: self.error.clone(),
+            hint: self.hint.clone(),
+            code: self.code.clone(),
+            request_id: self.request_id.to_string(),
+        }
+    }
+
+    /// Returns the code and the request id as headers of HTTP, or metadata of gRPC.
+    pub fn labels(&self) -> HeaderMap {
+        let labels = [(ERROR_CODE, self.code.to_string()), (REQUEST_ID, self.request_id.to_string())];
+        let header = |(name, text): (_, String)| {
+            Some((HeaderName::from_static(name), HeaderValue::try_from(text).ok()?))
+        };
+        labels.into_iter().filter_map(header).collect()
     }
 
     fn inviting(self, invitation: Invitation) -> ApiError {
@@ -97,7 +135,7 @@ impl ApiError {
 
     /// Returns the headers without the body, for responses with another body.
     pub fn with_body(self, body: impl IntoResponse) -> Response {
-        let mut response = (self.status, body).into_response();
+        let mut response = (self.status, self.labels(), body).into_response();
         response.extensions_mut().insert(Why(self.error));
         let headers = response.headers_mut();
         match self.invitation {
@@ -138,7 +176,7 @@ impl From<Status> for ApiError {
             }
             Code::FailedPrecondition if cause(&status) == LEVEL => {
                 let hint = "finish the upgrade with `vedette ctl upgrade finish`";
-                ApiError::new(StatusCode::CONFLICT, error, hint)
+                ApiError::new(StatusCode::CONFLICT, error, hint).with_code(ErrorCode::UpgradeUnfinished)
             }
             Code::FailedPrecondition | Code::AlreadyExists => {
                 let hint = "remove what is no longer needed, then send it again";
@@ -189,7 +227,7 @@ impl From<ApiError> for Status {
             StatusCode::GATEWAY_TIMEOUT => Code::DeadlineExceeded,
             _ => Code::Internal,
         };
-        Status::new(code, error.to_string())
+        Status::with_metadata(code, error.to_string(), MetadataMap::from_headers(error.labels()))
     }
 }
 
@@ -197,6 +235,12 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let body = self.refusal();
         self.with_body(Json(body))
+    }
+}
+
+impl fmt::Display for RequestId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:016x}", self.0)
     }
 }
 

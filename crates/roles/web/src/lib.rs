@@ -24,8 +24,6 @@
 //! | `cors` | calls by scripts of other sites |
 //! | `managers`, `address_selection` | the gRPC client, with failover between managers |
 //! | `writes` | the repeat key and the deadline of every write |
-//! | `json` | the JSON types, which `vedette ctl` uses too |
-//! | `openapi` | the OpenAPI document |
 //! | `health` | `/healthz`, `/readyz`, `/metrics` and gRPC's health service, which every role offers |
 //! | `server` | the HTTP server with limits, which every role uses |
 
@@ -46,10 +44,8 @@ mod gate;
 mod grpc;
 pub mod health;
 mod imports;
-pub mod json;
 mod managers;
 pub mod metrics;
-mod openapi;
 mod operations;
 mod outages;
 mod pages;
@@ -74,6 +70,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
+use http_api::json;
 use ipnet::IpNet;
 use tokio_util::sync::CancellationToken;
 
@@ -162,6 +159,7 @@ impl Web {
         let router = cors::share(routes.merge(documents), &config.cors_origins)
             .merge(calls)
             .merge(pages)
+            .layer(from_fn(refusals::record))
             .layer(from_fn(writes::record_begin))
             .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
             .merge(reflection::router(shutdown.clone()))

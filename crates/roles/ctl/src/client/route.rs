@@ -96,7 +96,7 @@ mod tests {
         });
         let ask = async |ca| {
             let route = Route { api_ca: Some(folder.path().join(ca)), api_proxy: None };
-            Client::by(&route, &api)?.get::<u8>(&["v1"], &[]).await
+            Client::by(&route, &api)?.get::<u8>("v1").await
         };
 
         for unusable in ["other.crt", "missing.crt"] {

@@ -3,15 +3,18 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use web::json::{Imported, ImportedRow};
+use http_api::json::{ImportLine, Imported, ImportedRow, Refusal};
+use http_api::names::{FILE, NDJSON};
+use http_api::query::{ImportOrigin, ImportQuery};
+use http_api::routes;
 
-use crate::client::Client;
+use crate::client::{Client, MAX_ANSWER};
 use crate::failure::Failure;
 use crate::table::Align::{Left, Right, Whole};
 use crate::table::{Table, printable};
 use crate::terminal::Progress;
 use crate::view::or_dash;
-use crate::{answer, calls, path_flag, query, warn};
+use crate::{answer, calls, path_flag, warn};
 
 /// The refused rows that are shown; `--json` has all.
 const MAX_REFUSED: usize = 100;
@@ -30,14 +33,20 @@ pub struct Args {
     #[arg(required_unless_present = "from", value_parser = path_flag())]
     file: Option<PathBuf>,
     /// Instead of a file: the accounts file or billing, or the extensions of the PBX
-    #[arg(long, value_name = "SOURCE", conflicts_with = "file", value_parser = ["accounts", "pbx"])]
-    from: Option<String>,
+    #[arg(long, value_name = "SOURCE", conflicts_with = "file")]
+    from: Option<Origin>,
     /// The domain of rows without one, or of the PBX; not needed if there is only one
     #[arg(long)]
     domain: Option<String>,
     /// Show what would change, row by row, and change nothing
     #[arg(long, visible_alias = "dry-run")]
     preview: bool,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Origin {
+    Accounts,
+    Pbx,
 }
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
@@ -49,15 +58,11 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             file.display()
         )));
     }
-    let query = query([
-        ("source", from.as_deref()),
-        ("domain", domain.as_deref()),
-        ("preview", preview.then_some("true")),
-    ]);
-    let mut progress = Progress::default();
-    progress.show_line(|| "checking the rows".to_owned());
-    let show = move |stored, total| progress.show_line(|| format!("{stored} of {total} people stored"));
-    let imported = client.import(&query, content, show).await?;
+    let source = from.map(|from| match from {
+        Origin::Accounts => ImportOrigin::Accounts,
+        Origin::Pbx => ImportOrigin::Pbx,
+    });
+    let imported = send(client, &ImportQuery { source, domain, preview }, content).await?;
     imported.warnings.iter().for_each(|warning| warn(warning));
     answer(out, as_json, &imported, view)?;
     match imported.refused {
@@ -67,6 +72,40 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             imported.rows.len()
         ))),
     }
+}
+
+/// Shows the progress of an import, and returns its result. A refused import is a result too, with its rows.
+async fn send(client: &Client, query: &ImportQuery, file: Vec<u8>) -> Result<Imported, Failure> {
+    let mut progress = Progress::default();
+    progress.show_line(|| "checking the rows".to_owned());
+    let call = routes::IMPORT_PEOPLE.query(query).file(FILE, file).accepting(NDJSON);
+    let mut response = client.open(call).await?;
+    let mut line = Vec::new();
+    while let Some(bytes) = response.chunk().await.map_err(broken)? {
+        for part in bytes.split_inclusive(|byte| *byte == b'\n') {
+            line.extend(part);
+            if line.len() > MAX_ANSWER {
+                return Err(broken("a line of the answer is too long"));
+            }
+            if !part.ends_with(b"\n") || line.trim_ascii().is_empty() {
+                continue;
+            }
+            match serde_json::from_slice(&std::mem::take(&mut line)).map_err(broken)? {
+                ImportLine::Progress { stored, total } => {
+                    progress.show_line(|| format!("{stored} of {total} people stored"))
+                }
+                ImportLine::Done(imported) => return Ok(imported),
+                ImportLine::Failed(Refusal { error, hint, .. }) => {
+                    return Err(Failure::NotDone(format!("{error}; {hint}")));
+                }
+            }
+        }
+    }
+    Err(broken("the answer ended early"))
+}
+
+fn broken(reason: impl std::fmt::Display) -> Failure {
+    Failure::NotDone(format!("the import broke off ({reason}): run it again to store the other people"))
 }
 
 /// A preview shows the rows that change something. Refused rows follow the table, in which their reasons would be cut.

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use web::json::{Change, Contact, Follower, GroupStatus, Member, PresentityCounts, Watcher};
+use http_api::json::{Change, Contact, Follower, GroupStatus, Member, PresentityCounts, Watcher};
 
 use super::*;
 

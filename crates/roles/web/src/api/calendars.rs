@@ -1,19 +1,17 @@
 //! The calendar of a user, from which the status follows during meetings.
 
 use axum::body::{Body, Bytes};
-use axum::extract::Request;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::{Extension, Json};
 use calendar::UserCalendar;
 use facts::Fact;
+use http_api::query::CalendarQuery;
 use notation::quoted;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
-use utoipa::IntoParams;
 
 use super::calendar_uploads::CalendarUploads;
-use super::input::{Parameters, Presentity, Reply, Shared, accounts, body, flag, parameters};
+use super::input::{Parameters, Presentity, Reply, Shared, accounts, body, parameters};
 use crate::caller::Caller;
 use crate::clock;
 use crate::error::ApiError;
@@ -21,24 +19,6 @@ use crate::gate::Operation;
 use crate::json::ShownCalendar;
 use crate::throttle::RequestKind;
 use crate::writes::in_own_time;
-
-/// What a calendar file does not say. Beside a URL, the fields of the JSON outweigh these parameters.
-#[derive(Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields, default)]
-pub struct Options {
-    /// The mail addresses of the owner, whose declined meetings do not count.
-    owner: Option<String>,
-    /// The zone of whole days and of times without one, such as `Europe/Berlin`, if the file declares none.
-    time_zone: Option<String>,
-    /// Meetings mean "do not disturb".
-    #[serde(deserialize_with = "given_flag")]
-    #[param(default = false)]
-    do_not_disturb: Option<bool>,
-    /// Watchers see the titles of meetings that are not private.
-    #[serde(deserialize_with = "given_flag")]
-    #[param(default = false)]
-    shows_titles: Option<bool>,
-}
 
 const HINT: &str = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
 /// What a path or a query cannot contain, beside all that is not ASCII.
@@ -63,18 +43,13 @@ pub async fn calendar(
     Ok(Json(ShownCalendar::new(calendar, clock::now())))
 }
 
-/// Returns whether the request is for [`set_calendar`], which limits the time of each of its steps.
-pub fn is_upload(request: &Request) -> bool {
-    request.method() == Method::PUT && request.uri().path().starts_with("/v1/calendars/")
-}
-
 /// Takes an iCalendar file, or JSON with a URL.
 pub async fn set_calendar(
     service: Shared,
     Extension(uploads): Extension<CalendarUploads>,
     caller: Caller,
     Presentity(owner): Presentity,
-    query: Parameters<Options>,
+    query: Parameters<CalendarQuery>,
     headers: HeaderMap,
     sent: Body,
 ) -> Reply<ShownCalendar> {
@@ -87,7 +62,7 @@ pub async fn set_calendar(
     } else {
         let account = in_own_time(service.readers.resolve(RequestKind::Write, &owner)).await?;
         let account = account.all_addresses().map(ToString::to_string).chain(account.email.clone()).collect();
-        let parsed = uploads.parse(options.calendar(), upload, account, clock::now()).await;
+        let parsed = uploads.parse(without_meetings(&options), upload, account, clock::now()).await;
         // A refused file counts as a write too.
         let calendar =
             parsed.or_else(|refusal| service.count(RequestKind::Write, &caller).and(Err(refusal)))?;
@@ -116,27 +91,25 @@ pub async fn remove_calendar(
     Ok(StatusCode::NO_CONTENT)
 }
 
-impl Options {
-    fn calendar(&self) -> UserCalendar {
-        UserCalendar {
-            owner: addresses(self.owner.as_deref().unwrap_or_default()),
-            time_zone: self.time_zone.clone().unwrap_or_default(),
-            do_not_disturb: self.do_not_disturb.unwrap_or_default(),
-            shows_titles: self.shows_titles.unwrap_or_default(),
-            ..UserCalendar::default()
-        }
+fn without_meetings(options: &CalendarQuery) -> UserCalendar {
+    UserCalendar {
+        owner: addresses(options.owner.as_deref().unwrap_or_default()),
+        time_zone: options.time_zone.clone().unwrap_or_default(),
+        do_not_disturb: options.do_not_disturb.unwrap_or_default(),
+        shows_titles: options.shows_titles.unwrap_or_default(),
+        ..UserCalendar::default()
     }
+}
 
-    /// Returns the given parameters as fields of the JSON.
-    fn fields(&self) -> impl Iterator<Item = (&'static str, Value)> {
-        let fields = [
-            ("owner", self.owner.as_deref().map(addresses).map(Value::from)),
-            ("time_zone", self.time_zone.clone().map(Value::from)),
-            ("do_not_disturb", self.do_not_disturb.map(Value::from)),
-            ("shows_titles", self.shows_titles.map(Value::from)),
-        ];
-        fields.into_iter().filter_map(|(name, value)| Some((name, value?)))
-    }
+/// Returns the given parameters as fields of the JSON.
+fn as_fields(options: &CalendarQuery) -> impl Iterator<Item = (&'static str, Value)> {
+    let fields = [
+        ("owner", options.owner.as_deref().map(addresses).map(Value::from)),
+        ("time_zone", options.time_zone.clone().map(Value::from)),
+        ("do_not_disturb", options.do_not_disturb.map(Value::from)),
+        ("shows_titles", options.shows_titles.map(Value::from)),
+    ];
+    fields.into_iter().filter_map(|(name, value)| Some((name, value?)))
 }
 
 fn is_json(sent: &[u8]) -> bool {
@@ -145,7 +118,7 @@ fn is_json(sent: &[u8]) -> bool {
 }
 
 /// Also returns what was passed over.
-fn with_url(options: &Options, json: Vec<u8>) -> Result<(UserCalendar, Vec<String>), ApiError> {
+fn with_url(options: &CalendarQuery, json: Vec<u8>) -> Result<(UserCalendar, Vec<String>), ApiError> {
     if json.len() > MAX_JSON {
         return Err(ApiError::too_large("the JSON", json.len(), MAX_JSON));
     }
@@ -157,7 +130,7 @@ fn with_url(options: &Options, json: Vec<u8>) -> Result<(UserCalendar, Vec<Strin
         *owner = addresses(text).into();
     }
     let mut passed_over = Vec::new();
-    for (name, value) in options.fields() {
+    for (name, value) in as_fields(options) {
         if *fields.entry(name).or_insert(value.clone()) != value {
             passed_over
                 .push(format!("the parameter `{name}` is passed over, because the JSON has another value"));
@@ -211,10 +184,6 @@ fn addresses(list: &str) -> Vec<String> {
     items.map(str::trim).filter(|address| !address.is_empty()).map(str::to_owned).collect()
 }
 
-fn given_flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<bool>, D::Error> {
-    flag(deserializer).map(Some)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -243,7 +212,11 @@ mod tests {
 
     #[test]
     fn parameters_beside_a_url_count_and_what_has_no_effect_is_named() {
-        let options = Options { do_not_disturb: Some(true), shows_titles: Some(true), ..Options::default() };
+        let options = CalendarQuery {
+            do_not_disturb: Some(true),
+            shows_titles: Some(true),
+            ..CalendarQuery::default()
+        };
         let json = "\u{feff} {\"url\": \"https://a.test/\", \"shows_titles\": false, \"time_zone\": \"Berlin\", \
                     \"owner\": \"a@b.test; c@b.test\", \"health\": {\"status\": \"ok\"}}";
 

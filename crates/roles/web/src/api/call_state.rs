@@ -7,16 +7,16 @@
 
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::Query;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use http_api::query::CallStateQuery;
 use notation::TimeUnit;
 use placement::PresentityKey;
 use presence::status::MAX_NOTE;
 use proto::v1;
-use serde::Deserialize;
 use tonic::Status;
-use utoipa::IntoParams;
 
 use super::input::{Parameters, Shared};
 use crate::caller::{Caller, Door};
@@ -44,29 +44,6 @@ impl Default for CallState {
     }
 }
 
-#[derive(Deserialize, IntoParams)]
-pub struct Question {
-    /// The user's domain.
-    #[serde(default)]
-    #[param(required = true)]
-    domain: String,
-    /// The user's name.
-    #[serde(default)]
-    #[param(required = true)]
-    user: String,
-    /// The account's password.
-    #[serde(default)]
-    #[param(required = true)]
-    password: String,
-    /// The other party.
-    #[serde(default)]
-    number: String,
-    /// Seconds after which the call counts as over; 0 ends the call. The default and the maximum is `http.max_call_duration`.
-    #[serde(default)]
-    #[param(value_type = u32)]
-    expires: String,
-}
-
 /// The parameters, in their order.
 struct Call {
     user: PresentityKey,
@@ -76,28 +53,28 @@ struct Call {
     expires: u32,
 }
 
-impl CallState {
-    pub async fn handle(
-        self,
-        service: Shared,
-        peer: Peer,
-        query: Parameters<Question>,
-        method: Method,
-    ) -> Response {
-        match self.report(&service, peer, query, method).await {
-            Ok(result) => format!("{result}\n").into_response(),
-            Err(error) => {
-                let text = format!("{error}\n");
-                error.with_body(text)
-            }
+pub async fn report(
+    service: Shared,
+    Extension(settings): Extension<CallState>,
+    peer: Peer,
+    query: Parameters<CallStateQuery>,
+    method: Method,
+) -> Response {
+    match settings.report(&service, peer, query, method).await {
+        Ok(result) => format!("{result}\n").into_response(),
+        Err(error) => {
+            let text = format!("{error}\n");
+            error.with_body(text)
         }
     }
+}
 
+impl CallState {
     async fn report(
         self,
         service: &Service,
         peer: Peer,
-        query: Parameters<Question>,
+        query: Parameters<CallStateQuery>,
         method: Method,
     ) -> Result<&'static str, ApiError> {
         // HEAD changes nothing.
@@ -133,8 +110,8 @@ impl CallState {
         Ok(if ends { "the call is over" } else { "on the phone" })
     }
 
-    fn call(self, question: Question, Peer(peer): Peer) -> Option<Call> {
-        let Question { domain, user, password, number, expires } = question;
+    fn call(self, question: CallStateQuery, Peer(peer): Peer) -> Option<Call> {
+        let CallStateQuery { domain, user, password, number, expires } = question;
         let max = u32::try_from(self.max_call_duration.as_secs()).unwrap_or(u32::MAX);
         let expires = match &*expires {
             "" => max,
@@ -197,7 +174,7 @@ mod tests {
     use super::*;
 
     fn call(settings: CallState, number: &str, expires: &str) -> Option<Call> {
-        let question = Question {
+        let question = CallStateQuery {
             domain: "LAB.test".into(),
             user: "123".into(),
             password: "secret".into(),
@@ -242,7 +219,7 @@ mod tests {
     #[test]
     fn a_user_may_have_any_spelling_and_the_plus_of_a_number() {
         let named = |user: &str| {
-            let question = Question {
+            let question = CallStateQuery {
                 domain: "lab.test".into(),
                 user: user.into(),
                 password: "secret".into(),

@@ -6,10 +6,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use call_rules::CallRules;
 use facts::Fact;
+use http_api::query::CallQuery;
 use placement::PresentityKey;
-use serde::Deserialize;
-use serde_json::Value;
-use utoipa::IntoParams;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
 use crate::caller::Caller;
@@ -19,18 +17,13 @@ use crate::error::ApiError;
 use crate::json;
 use crate::service::Service;
 
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct Call {
-    called: String,
-    /// A URI or a number, also with a display name; or the name of a user in the domain of `called`.
-    #[serde(default)]
-    caller: String,
-}
-
-pub async fn decide(service: Shared, client: Caller, query: Parameters<Call>) -> Reply<json::CallDecision> {
+pub async fn decide(
+    service: Shared,
+    client: Caller,
+    query: Parameters<CallQuery>,
+) -> Reply<json::CallDecision> {
     let hint = "ask for /v1/call-decision?called=alice@vedette.test&caller=100";
-    let Call { called, caller } = parameters(query, hint)?;
+    let CallQuery { called, caller } = parameters(query, hint)?;
     let called = service.presentity(&with_plus(&called))?;
     Ok(Json(service.decide(&client, &called, with_plus(&caller).into_owned()).await?.into()))
 }
@@ -55,14 +48,11 @@ pub async fn set_rules(
     caller: Caller,
     Presentity(owner): Presentity,
     sent: Sent,
-) -> Reply<Value> {
+) -> Reply<json::CallRulesDocument> {
     let rules = checked(&utf_8(sent)?, &owner)?;
     let stored = service.overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into()).await?;
     let Json(mut shown) = written(&stored.document)?;
-    let warning = warning(&service, &owner, &rules).await;
-    if let Some(fields) = shown.as_object_mut().filter(|_| !warning.is_empty()) {
-        fields.insert("warning".to_owned(), warning.into());
-    }
+    shown.warning = warning(&service, &owner, &rules).await;
     Ok(Json(shown))
 }
 
@@ -96,7 +86,7 @@ pub fn checked(rules: &[u8], owner: &PresentityKey) -> Result<CallRules, ApiErro
 }
 
 /// Returns the stored rules; `{}` if there are none.
-fn written(document: &[u8]) -> Reply<Value> {
+fn written(document: &[u8]) -> Reply<json::CallRulesDocument> {
     let document = if document.is_empty() { b"{}" } else { document };
     let damaged = |error| {
         let error = format!("the stored rules cannot be read: {error}");

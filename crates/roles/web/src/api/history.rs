@@ -9,14 +9,15 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use http_api::names::NDJSON;
+use http_api::query::{ExportFormat, ExportQuery, HistoryFormat, HistoryQuery};
 use notation::{BadInput, DayEdge, ListedParty, Party};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tokio::time::timeout;
 use tonic::Streaming;
-use utoipa::IntoParams;
 
 use super::WARNING;
 use super::csv::{self, CSV};
@@ -26,7 +27,6 @@ use crate::error::ApiError;
 use crate::json::{Change, History};
 use crate::service::Service;
 
-pub const NDJSON: &str = "application/x-ndjson";
 /// The changes that a manager returns at a time.
 const PAGE: u32 = 10_000;
 /// The changes in an answer without a range.
@@ -35,58 +35,6 @@ const ONLY_LATEST: &str = "these are the latest 32 changes; `since` or `limit` g
 const INCOMPLETE: &str = "no manager that answers has the whole record, so changes may be missing";
 /// How long the record is searched for a domain that is not served.
 const SEARCH_TIME: Duration = Duration::from_secs(3);
-
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct HistoryQuery {
-    /// `ndjson`: a Change in each line. `csv`: RFC 4180 with a head; a cell that a spreadsheet would take for a formula has an
-    /// apostrophe in front.
-    #[serde(default)]
-    #[param(value_type = String, pattern = "json|csv|ndjson", default = "json")]
-    format: Format,
-    /// A time (`2026-03-01T00:00:00Z`, or `2026-03-01` in UTC), or a position (`812.3`): then only later changes. `from` is the same.
-    #[serde(alias = "from")]
-    since: Option<String>,
-    /// Changes before this time. A date includes its day.
-    to: Option<String>,
-    /// The maximum number of changes; the latest are returned. The default is 32, and all with `since` or `to`. An answer
-    /// that would have more than `limits.history_changes`, 50,000 by default, is refused.
-    #[param(value_type = Option<u32>, minimum = 1)]
-    limit: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Format {
-    #[default]
-    Json,
-    Csv,
-    Ndjson,
-}
-
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct ExportQuery {
-    /// As for one presentity, with the presentity as the first column or field, and `name` and `department` as the last.
-    #[serde(default)]
-    #[param(value_type = String, pattern = "csv|ndjson", default = "csv")]
-    format: ExportFormat,
-    /// Only the presentities of this domain.
-    domain: Option<String>,
-    /// Changes from this time on (RFC 3339, or a date in UTC).
-    #[serde(alias = "since")]
-    from: Option<String>,
-    /// Changes before this time. A date includes its day.
-    to: Option<String>,
-}
-
-#[derive(Clone, Copy, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum ExportFormat {
-    #[default]
-    Csv,
-    Ndjson,
-}
 
 /// A line of an export.
 #[derive(Serialize)]
@@ -131,12 +79,12 @@ pub async fn history(
     let changes: Vec<Change> = found.into_iter().skip(is_cut.into()).map(Change::from).collect();
     let warning = is_cut.then_some(ONLY_LATEST);
     let body = match format {
-        Format::Json => {
+        HistoryFormat::Json => {
             let warning = warning.unwrap_or_default().to_owned();
             Json(History { presentity: presentity.uri(), changes, warning }).into_response()
         }
-        Format::Ndjson => ([(header::CONTENT_TYPE, NDJSON)], lines(changes.iter())).into_response(),
-        Format::Csv => ([(header::CONTENT_TYPE, CSV)], csv::table(&changes)).into_response(),
+        HistoryFormat::Ndjson => ([(header::CONTENT_TYPE, NDJSON)], lines(changes.iter())).into_response(),
+        HistoryFormat::Csv => ([(header::CONTENT_TYPE, CSV)], csv::table(&changes)).into_response(),
     };
     Ok((warning.map(|warning| [(WARNING, warning)]), body).into_response())
 }

@@ -3,23 +3,22 @@
 use std::convert::Infallible;
 
 use axum::body::Body;
-use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures_util::{StreamExt, stream};
+use http_api::names::NDJSON;
+use http_api::query::{ImportOrigin, ImportQuery};
 use proto::v1;
-use serde::Deserialize;
-use utoipa::IntoParams;
 
-use super::history::{NDJSON, domain_of, lines};
-use super::input::{Parameters, Shared, flag, parameters, prefers};
+use super::history::{domain_of, lines};
+use super::input::{Parameters, Shared, parameters, prefers};
 use super::uploads::{FileKind, Upload, Uploads};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::imports::{self, Import};
-use crate::json::{ImportLine, Imported};
+use crate::json::{ImportLine, Imported, Refusal};
 
 pub const FILES: FileKind = FileKind {
     name: "file",
@@ -27,30 +26,6 @@ pub const FILES: FileKind = FileKind {
     too_large: imports::too_large,
     busy: imports::busy,
 };
-
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct ImportQuery {
-    /// Instead of a file: the accounts of the accounts file or of billing, or the extensions of the domain's PBX.
-    #[param(value_type = Option<String>, pattern = "accounts|pbx")]
-    source: Option<ImportSource>,
-    /// Changes nothing, and returns what would happen to each row.
-    #[serde(default, deserialize_with = "flag")]
-    preview: bool,
-    /// The domain of the PBX, and of rows whose address has none. By default the only domain that the token covers.
-    domain: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum ImportSource {
-    Accounts,
-    Pbx,
-}
-
-pub fn is_import(request: &Request) -> bool {
-    request.method() == Method::POST && request.uri().path() == "/v1/people/import"
-}
 
 pub async fn import(
     service: Shared,
@@ -86,10 +61,10 @@ pub async fn import(
             }
             service.import_file(&caller, bytes, domain.as_deref(), preview).await?
         }
-        Some(ImportSource::Accounts) => {
+        Some(ImportOrigin::Accounts) => {
             service.import(&caller, request(v1::ImportSource::Accounts, domain.unwrap_or_default())).await?
         }
-        Some(ImportSource::Pbx) => {
+        Some(ImportOrigin::Pbx) => {
             let domain = domain.or_else(|| service.only_domain(&caller));
             let domain = domain.ok_or_else(|| {
                 ApiError::bad_request(
@@ -100,34 +75,30 @@ pub async fn import(
             service.import(&caller, request(v1::ImportSource::Pbx, domain)).await?
         }
     };
-    let planned = planned(&mut import, preview);
+    let refusal = refused_rows(&import);
+    let planned = planned(&mut import, preview, refusal.as_ref().map(ApiError::refusal).unwrap_or_default());
     if prefers(&headers, NDJSON) {
         return Ok(with_progress(import, planned));
     }
-    if !planned.error.is_empty() {
-        return Ok(
-            ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, &planned.error, "").with_body(Json(planned))
-        );
+    if let Some(refusal) = refusal {
+        return Ok(refusal.with_body(Json(planned)));
     }
     Ok(Json(Imported { stored: import.finish().await?, ..planned }).into_response())
 }
 
+fn refused_rows(import: &Import) -> Option<ApiError> {
+    let v1::PlannedRow { line, detail, .. } = import.rows.iter().find(|row| row.action == "refused")?;
+    let refused = import.count("refused");
+    let error = format!("{refused} of {} rows are refused, first line {line}: {detail}", import.rows.len());
+    let hint = "correct or remove these rows and send the import again; nothing was changed";
+    Some(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, error, hint))
+}
+
 /// Takes the plan out of an import.
-fn planned(import: &mut Import, preview: bool) -> Imported {
+fn planned(import: &mut Import, preview: bool, refusal: Refusal) -> Imported {
     let [added, changed, same, skipped, refused] =
         ["add", "change", "same", "skipped", "refused"].map(|action| import.count(action));
-    let (error, hint) = match import.rows.iter().find(|row| row.action == "refused") {
-        Some(first) => (
-            format!(
-                "{refused} of {} rows are refused, first line {}: {}",
-                import.rows.len(),
-                first.line,
-                first.detail
-            ),
-            "correct or remove these rows and send the import again; nothing was changed".to_owned(),
-        ),
-        None => Default::default(),
-    };
+    let Refusal { code, error, hint, request_id } = refusal;
     let (rows, warnings) = (std::mem::take(&mut import.rows), std::mem::take(&mut import.warnings));
     Imported {
         preview,
@@ -141,6 +112,8 @@ fn planned(import: &mut Import, preview: bool) -> Imported {
         rows: rows.into_iter().map(Into::into).collect(),
         error,
         hint,
+        code,
+        request_id,
     }
 }
 

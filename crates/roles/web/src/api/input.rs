@@ -12,10 +12,10 @@ use axum::extract::{FromRequestParts, Path, Query, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use facts::Fact;
+use http_api::query::TableFormat;
 use notation::DayEdge;
 use placement::PresentityKey;
-use serde::de::{DeserializeOwned, Error};
-use serde::{Deserialize, Deserializer};
+use serde::de::DeserializeOwned;
 
 use super::MAX_BODY;
 use crate::error::ApiError;
@@ -54,19 +54,9 @@ impl FromRequestParts<Arc<Service>> for Presentity {
     }
 }
 
-/// The parameter `format` of a list that can be a table.
-#[derive(Clone, Copy, PartialEq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum TableFormat {
-    Json,
-    Csv,
-}
-
-impl TableFormat {
-    /// Without the parameter, Accept decides.
-    pub fn is_csv(format: Option<TableFormat>, headers: &HeaderMap) -> bool {
-        format.map_or_else(|| prefers(headers, "text/csv"), |format| format == TableFormat::Csv)
-    }
+/// Returns whether a list is requested as CSV. Without the parameter, Accept decides.
+pub fn wants_table(format: Option<TableFormat>, headers: &HeaderMap) -> bool {
+    format.map_or_else(|| prefers(headers, "text/csv"), |format| format == TableFormat::Csv)
 }
 
 /// Returns whether a media type is the first of those with the highest weight in Accept (RFC 9110 section 12.5.1).
@@ -127,16 +117,6 @@ pub fn time(name: &str, text: &str, edge: DayEdge) -> Result<u64, ApiError> {
     let refusal =
         |bad: notation::BadInput| ApiError::bad_request(format!("`{name}`: {}", bad.fault()), bad.remedy);
     Ok(notation::moment(text, edge).map_err(refusal)?.as_millisecond().try_into().unwrap_or(0))
-}
-
-/// Parses `true` as programs write it: Python writes `True`.
-pub fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    let text = String::deserialize(deserializer)?;
-    match &*text.to_ascii_lowercase() {
-        "true" | "1" => Ok(true),
-        "false" | "0" => Ok(false),
-        _ => Err(D::Error::custom(format!("{text:?} is neither true nor false"))),
-    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! within [`REQUEST_TIME`], for an event stream its begin; no body is longer than [`MAX_BODY`]. No response may be
 //! cached. URLs are not logged, because they contain names, and for `call_state` a password.
 
+mod binding;
 mod calendar_uploads;
 pub(crate) mod calendars;
 mod call_state;
@@ -11,6 +12,7 @@ pub(crate) mod calls;
 mod cluster;
 mod connectors;
 pub(crate) mod csv;
+mod description;
 pub mod history;
 mod imports;
 pub(crate) mod input;
@@ -34,33 +36,45 @@ use axum::middleware::{Next, from_fn, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 pub use call_state::CallState;
-pub use routes::routes;
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use http_api::json::ErrorCode;
+use http_api::{RoutePace, names};
+use serde::Serialize;
 use tonic::Status;
 
+use self::binding::BoundRoute;
 use crate::error::ApiError;
 use crate::refusals::Route;
-use crate::server::Peer;
 use crate::service::Service;
-use crate::{grpc, metrics, refusals};
+use crate::{grpc, metrics};
 
 pub const REQUEST_TIME: Duration = Duration::from_secs(5);
 /// Lists, rules, calendars and imports have a higher limit.
 pub const MAX_BODY: usize = 2 * DEFAULT_DOCUMENT_BYTES;
 /// Has the warning of an answer whose format has no place for it.
-pub const WARNING: HeaderName = HeaderName::from_static("vedette-warning");
+pub const WARNING: HeaderName = HeaderName::from_static(names::WARNING);
 
 /// Returns the API with its limits.
 pub fn router(service: Arc<Service>, call_state: CallState, calendar_bytes: usize) -> Router {
-    let handlers = routes(call_state).into_iter().filter_map(|route| {
-        let (is_strict, handler) = (route.is_write_without_query(), route.handler?);
-        Some((route.path, if is_strict { handler.route_layer(from_fn(without_query)) } else { handler }))
-    });
-    let all = handlers.fold(Router::new(), |router, (path, methods)| {
+    let mut router = Router::new();
+    for BoundRoute { route, mut handler } in routes::all() {
+        if let Some(bytes) = route.max_body {
+            handler = handler.layer(DefaultBodyLimit::max(bytes));
+        }
+        if route.is_write() && !route.has_query() {
+            handler = handler.route_layer(from_fn(without_query));
+        }
+        if route.pace != RoutePace::Upload {
+            handler = handler.layer(from_fn(in_time));
+        }
         // For the log, which must not contain the requested path.
+        let path = route.path;
         let named = map_response(async move |response: Response| (Extension(Route(path)), response));
-        router.route(path, methods.layer((named, from_fn(in_time))))
-    });
-    all.layer(Extension(calendar_uploads::CalendarUploads::new(calendar_bytes)))
+        router = router.route(path, handler.layer(named));
+    }
+    router
+        .layer(Extension(call_state))
+        .layer(Extension(calendar_uploads::CalendarUploads::new(calendar_bytes)))
         .layer(Extension(uploads::Uploads::new(&imports::FILES, crate::imports::MAX_IMPORT_BYTES)))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
@@ -86,6 +100,7 @@ async fn no_such_path(headers: HeaderMap) -> Response {
         return Status::unimplemented(format!("this port has no such service; it has {known}")).into_http();
     }
     ApiError::new(StatusCode::NOT_FOUND, "there is nothing at this path", "`GET /` lists the paths")
+        .with_code(ErrorCode::UnknownRoute)
         .into_response()
 }
 
@@ -95,9 +110,6 @@ async fn no_such_method() -> ApiError {
 }
 
 pub async fn in_time(request: Request, next: Next) -> Response {
-    if calendars::is_upload(&request) || imports::is_import(&request) {
-        return next.run(request).await;
-    }
     let is_grpc = grpc::is_call(request.headers());
     match tokio::time::timeout(REQUEST_TIME, next.run(request)).await {
         Ok(response) => response,
@@ -107,9 +119,8 @@ pub async fn in_time(request: Request, next: Next) -> Response {
 }
 
 pub async fn counted(request: Request, next: Next) -> Response {
-    let (method, client) = (request.method().clone(), Peer::of(request.extensions()).ok());
     let mut response = next.run(request).await;
-    refusals::http(&method, client, &response);
+    response.extensions_mut().get_or_insert(Route::UNKNOWN);
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ::metrics::counter!(metrics::RESPONSES, "code" => response.status().as_str().to_owned()).increment(1);
     response
@@ -118,4 +129,17 @@ pub async fn counted(request: Request, next: Next) -> Response {
 /// Returns the header of a warning; `None` for an empty text.
 fn warning(text: &str) -> Option<[(HeaderName, HeaderValue); 1]> {
     HeaderValue::try_from(text).ok().filter(|text| !text.is_empty()).map(|text| [(WARNING, text)])
+}
+
+/// Streams an object whose last field is a list of any length. `head` is the text up to the `[` of that list.
+fn with_last_list<T: Serialize, E>(
+    head: String,
+    pieces: impl Stream<Item = Result<impl IntoIterator<Item = T>, E>>,
+) -> impl Stream<Item = Result<String, E>> {
+    let mut separator = "\n";
+    let items = pieces.map_ok(move |piece| {
+        let items = piece.into_iter().filter_map(|item| serde_json::to_string(&item).ok());
+        items.map(|item| std::mem::replace(&mut separator, ",\n").to_owned() + &item).collect()
+    });
+    stream::iter([Ok(head)]).chain(items).chain(stream::iter([Ok("]}\n".to_owned())]))
 }

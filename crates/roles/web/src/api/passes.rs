@@ -7,20 +7,19 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use http_api::names::JSON;
+use http_api::query::AuditQuery;
 use notation::DayEdge;
 use proto::v1;
-use serde::Deserialize;
-use utoipa::IntoParams;
 
 use super::history::range;
-use super::input::{Parameters, Reply, Segments, Sent, Shared, TableFormat, body, parameters, time, whole};
+use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, time, wants_table, whole};
 use super::{csv, warning};
 use crate::base_path::BaseUrl;
 use crate::caller::Caller;
 use crate::clock;
 use crate::error::ApiError;
 use crate::json::{self, AuditedChange};
-use crate::openapi::JSON;
 use crate::passes::NewPass;
 use crate::service::Service;
 
@@ -29,24 +28,6 @@ const AUDIT_COLUMNS: [&str; 10] =
     ["at", "who", "door", "client", "what", "whom", "detail", "domain", "who_name", "whom_name"];
 /// The last millisecond of the year 9998, up to which an end can be written as a date.
 const LATEST_END: u64 = 253_370_764_799_999;
-
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct AuditQuery {
-    /// Entries from this time on (RFC 3339, or a date in UTC).
-    #[serde(alias = "since")]
-    from: Option<String>,
-    /// Entries before this time. A date includes its day.
-    to: Option<String>,
-    /// Words, each in some field of an entry.
-    search: Option<String>,
-    /// The most entries; the newest are returned. 0 means all. The default is 100 for JSON, and all for CSV.
-    #[param(value_type = Option<u32>)]
-    limit: Option<String>,
-    /// Instead of `Accept: text/csv`.
-    #[param(value_type = Option<String>, pattern = "json|csv")]
-    format: Option<TableFormat>,
-}
 
 pub async fn tokens(service: Shared, caller: Caller) -> Reply<json::StoredTokens> {
     Ok(Json(json::StoredTokens {
@@ -132,7 +113,7 @@ pub async fn audit(
         query,
         "there are `from` and `to` with times, `search`, `limit` and `format=json` or `csv`",
     )?;
-    let is_table = TableFormat::is_csv(query.format, &headers);
+    let is_table = wants_table(query.format, &headers);
     let (from, to) = range(query.from.as_deref(), query.to.as_deref())?;
     let limit = whole("limit", query.limit.as_deref(), 0..=u32::MAX)?.unwrap_or(if is_table {
         0
@@ -148,7 +129,7 @@ pub async fn audit(
     let first = pieces.message().await?.unwrap_or_default();
     let head = format!(r#"{{"partial":{},"entries":["#, first.is_partial);
     let warning = warning(&first.warning);
-    let document = json::with_last_list(head, stream::iter([Ok(first)]).chain(pieces).map_ok(entries));
+    let document = super::with_last_list(head, stream::iter([Ok(first)]).chain(pieces).map_ok(entries));
     Ok((warning, [(header::CONTENT_TYPE, JSON)], Body::from_stream(document)).into_response())
 }
 

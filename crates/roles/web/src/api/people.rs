@@ -5,12 +5,11 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
+use http_api::query::PeopleSearch;
 use placement::PresentityKey;
 use proto::v1;
-use serde::Deserialize;
-use utoipa::IntoParams;
 
-use super::input::{Parameters, Reply, Segments, Sent, Shared, TableFormat, body, parameters, whole};
+use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, wants_table, whole};
 use super::{csv, warning};
 use crate::caller::Caller;
 use crate::checks::{needs_level_3, with_plus};
@@ -25,37 +24,17 @@ const COLUMNS: [&str; 7] = ["address", "name", "department", "email", "role", "a
 pub const UNKNOWN_ADDRESS: &str = "no person and no account has this address, so this concerns only what was stored under it; check the spelling, and capitals";
 const PERSON_HINT: &str = r#"send {"address": "anna@vedette.test", "name": "Anna Berg", "department": "Sales", "addresses": ["201"]}"#;
 
-#[derive(Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct PeopleQuery {
-    /// Words, each in the name, the department or an address. Case and accents do not count.
-    search: Option<String>,
-    /// The name or the `slug` of a department.
-    department: Option<String>,
-    /// Only the people who have this status, as the reader sees it.
-    status: Option<String>,
-    /// The people to skip: `next` of the last page.
-    #[param(value_type = Option<u32>)]
-    offset: Option<String>,
-    /// For JSON 100 by default and at most 1,000. CSV has all people by default.
-    #[param(value_type = Option<u32>, minimum = 1)]
-    limit: Option<String>,
-    /// Instead of `Accept: text/csv`. A cell that a spreadsheet would take for a formula has an apostrophe in front.
-    #[param(value_type = Option<String>, pattern = "json|csv")]
-    format: Option<TableFormat>,
-}
-
 pub async fn people(
     service: Shared,
     caller: Caller,
-    query: Parameters<PeopleQuery>,
+    query: Parameters<PeopleSearch>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let query = parameters(
         query,
         "there are `search`, `department`, `status`, `offset`, `limit` and `format=json` or `csv`",
     )?;
-    let is_table = TableFormat::is_csv(query.format, &headers);
+    let is_table = wants_table(query.format, &headers);
     let limit = whole("limit", query.limit.as_deref(), 1..=if is_table { u32::MAX } else { MAX_PAGE })?;
     let request = v1::FindPeopleRequest {
         search: with_plus(&query.search.unwrap_or_default()).into_owned(),

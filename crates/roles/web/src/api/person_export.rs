@@ -2,24 +2,20 @@
 //!
 //! The document has no hash and no secret. The history has any length, so it is the last field and is streamed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use facts::Fact;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
+use http_api::names::JSON;
 use placement::PresentityKey;
 use prost::Message;
 use proto::v1::{self, PassKind};
-use serde::Serialize;
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use super::WARNING;
 use super::history::earlier_changes;
@@ -29,49 +25,10 @@ use crate::caller::Caller;
 use crate::clock;
 use crate::error::ApiError;
 use crate::json;
-use crate::openapi::JSON;
 use crate::passes::among;
 use crate::people::{of_domain, record};
 use crate::service::Service;
 use crate::throttle::RequestKind;
-
-#[derive(Serialize, ToSchema)]
-pub struct PersonExport {
-    address: String,
-    #[schema(format = DateTime)]
-    exported: String,
-    /// Absent if the directory has no person with the address.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    person: Option<json::Person>,
-    state: json::PresentityState,
-    sources: Vec<json::Source>,
-    /// The stored documents by their names: XML as a text, JSON as an object. Of the URL of a calendar only the server is exported.
-    #[schema(value_type = Object)]
-    documents: BTreeMap<&'static str, Value>,
-    /// The messages that no phone has accepted yet.
-    messages: Vec<ExportedMessage>,
-    phones: Vec<json::Phone>,
-    sessions: Vec<json::PersonSession>,
-    tokens: Vec<json::StoredToken>,
-    /// Newest first.
-    // Stays the last field, because `export_person` continues its list.
-    history: Vec<json::Change>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct ExportedMessage {
-    from: String,
-    #[schema(format = DateTime)]
-    sent: String,
-    content_type: String,
-    /// The body, if it is UTF-8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    text: Option<String>,
-    /// Any other body.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    base64: Option<String>,
-}
 
 pub async fn export(
     service: Shared,
@@ -126,7 +83,7 @@ impl Service {
             ));
         }
         self.note(caller, "person exported", main.as_str(), main.domain()).await?;
-        let export = PersonExport {
+        let export = json::PersonExport {
             address: main.to_string(),
             exported: format!("{:.3}", clock::now().date()),
             person: details.person.map(|person| json::Person { tenant: details.tenant, ..person.into() }),
@@ -156,7 +113,7 @@ impl Service {
                 }
             }
         });
-        let document = json::with_last_list(head, stream::iter([Ok(latest)]).chain(earlier));
+        let document = super::with_last_list(head, stream::iter([Ok(latest)]).chain(earlier));
         let headers = [
             (header::CONTENT_TYPE, JSON),
             (header::CONTENT_DISPOSITION, "attachment; filename=\"person.json\""),
@@ -177,15 +134,6 @@ impl Service {
             *url = server_of(url.as_str().unwrap_or_default()).into();
         }
         Ok((!stored.is_empty()).then_some((fact.name(), document)))
-    }
-}
-
-impl From<v1::KeptMessage> for ExportedMessage {
-    fn from(message: v1::KeptMessage) -> ExportedMessage {
-        let text = std::str::from_utf8(&message.body).ok().map(str::to_owned);
-        let base64 = text.is_none().then(|| STANDARD.encode(&message.body));
-        let sent = json::date(message.sent_at.saturating_mul(1_000));
-        ExportedMessage { from: message.from, sent, content_type: message.content_type, text, base64 }
     }
 }
 

@@ -6,52 +6,25 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
+use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
-use serde::Deserialize;
-use utoipa::IntoParams;
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, flag, parameters};
+use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, parameters};
 use crate::caller::Caller;
 use crate::checks::with_plus;
 use crate::error::ApiError;
 use crate::gate::Operation;
 use crate::json;
 
-/// Other parameters are ignored, as in every release.
-#[derive(Deserialize, IntoParams)]
-pub struct ListQuery {
-    /// Also return the display names.
-    #[serde(default, deserialize_with = "flag")]
-    names: bool,
-}
-
-#[derive(Deserialize, IntoParams)]
-pub struct SetListQuery {
-    /// Check the first entries with billing, and return `warning`.
-    #[serde(default, deserialize_with = "flag")]
-    warning: bool,
-}
-
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct Watching {
-    watcher: String,
-    presentity: String,
-    /// `presence` or `dialog`.
-    #[serde(default)]
-    #[param(default = "presence")]
-    event: String,
-}
-
 pub async fn explain(
     service: Shared,
     caller: Caller,
-    query: Parameters<Watching>,
+    query: Parameters<ExplainQuery>,
 ) -> Reply<json::Explanation> {
     let hint = "ask for /v1/explain?watcher=bob@vedette.test&presentity=alice@vedette.test";
-    let Watching { watcher, presentity, event } = parameters(query, hint)?;
+    let ExplainQuery { watcher, presentity, event } = parameters(query, hint)?;
     let (watcher, presentity) =
         (service.presentity(&with_plus(&watcher))?, service.presentity(&with_plus(&presentity))?);
     let found = service.explain(&caller, &watcher, &presentity, &event).await?;

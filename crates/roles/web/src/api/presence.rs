@@ -3,12 +3,11 @@
 use axum::Json;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use http_api::query::PresenceQuery;
 use proto::v1;
-use serde::Deserialize;
-use utoipa::IntoParams;
 
 use super::input::accounts;
-use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, body, flag, parameters};
+use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, body, parameters};
 use crate::caller::Caller;
 use crate::checks::lifetime;
 use crate::error::ApiError;
@@ -16,23 +15,14 @@ use crate::json;
 
 const PIDF: &str = "application/pidf+xml";
 
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-pub struct Consistency {
-    /// Read through the log: every change that was acknowledged before is in the answer. Otherwise the answer is that of one
-    /// replica, which may lag by moments.
-    #[serde(default, deserialize_with = "flag")]
-    consistent: bool,
-}
-
 pub async fn presence(
     service: Shared,
     caller: Caller,
     Presentity(presentity): Presentity,
-    query: Parameters<Consistency>,
+    query: Parameters<PresenceQuery>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let Consistency { consistent } = parameters(query, "there is `consistent=true` and nothing else")?;
+    let PresenceQuery { consistent } = parameters(query, "there is `consistent=true` and nothing else")?;
     let found = service.get(&caller, &presentity, consistent).await?;
     if wants_document(&headers) {
         return Ok(([(header::CONTENT_TYPE, PIDF)], found.document).into_response());

@@ -16,8 +16,8 @@ use std::time::Duration;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State as Shared};
 use axum::http::HeaderMap;
-use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
 use event_id::{EventId, InvalidEventId};
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
@@ -43,7 +43,7 @@ pub async fn follow(
     caller: Caller,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
     headers: HeaderMap,
-) -> Result<impl IntoResponse, ApiError> {
+) -> Result<Response, ApiError> {
     let (presentities, after) = parse(query, &service)?;
     let grant = service.grant(caller, presentities).await?;
     let mut seen = EventId::start(service.managers.cluster().await, &grant.owners);
@@ -64,7 +64,7 @@ pub async fn follow(
     let events =
         stream::once(std::future::ready(retry_event())).chain(states).take_until(service.revoked(grant));
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("alive");
-    Ok(([UNBUFFERED], Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive)))
+    Ok(([UNBUFFERED], Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive)).into_response())
 }
 
 /// Returns each presentity of the query once, in order, and the id of the last event.

@@ -153,6 +153,6 @@ impl From<v1::AuditLine> for AuditedChange {
 }
 
 /// Writes milliseconds since 1970 as in RFC 3339.
-pub(crate) fn date(at: u64) -> String {
+pub fn date(at: u64) -> String {
     format!("{:.3}", Timestamp(at).date())
 }

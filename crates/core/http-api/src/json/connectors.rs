@@ -11,7 +11,6 @@ use utoipa::ToSchema;
 /// `GET /v1/connectors`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Connectors {
-    #[schema(value_type = Vec<ConnectorFields>)]
     pub connectors: Vec<Connector>,
 }
 
@@ -27,10 +26,9 @@ pub struct Connector {
 /// A connector, with the settings of its kind. It can be changed and sent back.
 // The description of `Connector`. The managers parse the settings; a test of `ctl` compares the names.
 #[derive(ToSchema)]
-#[schema(as = Connector)]
 #[serde(deny_unknown_fields)]
 #[expect(dead_code, reason = "only its schema is used")]
-pub(crate) struct ConnectorFields {
+struct ConnectorFields {
     /// That of the path. States whose source has this name are not sent back.
     name: Option<String>,
     #[schema(pattern = "webhook|graph|http")]
@@ -101,6 +99,8 @@ pub struct ConnectorState {
     #[serde(default)]
     pub health: super::Health,
 }
+
+described_by!(Connector, ConnectorFields);
 
 impl Connector {
     pub fn name(&self) -> &str {

@@ -10,7 +10,6 @@ use super::{Object, typed};
 /// `GET /v1/pbxs`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Pbxs {
-    #[schema(value_type = Vec<PbxFields>)]
     pub pbxs: Vec<Pbx>,
 }
 
@@ -26,10 +25,9 @@ pub struct Pbx {
 /// The PBX of a domain. It can be changed and sent back.
 // The description of `Pbx`. The managers parse the settings.
 #[derive(ToSchema)]
-#[schema(as = Pbx)]
 #[serde(deny_unknown_fields)]
 #[expect(dead_code, reason = "only its schema is used")]
-pub(crate) struct PbxFields {
+struct PbxFields {
     /// That of the path.
     domain: Option<String>,
     /// Where Vedette subscribes: a host, `host:port`, or a SIP URI with a transport. Without it all states come from `ami`.
@@ -107,6 +105,8 @@ pub struct PickUp {
     #[serde(deserialize_with = "typed::digits")]
     pub of: String,
 }
+
+described_by!(Pbx, PbxFields);
 
 impl Pbx {
     /// `groups`: the number of groups in the cluster.

@@ -1,0 +1,212 @@
+//! What is known about one route apart from its Rust types: its limits, and its Operation Object of OpenAPI.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use utoipa::openapi::path::ParameterIn;
+use utoipa::{IntoParams, ToSchema};
+
+use crate::names::{FILE, JSON};
+
+pub struct RouteDescription {
+    pub method: HttpMethod,
+    /// With variables, such as `/v1/people/{address}`.
+    pub path: &'static str,
+    pub pace: RoutePace,
+    /// The limit of the body in bytes, if it is not the usual one.
+    pub max_body: Option<usize>,
+    pub(crate) operation: Value,
+    /// The schemas to which `operation` refers, by name.
+    pub(crate) schemas: BTreeMap<String, Value>,
+    /// The reference to the schema of the reply; `None` unless the reply is JSON.
+    reply: Option<Value>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HttpMethod {
+    Get,
+    Put,
+    Post,
+    Patch,
+    Delete,
+}
+
+/// Decides the time-outs of the server and of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoutePace {
+    /// The whole reply comes within seconds.
+    Prompt,
+    /// The reply begins within seconds, and has any length.
+    Stream,
+    /// The request may have a large file. The server limits the time of each step, and not that of the request.
+    Upload,
+}
+
+impl RouteDescription {
+    /// `name` is that of the route's constant. The first line of `comment` is the summary, and the rest is the description.
+    pub(crate) fn new(name: &str, method: HttpMethod, path: &'static str, comment: &[&str]) -> Self {
+        let mut lines = comment.iter().map(|line| line.trim()).filter(|line| !line.is_empty());
+        let mut operation =
+            json!({ "operationId": camel_case(name), "summary": lines.next(), "parameters": [] });
+        let description = lines.collect::<Vec<_>>().join(" ");
+        if !description.is_empty() {
+            operation["description"] = description.into();
+        }
+        let mut route = RouteDescription {
+            method,
+            path,
+            pace: RoutePace::Prompt,
+            max_body: None,
+            operation,
+            schemas: BTreeMap::new(),
+            reply: None,
+        };
+        if path.contains("{uri}") {
+            route.segment(
+                "uri",
+                "An address such as `sip:alice@vedette.test`, or `alice@vedette.test` for short.",
+            );
+        }
+        route
+    }
+
+    pub fn is_write(&self) -> bool {
+        self.method != HttpMethod::Get
+    }
+
+    pub fn has_query(&self) -> bool {
+        self.parameters().any(|parameter| parameter["in"] == "query")
+    }
+
+    /// Returns whether the route can answer with this status and a `Refusal`.
+    pub(crate) fn may_refuse(&self, status: u16) -> bool {
+        match status {
+            _ if self.operation["security"] == json!([]) => false,
+            400 | 404 => self.parameters().next().is_some() || self.operation.get("requestBody").is_some(),
+            408 => self.pace == RoutePace::Upload,
+            409 | 413 => self.is_write(),
+            _ => true,
+        }
+    }
+
+    pub(crate) fn query<T: IntoParams>(&mut self) {
+        for parameter in T::into_params(|| Some(ParameterIn::Query)) {
+            self.add_parameter(json!(parameter));
+        }
+    }
+
+    pub(crate) fn body<T: ToSchema>(&mut self) {
+        let schema = self.schema::<T>();
+        self.operation["requestBody"] =
+            json!({ "required": true, "content": { JSON: { "schema": schema } } });
+    }
+
+    pub(crate) fn reply<T: ToSchema>(&mut self) {
+        self.reply = Some(self.schema::<T>());
+    }
+
+    /// Records the schemas of a type and of its parts. Returns the reference.
+    pub(crate) fn schema<T: ToSchema>(&mut self) -> Value {
+        let mut schemas = vec![(T::name().into_owned(), T::schema())];
+        T::schemas(&mut schemas);
+        self.schemas.extend(schemas.into_iter().map(|(name, schema)| (name, json!(schema))));
+        json!({ "$ref": format!("#/components/schemas/{}", T::name()) })
+    }
+
+    fn parameters(&self) -> impl Iterator<Item = &Value> {
+        self.operation["parameters"].as_array().into_iter().flatten()
+    }
+
+    fn add_parameter(&mut self, parameter: Value) {
+        if let Some(parameters) = self.operation["parameters"].as_array_mut() {
+            parameters.push(parameter);
+        }
+    }
+}
+
+/// The statements between the braces of a route.
+impl RouteDescription {
+    /// The route needs no token.
+    pub(crate) fn public(&mut self) {
+        self.operation["security"] = json!([]);
+    }
+
+    /// The route needs no token where reading is open.
+    pub(crate) fn open(&mut self) {
+        self.operation["security"] = json!([{}, { "bearer": [] }]);
+    }
+
+    pub(crate) fn pace(&mut self, pace: RoutePace) {
+        self.pace = pace;
+    }
+
+    pub(crate) fn max_body(&mut self, bytes: usize) {
+        self.max_body = Some(bytes);
+    }
+
+    pub(crate) fn segment(&mut self, name: &str, about: &str) {
+        self.add_parameter(
+            json!({ "name": name, "in": "path", "required": true, "description": about, "schema": text() }),
+        );
+    }
+
+    pub(crate) fn header(&mut self, name: &str, about: &str) {
+        self.add_parameter(json!({ "name": name, "in": "header", "description": about, "schema": text() }));
+    }
+
+    pub(crate) fn example(&mut self, body: Value) {
+        self.operation["requestBody"]["content"][JSON]["example"] = body;
+    }
+
+    /// The body may be a file.
+    pub(crate) fn takes_file(&mut self) {
+        self.pace = RoutePace::Upload;
+        self.operation["requestBody"]["content"][FILE] =
+            json!({ "schema": { "type": "string", "format": "binary" } });
+    }
+
+    /// The body may be a text of this type.
+    pub(crate) fn takes_text(&mut self, media_type: &str) {
+        self.operation["requestBody"]["content"][media_type] = json!({ "schema": text() });
+    }
+
+    /// Adds a response with the reply type of the route.
+    pub(crate) fn returns(&mut self, status: u16, about: &str) {
+        self.returns_as(status, &[], about);
+    }
+
+    /// The same for a response that may have further media types.
+    pub(crate) fn returns_as(&mut self, status: u16, media_types: &[&str], about: &str) {
+        let response = &mut self.operation["responses"][status.to_string()];
+        response["description"] = about.into();
+        if let Some(schema) = &self.reply {
+            response["content"][JSON] = json!({ "schema": schema });
+        }
+        for media_type in media_types {
+            response["content"][media_type] = json!({ "schema": text() });
+        }
+    }
+}
+
+impl HttpMethod {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            HttpMethod::Get => "GET",
+            HttpMethod::Put => "PUT",
+            HttpMethod::Post => "POST",
+            HttpMethod::Patch => "PATCH",
+            HttpMethod::Delete => "DELETE",
+        }
+    }
+}
+
+fn text() -> Value {
+    json!({ "type": "string" })
+}
+
+/// Converts `SET_SOURCE` to `setSource`.
+fn camel_case(name: &str) -> String {
+    let mut words = name.split('_');
+    let first = words.next().unwrap_or_default().to_lowercase();
+    words.fold(first, |name, word| name + &word[..1] + &word[1..].to_lowercase())
+}

@@ -1,0 +1,67 @@
+//! The body of an error, and the codes by which programs tell errors apart.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The body of every error.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Refusal {
+    // An older release sends neither `code` nor `request_id`.
+    #[serde(default, skip_serializing_if = "ErrorCode::is_absent")]
+    #[schema(required)]
+    pub code: ErrorCode,
+    /// What is wrong, for people. The words may change with any release.
+    pub error: String,
+    /// What to do about it.
+    pub hint: String,
+    /// Names this request in the log of the server.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schema(required)]
+    pub request_id: String,
+}
+
+text_enum! {
+    /// The kind of an error; docs/api.md explains each. A code keeps its meaning, and later releases may add codes.
+    ErrorCode {
+        InvalidRequest = "invalid_request",
+        Unauthenticated = "unauthenticated",
+        Forbidden = "forbidden",
+        NotFound = "not_found",
+        UnknownRoute = "unknown_route",
+        MethodNotAllowed = "method_not_allowed",
+        UploadTimedOut = "upload_timed_out",
+        Conflict = "conflict",
+        UpgradeUnfinished = "upgrade_unfinished",
+        PreconditionFailed = "precondition_failed",
+        TooLarge = "too_large",
+        RowsRefused = "rows_refused",
+        RateLimited = "rate_limited",
+        Internal = "internal",
+        NotImplemented = "not_implemented",
+        Unavailable = "unavailable",
+        TimedOut = "timed_out",
+    }
+}
+
+impl ErrorCode {
+    /// Returns the code of an HTTP status, for errors without a more specific code.
+    pub fn of_status(status: u16) -> ErrorCode {
+        match status {
+            401 => ErrorCode::Unauthenticated,
+            403 => ErrorCode::Forbidden,
+            404 => ErrorCode::NotFound,
+            405 => ErrorCode::MethodNotAllowed,
+            408 => ErrorCode::UploadTimedOut,
+            409 => ErrorCode::Conflict,
+            412 => ErrorCode::PreconditionFailed,
+            413 => ErrorCode::TooLarge,
+            422 => ErrorCode::RowsRefused,
+            429 => ErrorCode::RateLimited,
+            501 => ErrorCode::NotImplemented,
+            503 => ErrorCode::Unavailable,
+            504 => ErrorCode::TimedOut,
+            _ if status < 500 => ErrorCode::InvalidRequest,
+            _ => ErrorCode::Internal,
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Tokens, invitations, sessions and the audit log.
+
+use serde_json::json;
+
+use super::ADDRESS;
+use crate::description::RoutePace;
+use crate::json::{Audit, NewToken, PersonInvited, PersonSessions, StoredToken, StoredTokens};
+use crate::names::CSV;
+use crate::query::AuditQuery;
+
+routes! {
+    /// The stored tokens
+    TOKENS: Get "/v1/tokens", reply StoredTokens {
+        returns(200, "Without their secrets.");
+    }
+
+    /// Make a token
+    ///
+    /// Its scope must be within that of the maker. After a 504 the token may exist without a known secret: revoke it by its
+    /// name.
+    ADD_TOKEN: Post "/v1/tokens", body NewToken, reply StoredToken {
+        example(json!({ "name": "lobby", "role": "screen", "expires": "90d" }));
+        returns(200, "The token with its secret, which no other answer has.");
+    }
+
+    /// Revoke a token
+    ///
+    /// The next request is refused, and open streams end within 5 s.
+    REVOKE_TOKEN: Delete "/v1/tokens/{id}", reply StoredToken {
+        segment("id", "The id or the name of the token.");
+        returns(200, "The revoked token.");
+    }
+
+    /// Invite a person to the pages
+    ///
+    /// The link works once, within 7 days. Vedette sends no mail.
+    INVITE: Post "/v1/people/{address}/invitation", reply PersonInvited {
+        segment("address", ADDRESS);
+        returns(200, "The link, which no other answer has.");
+    }
+
+    /// The browsers in which a person is logged in
+    ///
+    /// For administrators, and for that person.
+    SESSIONS: Get "/v1/people/{address}/sessions", reply PersonSessions {
+        segment("address", ADDRESS);
+        returns(200, "The sessions.");
+    }
+
+    /// End all sessions of a person
+    END_SESSIONS: Delete "/v1/people/{address}/sessions", reply PersonSessions {
+        segment("address", ADDRESS);
+        returns(200, "The ended sessions.");
+    }
+
+    /// End a session
+    END_SESSION: Delete "/v1/people/{address}/sessions/{id}", reply PersonSessions {
+        segment("address", ADDRESS);
+        segment("id", "The id of the session.");
+        returns(200, "The ended session.");
+    }
+
+    /// Who changed what of whom
+    ///
+    /// Administrators get the entries about their domains.
+    AUDIT: Get "/v1/audit", query AuditQuery, reply Audit {
+        pace(RoutePace::Stream);
+        returns_as(200, &[CSV], "Newest first. After an error the connection is closed before its end.");
+    }
+}

@@ -1,0 +1,58 @@
+//! PBXs, and the calls that users start there.
+
+use serde_json::json;
+
+use crate::json::{Pbx, Pbxs, PickUp, StartCall};
+
+const DOMAIN: &str = "A served domain, such as `vedette.test`.";
+const RINGS: &str = "The PBX lets the user's phone ring.";
+
+routes! {
+    /// The PBXs beside which Vedette stands, and whether they are reached
+    ///
+    /// An operator's token lists all, a tenant's those of its domains that came through the API.
+    PBXS: Get "/v1/pbxs", reply Pbxs {
+        returns(200, "By domain.");
+    }
+
+    /// The PBX of a domain
+    PBX: Get "/v1/pbxs/{domain}", reply Pbx {
+        segment("domain", DOMAIN);
+        returns(200, "The PBX without its passwords.");
+    }
+
+    /// Set the PBX of a domain
+    ///
+    /// Passwords that are left out stay, unless their server changes or a tenant replaces the operator's entry. A tenant's
+    /// PBX must have a public address, or one in the tenant's `pbx_networks`. 409: the managers' settings file has a PBX for
+    /// the domain.
+    SET_PBX: Put "/v1/pbxs/{domain}", body Pbx, reply Pbx {
+        segment("domain", DOMAIN);
+        example(json!({ "server": "pbx.example.com", "user": "199", "password": "..." }));
+        returns(200, "The PBX without its passwords; its state is not known yet.");
+    }
+
+    /// Remove the PBX of a domain
+    REMOVE_PBX: Delete "/v1/pbxs/{domain}" {
+        segment("domain", DOMAIN);
+        returns(204, "The domain has no PBX.");
+    }
+
+    /// Let the user's phone call a number
+    ///
+    /// The phone rings, and when it is answered the PBX dials. Needs `ami.calls` at the PBX, and the token of this user or of
+    /// the operator. Every request is another call: after a 504 the call may have been started, so do not repeat it
+    /// automatically.
+    START_CALL: Post "/v1/calls/{uri}", body StartCall {
+        example(json!({ "to": "102" }));
+        returns(202, RINGS);
+    }
+
+    /// Let the user's phone take the call that rings at an extension
+    ///
+    /// As a call to the pickup code of the PBX, `ami.calls.pickup`, with the extension.
+    PICK_UP_CALL: Post "/v1/calls/{uri}/pickup", body PickUp {
+        example(json!({ "of": "102" }));
+        returns(202, RINGS);
+    }
+}

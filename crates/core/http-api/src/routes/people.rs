@@ -1,0 +1,108 @@
+//! People and tenants.
+
+use serde_json::json;
+
+use super::ADDRESS;
+use crate::description::RoutePace;
+use crate::json::{
+    Erased, Imported, NamedAddress, People, Person, PersonExport, SetPerson, SetTenant, Tenant, Tenants,
+};
+use crate::names::{CSV, NDJSON};
+use crate::query::{ImportQuery, PeopleSearch};
+
+const TENANT_NAME: &str =
+    "1 to 64 letters, digits, `-`, `_` or `.`; for a domain without a tenant that domain.";
+
+routes! {
+    /// The directory: ?search=&department=&status=
+    ///
+    /// Operators and administrators get all people of their domains. Users, reception and screens get the people whom they
+    /// may find.
+    PEOPLE: Get "/v1/people", query PeopleSearch, reply People {
+        returns_as(200, &[CSV], "A page of people, or a table of any length.");
+    }
+
+    /// Add a person
+    ///
+    /// 409: a person has the address.
+    ADD_PERSON: Post "/v1/people", body SetPerson, reply Person {
+        example(json!({ "address": "anna@vedette.test", "name": "Anna Berg", "addresses": ["201"] }));
+        returns(200, "The person as stored.");
+    }
+
+    /// Import people from a file: ?preview=true
+    ///
+    /// CSV, xlsx or the export of a PBX, of up to 32 MiB. Rows add or change people; no person is removed. If a row is
+    /// refused, nothing is changed. With `Accept: application/x-ndjson` the answer has the status 200, lines with `stored`
+    /// and `total`, and as its last line the result or a Refusal. The import continues if the client disconnects.
+    IMPORT_PEOPLE: Post "/v1/people/import", query ImportQuery, reply Imported {
+        takes_file();
+        returns_as(200, &[NDJSON], "What happened to each row, or would happen.");
+        returns(422, "Rows are refused, and nothing is changed.");
+    }
+
+    /// A person
+    ///
+    /// For administrators, and for that person.
+    PERSON: Get "/v1/people/{address}", reply Person {
+        segment("address", ADDRESS);
+        returns(200, "The person with the registered phones.");
+    }
+
+    /// Change a person
+    CHANGE_PERSON: Patch "/v1/people/{address}", body SetPerson, reply Person {
+        segment("address", ADDRESS);
+        example(json!({ "department": "Sales", "role": "reception" }));
+        returns(200, "The person as stored.");
+    }
+
+    /// Erase everything of a person
+    ///
+    /// The record, state, rules, forwards, messages, calendar, history, sessions, tokens and places in lists. It cannot be
+    /// undone. A further address is refused with 409, so that a repeated request cannot erase the next holder of a number.
+    ERASE_PERSON: Delete "/v1/people/{address}", reply Erased {
+        segment("address", ADDRESS);
+        returns(200, "The person is erased.");
+        returns(202, "The erasure goes on. It has ended when a GET no longer has the state `erasing`.");
+    }
+
+    /// Everything that is stored about a person
+    ///
+    /// For administrators, and for that person. It has no hashes and no secrets.
+    EXPORT_PERSON: Get "/v1/people/{address}/export", reply PersonExport {
+        segment("address", ADDRESS);
+        pace(RoutePace::Stream);
+        returns(200, "A stream of any length. After an error the connection is closed before its end.");
+    }
+
+    /// The address that a name or a number means
+    ///
+    /// A refusal suggests similar names to administrators.
+    NAME: Get "/v1/names/{name}", reply NamedAddress {
+        segment("name", "A user, a number, or the name of a person.");
+        returns(200, "The main address.");
+    }
+
+    /// The tenants with their domains
+    TENANTS: Get "/v1/tenants", reply Tenants {
+        returns(200, "Those that the token covers.");
+    }
+
+    /// Add or change a tenant
+    ///
+    /// Only operators set `domains` and `watched_by`. 409: the settings file has the tenant, or another tenant has the
+    /// domain.
+    SET_TENANT: Patch "/v1/tenants/{name}", body SetTenant, reply Tenant {
+        segment("name", TENANT_NAME);
+        example(json!({ "domains": ["acme.example"], "forbidden_targets": ["00*"] }));
+        returns(200, "The tenant without its secret.");
+    }
+
+    /// Remove a tenant
+    ///
+    /// For operators. 409: the tenant has people.
+    REMOVE_TENANT: Delete "/v1/tenants/{name}" {
+        segment("name", TENANT_NAME);
+        returns(204, "The tenant is removed.");
+    }
+}
