@@ -121,6 +121,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "sheets",
             "tls",
             "http-api",
+            "people",
         ],
     ),
     ("crates/roles/load", &["sip"]),

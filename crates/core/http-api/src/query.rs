@@ -125,19 +125,17 @@ pub struct CallQuery {
 
 /// What a calendar file does not say. Beside a URL, the fields of the JSON outweigh these parameters.
 #[derive(Default, Serialize, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields, default)]
+#[serde(deny_unknown_fields)]
 pub struct CalendarQuery {
     /// The mail addresses of the owner, whose declined meetings do not count.
     pub owner: Option<String>,
     /// The zone of whole days and of times without one, such as `Europe/Berlin`, if the file declares none.
     pub time_zone: Option<String>,
     /// Meetings mean "do not disturb".
-    #[serde(deserialize_with = "given_flag")]
-    #[param(default = false)]
+    #[serde(default, deserialize_with = "given_flag")]
     pub do_not_disturb: Option<bool>,
     /// Watchers see the titles of meetings that are not private.
-    #[serde(deserialize_with = "given_flag")]
-    #[param(default = false)]
+    #[serde(default, deserialize_with = "given_flag")]
     pub shows_titles: Option<bool>,
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use proto::v1::{Person, PersonFields, Role};
 
+use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
 use crate::{Roster, domain_of};
 
@@ -76,14 +77,17 @@ pub(crate) fn has_id_of(fields: &PersonFields, stored: &Person) -> bool {
 }
 
 /// Removes what the next holder of an address must not inherit. The new id ends sessions and tokens.
-pub(crate) fn for_new_holder(person: Person, fields: &PersonFields, new_id: u64) -> Person {
-    let email = if fields.email.is_some() { person.email } else { String::new() };
+pub(crate) fn for_new_holder(mut person: Person, fields: &PersonFields, new_id: u64) -> Person {
+    for field in PERSON_TEXTS {
+        if field.is_personal && (field.typed)(fields).is_none() {
+            (field.store)(&mut person, String::new());
+        }
+    }
     Person {
         id: new_id.max(1),
         role: Role::User.into(),
         password_hash: String::new(),
         identity: None,
-        email,
         login_needs_account: false,
         // Without a password it has only the former holder's block.
         account: person.account.filter(|account| !account.ha1s.is_empty()),

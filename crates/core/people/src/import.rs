@@ -10,6 +10,7 @@ use crate::holders::{
 };
 use crate::person::changed;
 use crate::roster::names;
+use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
 use crate::{BadChange, Editor, PeopleQuery, Roster, covers, domain_of};
 
@@ -35,6 +36,17 @@ pub struct ImportPlan {
     pub warnings: Vec<String>,
 }
 
+/// What an import does with a row, the most important action first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RowAction {
+    /// Prevents the whole import.
+    Refused,
+    Skipped,
+    Change,
+    Add,
+    Same,
+}
+
 /// A plan while its rows are checked.
 struct Planner<'a> {
     editor: Editor<'a>,
@@ -52,15 +64,41 @@ struct Planner<'a> {
     plan: ImportPlan,
 }
 
+impl RowAction {
+    pub const ALL: [RowAction; 5] =
+        [RowAction::Refused, RowAction::Skipped, RowAction::Change, RowAction::Add, RowAction::Same];
+
+    /// Reads the `action` of a [`PlannedRow`].
+    pub fn named(name: &str) -> Option<RowAction> {
+        RowAction::ALL.into_iter().find(|action| action.name() == name)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            RowAction::Refused => "refused",
+            RowAction::Skipped => "skipped",
+            RowAction::Change => "change",
+            RowAction::Add => "add",
+            RowAction::Same => "same",
+        }
+    }
+
+    pub fn stores(self) -> bool {
+        matches!(self, RowAction::Add | RowAction::Change)
+    }
+}
+
 impl ImportPlan {
     /// Skips the new people at addresses that are further addresses of accounts. `owners` has the main address of each.
     pub fn skip_further(&mut self, owners: &BTreeMap<String, String>) {
         self.changes.retain(|(person, _)| !owners.contains_key(&person.address));
         let mut warnings = Vec::new();
-        for row in self.rows.iter_mut().filter(|row| row.action == "add") {
+        for row in self.rows.iter_mut().filter(|row| RowAction::named(&row.action) == Some(RowAction::Add)) {
             let Some(owner) = owners.get(&row.address) else { continue };
-            (row.action, row.detail) =
-                ("skipped".to_owned(), format!("it is a further address of the account {owner}"));
+            (row.action, row.detail) = (
+                RowAction::Skipped.name().to_owned(),
+                format!("it is a further address of the account {owner}"),
+            );
             warnings.push(why_skipped(row));
         }
         self.warnings.extend(limited(warnings, "have further addresses of accounts"));
@@ -117,7 +155,7 @@ impl Editor<'_> {
     /// If a row is skipped, skips every row that gives an address to another name, or that adds one of the people who so stay. Otherwise a
     /// change of desks would leave one person at two addresses, and another at none. A skipped row frees no further address either.
     fn skip_movers(&self, plan: &mut ImportPlan, freed: &BTreeSet<String>) {
-        if plan.rows.iter().all(|row| row.action != "skipped") {
+        if plan.rows.iter().all(|row| RowAction::named(&row.action) != Some(RowAction::Skipped)) {
             return;
         }
         let former = |row: &PlannedRow| {
@@ -130,16 +168,18 @@ impl Editor<'_> {
         let takes_freed = |(person, _): &&(Person, _)| names(person).any(|name| freed.contains(name));
         let takers: BTreeSet<_> =
             plan.changes.iter().filter(takes_freed).map(|(person, _)| person.address.clone()).collect();
-        let is_move = |row: &&mut PlannedRow| match &*row.action {
-            "change" | "add" if takers.contains(&row.address) => true,
-            "change" => former(row).is_some(),
-            "add" => staying.contains(&words(&row.name)),
+        let is_move = |row: &&mut PlannedRow| match RowAction::named(&row.action) {
+            Some(RowAction::Change | RowAction::Add) if takers.contains(&row.address) => true,
+            Some(RowAction::Change) => former(row).is_some(),
+            Some(RowAction::Add) => staying.contains(&words(&row.name)),
             _ => false,
         };
         let mut skipped = BTreeSet::new();
         for row in plan.rows.iter_mut().filter(is_move) {
-            (row.action, row.detail) =
-                ("skipped".to_owned(), "it may be part of one move with another skipped row".to_owned());
+            (row.action, row.detail) = (
+                RowAction::Skipped.name().to_owned(),
+                "it may be part of one move with another skipped row".to_owned(),
+            );
             skipped.insert(&row.address);
         }
         plan.changes.retain(|(person, _)| !skipped.contains(&person.address));
@@ -225,9 +265,13 @@ impl Editor<'_> {
             owner.address != address.as_str()
                 && (name.is_empty() || owner.name.is_empty() || fold(name) == fold(&owner.name))
         })?;
-        let [name, department, email] = [&fields.name, &fields.department, &fields.email]
-            .map(|text| text.clone().filter(|text| !text.trim().is_empty()));
-        Some(PersonFields { address: owner.address, name, department, email, ..PersonFields::default() })
+        let mut of_owner = PersonFields { address: owner.address, ..PersonFields::default() };
+        for field in PERSON_TEXTS {
+            if let Some(text) = (field.typed)(fields).filter(|text| !text.trim().is_empty()) {
+                (field.set_typed)(&mut of_owner, text.to_owned());
+            }
+        }
+        Some(of_owner)
     }
 }
 
@@ -235,12 +279,12 @@ impl Planner<'_> {
     /// Adds the change of a row to the plan, and returns the row of the preview.
     fn plan_row(&mut self, row: ImportRow, new_id: &mut impl FnMut() -> u64) -> PlannedRow {
         let (ImportRow { line, fields, problem }, editor) = (row, self.editor);
-        let planned = |address: &str, name: &str, action: &str, detail| PlannedRow {
+        let planned = |address: &str, name: &str, action: RowAction, detail| PlannedRow {
             line,
             address: address.trim_start_matches("sip:").to_owned(),
             name: name.to_owned(),
             department: String::new(),
-            action: action.to_owned(),
+            action: action.name().to_owned(),
             detail,
         };
         let mut typed = fields.unwrap_or_default();
@@ -249,7 +293,7 @@ impl Planner<'_> {
             // Another row describes the owner.
             Some(owner) if problem.is_empty() && !self.described.insert(owner.address.clone()) => {
                 let detail = format!("a further address of {}", owner.address);
-                return planned(&typed.address, typed.name(), "same", detail);
+                return planned(&typed.address, typed.name(), RowAction::Same, detail);
             }
             owner => owner.unwrap_or(typed),
         };
@@ -264,7 +308,7 @@ impl Planner<'_> {
                     let detail = format!(
                         "{former} has this address, with a role, a log-in, a token or a mail address: erase that person first, or correct the name by hand"
                     );
-                    return planned(address, name, "skipped", detail);
+                    return planned(address, name, RowAction::Skipped, detail);
                 }
                 let warning = format!(
                     "line {line}: {address} now belongs to {name}, without the role and the log-in of {former}; erase that person to remove the state too"
@@ -284,17 +328,18 @@ impl Planner<'_> {
             Ok(edited) => edited,
             Err(reason) => {
                 self.plan.refused += 1;
-                return planned(&fields.address, fields.name(), "refused", reason);
+                return planned(&fields.address, fields.name(), RowAction::Refused, reason);
             }
         };
         let same = PlannedRow {
             department: person.department.clone(),
-            ..planned(&person.address, &person.name, "same", String::new())
+            ..planned(&person.address, &person.name, RowAction::Same, String::new())
         };
         let Some((person, fields)) = changed((before, person)) else { return same };
-        let (action, detail) = (if fields.is_empty() { "add" } else { "change" }, fields.join(", "));
+        let (action, detail) =
+            (if fields.is_empty() { RowAction::Add } else { RowAction::Change }, fields.join(", "));
         self.plan.changes.push((person, fields));
-        PlannedRow { action: action.to_owned(), detail, ..same }
+        PlannedRow { action: action.name().to_owned(), detail, ..same }
     }
 
     /// Returns the fields for the owner, if the row has a further address that stays with its owner.
@@ -337,7 +382,11 @@ impl Planner<'_> {
             }
         }
         plan.changes.sort_by_key(|(person, _)| freed.contains(&person.address));
-        let skipped = plan.rows.iter().filter(|row| row.action == "skipped").map(why_skipped);
+        let skipped = plan
+            .rows
+            .iter()
+            .filter(|row| RowAction::named(&row.action) == Some(RowAction::Skipped))
+            .map(why_skipped);
         let changing: BTreeSet<_> = plan.changes.iter().map(|(person, _)| &person.address).collect();
         let handovers = handovers.into_iter().filter(|(address, _)| changing.contains(address));
         plan.warnings = [

@@ -10,6 +10,7 @@
 //! | `words` | when a name or a number matches a search |
 //! | `served` | the tenants and domains of the roster together with those of the settings |
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
+//! | `texts` | the table of the texts that describe a person |
 //! | `import`, `supply` | what an import or a list of accounts would change |
 //! | `holders` | whether an address has another holder than before |
 //! | `passes` | tokens, invitations and sessions, and the rights of their holders |
@@ -27,10 +28,11 @@ mod served;
 mod supply;
 #[cfg(test)]
 mod testing;
+mod texts;
 mod words;
 
 pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
-pub use import::ImportPlan;
+pub use import::{ImportPlan, RowAction};
 pub use makers::Maker;
 pub use passes::{pass_id, role_name, role_of};
 pub use person::{Editor, number, shown};
@@ -40,6 +42,7 @@ pub use roster::{Roster, RosterNews, RosterRefusal, names};
 pub use search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
 pub use served::{Configured, Served};
 pub use supply::Supply;
+pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};
 pub use words::Words;
 
 /// The name of a session that began with the password of the person's phones.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use icu_normalizer::ComposingNormalizerBorrowed;
 use placement::PresentityKey;
 use proto::v1::{self, ConnectorRights, Person, PersonFields, Role};
 
@@ -10,10 +9,9 @@ use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
 use crate::account::is_blocked;
 use crate::holders::{for_new_holder, has_id_of, is_name, is_same_name};
 use crate::roster::names;
+use crate::texts::{PERSON_TEXTS, text};
 use crate::{BadChange, Served, account, covers, domain_of, role_of};
 
-/// The longest name, department and mail address, in characters.
-const MAX_TEXT: usize = 128;
 /// As in `auth.proto`.
 const MAX_ADDRESSES: usize = 32;
 
@@ -73,18 +71,18 @@ impl Editor<'_> {
             Some(person) => person,
             None => Person { id: new_id.max(1), address: address.to_string(), ..Person::default() },
         };
+        for field in PERSON_TEXTS {
+            if let Some(typed) = (field.typed)(fields) {
+                (field.store)(&mut person, field.read(typed)?);
+            }
+        }
         for (what, typed, stored) in [
-            ("name", &fields.name, &mut person.name),
-            ("department", &fields.department, &mut person.department),
             ("person id", &fields.supplier_id, &mut person.supplier_id),
             ("tenant", &fields.billing_tenant, &mut person.billing_tenant),
         ] {
             if let Some(typed) = typed {
                 *stored = text(what, typed)?;
             }
-        }
-        if let Some(typed) = &fields.email {
-            person.email = email(typed)?;
         }
         if let Some(typed) = &fields.role {
             person.set_role(role(typed)?);
@@ -98,8 +96,12 @@ impl Editor<'_> {
         if let Some(before) = before.as_ref().filter(is_replaced) {
             // A form and an export repeat the values of the former holder.
             let role = if person.role == before.role { Role::User.into() } else { person.role };
-            let email = if person.email == before.email { String::new() } else { person.email.clone() };
-            person = Person { role, email, ..for_new_holder(person, fields, new_id) };
+            for field in PERSON_TEXTS.iter().filter(|field| field.is_personal) {
+                if (field.stored)(&person) == (field.stored)(before) {
+                    (field.store)(&mut person, String::new());
+                }
+            }
+            person = Person { role, ..for_new_holder(person, fields, new_id) };
         }
         if let Some(typed) = &fields.addresses {
             person.addresses = self.further(&address, &typed.addresses)?;
@@ -243,10 +245,8 @@ pub(crate) fn changed((before, person): (Option<Person>, Person)) -> Option<(Per
 fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
     let unblocked =
         |person: &Person| v1::SipAccount { is_blocked: false, ..person.account.clone().unwrap_or_default() };
-    let fields = [
-        ("name", before.name != after.name),
-        ("department", before.department != after.department),
-        ("email", before.email != after.email),
+    let texts = PERSON_TEXTS.iter().map(|field| (field.key, (field.stored)(before) != (field.stored)(after)));
+    let others = [
         ("role", before.role != after.role),
         ("addresses", before.addresses != after.addresses),
         ("SIP password or account", unblocked(before) != unblocked(after)),
@@ -261,7 +261,7 @@ fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
                     && !account::has_lost_sip_password(before, after),
         ),
     ];
-    fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect()
+    texts.chain(others).filter_map(|(name, differs)| differs.then_some(name)).collect()
 }
 
 fn taken(name: &str, owner: &Person) -> BadChange {
@@ -273,41 +273,6 @@ fn taken(name: &str, owner: &Person) -> BadChange {
         format!("{name} is an address or the login of {}", owner.address),
         "remove it from that person first",
     )
-}
-
-/// Returns a text with composed accents and single spaces.
-fn text(what: &str, typed: &str) -> Result<String, BadChange> {
-    // Marks of direction would reorder the text that follows on a page.
-    let is_invisible = |letter: &char| matches!(letter, '\u{200b}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}');
-    let visible: String = ComposingNormalizerBorrowed::new_nfc()
-        .normalize(typed)
-        .chars()
-        .filter(|letter| !is_invisible(letter))
-        .collect();
-    let text = visible.split_whitespace().collect::<Vec<_>>().join(" ");
-    if text.contains(|letter: char| letter.is_control() || matches!(letter, '\u{fffe}' | '\u{ffff}')) {
-        return Err(Invalid.because(format!("the {what} has a control character"), "remove it"));
-    }
-    match text.chars().count() {
-        0..=MAX_TEXT => Ok(text),
-        count => Err(Invalid.because(
-            format!("the {what} has {count} characters"),
-            format!("at most {MAX_TEXT} are allowed"),
-        )),
-    }
-}
-
-fn email(typed: &str) -> Result<String, BadChange> {
-    let text = text("mail address", typed)?;
-    let inner = text.rsplit_once('<').and_then(|(_, rest)| rest.strip_suffix('>')).unwrap_or(&text);
-    let address = inner.strip_prefix("mailto:").unwrap_or(inner).to_lowercase();
-    let is_address = matches!(address.split('@').collect::<Vec<_>>()[..], [user, domain] if !user.is_empty() && !domain.is_empty());
-    match address.is_empty() || is_address && !address.contains([' ', ',', ';']) {
-        true => Ok(address),
-        false => {
-            Err(Invalid.because(format!("{text:?} is not one mail address"), "write it as anna@example.com"))
-        }
-    }
 }
 
 fn role(typed: &str) -> Result<Role, BadChange> {

@@ -56,7 +56,7 @@ pub struct Document {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[schema(value_type = Vec<String>)]
+    #[schema(value_type = Vec<String>, default = json!([]))]
     pub ring_through: Vec<Callers>,
     /// By the name of a status; `default` is for the other statuses.
     #[schema(value_type = BTreeMap<String, Forwarding>)]
@@ -79,7 +79,7 @@ pub struct DoNotDisturb {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[schema(value_type = Vec<String>)]
+    #[schema(value_type = Vec<String>, default = json!([]))]
     pub hours: Vec<Hours>,
     /// Hours and dates that are left out, such as `2026-12-24`.
     #[serde(
@@ -87,7 +87,7 @@ pub struct DoNotDisturb {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[schema(value_type = Vec<String>)]
+    #[schema(value_type = Vec<String>, default = json!([]))]
     pub except: Vec<Hours>,
     /// Callers who may disturb.
     #[serde(
@@ -95,7 +95,7 @@ pub struct DoNotDisturb {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[schema(value_type = Vec<String>)]
+    #[schema(value_type = Vec<String>, default = json!([]))]
     pub ring_through: Vec<Callers>,
 }
 
@@ -135,7 +135,7 @@ pub struct Forward {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[schema(value_type = Vec<String>)]
+    #[schema(value_type = Vec<String>, default = json!([]))]
     pub hours: Vec<Hours>,
     /// Hours and dates that are left out, such as `2026-12-24`.
     #[serde(
@@ -144,7 +144,7 @@ pub struct Forward {
         serialize_with = "json::write_lines",
         skip_serializing_if = "Vec::is_empty"
     )]
-    #[schema(value_type = Vec<String>)]
+    #[schema(value_type = Vec<String>, default = json!([]))]
     pub except: Vec<Hours>,
 }
 

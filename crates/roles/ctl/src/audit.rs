@@ -78,7 +78,7 @@ fn view(audit: &Audit) -> String {
         table.row([
             moment(&at),
             named(who, &who_name),
-            door,
+            door.into(),
             named(whom, &whom_name),
             if detail.is_empty() { what } else { format!("{what}: {detail}") },
         ]);

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use http_api::json::ShownCalendar;
+use http_api::json::{HealthStatus, ShownCalendar};
 use http_api::names::FILE;
 use http_api::query::CalendarQuery;
 use http_api::routes;
@@ -77,7 +77,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
         Step::Show { .. } => client.call(routes::CALENDAR.at([&address])).await?,
         Step::Set(set) => {
             let calendar = set.send(client, &address).await?;
-            if calendar.health.status == "unknown" && !as_json {
+            if calendar.health.status == HealthStatus::Unknown && !as_json {
                 eprintln!(
                     "vedette ctl: the URL is being read; `vedette ctl calendar show {address}` has the result"
                 );
@@ -143,7 +143,7 @@ fn view(address: &str, calendar: &ShownCalendar) -> String {
             format!("{status}{}", if calendar.shows_titles { ", with their titles" } else { "" }),
         ),
         ("complete until", time(&calendar.cut_at)),
-        ("health", health.status.clone()),
+        ("health", health.status.to_string()),
         ("last success", time(&health.last_success)),
         ("last failure", time(&health.last_failure)),
         ("last error", health.last_error.clone().unwrap_or_default()),

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use http_api::json::{CallDecision, CallRulesDocument};
+use http_api::json::{CallAction, CallDecision, CallRulesDocument};
 use http_api::names::JSON;
 use http_api::query::CallQuery;
 use http_api::routes;
@@ -72,9 +72,9 @@ pub fn bytes(file: &Path) -> Result<Vec<u8>, Failure> {
 
 fn view(decision: &CallDecision) -> String {
     let CallDecision { action, target, reason, if_busy, if_unanswered, answer_seconds } = decision;
-    match action.as_str() {
-        "forward" => format!("is forwarded to {}", printable(target)),
-        "refuse" => format!("is refused: {}", printable(reason)),
+    match action {
+        CallAction::Forward => format!("is forwarded to {}", printable(target)),
+        CallAction::Refuse => format!("is refused: {}", printable(reason)),
         _ => {
             let busy = (!if_busy.is_empty()).then(|| format!("if busy it goes to {}", printable(if_busy)));
             let unanswered = (!if_unanswered.is_empty()).then(|| {

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use http_api::json::{ConfirmTime, Work};
+use http_api::json::{BackgroundWork, ConfirmTime, Work};
 use http_api::routes;
 use jiff::{SignedDuration, Timestamp};
 
@@ -35,7 +35,12 @@ pub async fn run(
 ) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
         Step::Status => {
-            let clock = client.call(routes::STATUS).await?.work.into_iter().find(|work| work.kind == "clock");
+            let clock = client
+                .call(routes::STATUS)
+                .await?
+                .work
+                .into_iter()
+                .find(|work| work.kind == BackgroundWork::Clock);
             let clock = clock.ok_or_else(|| {
                 Failure::NotDone(
                     "no manager of version 0.4.0 or later answers; `vedette ctl status` shows the managers"

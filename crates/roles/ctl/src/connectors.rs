@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use http_api::json::{Connector, ConnectorState, Connectors};
+use http_api::json::{Connector, ConnectorState, Connectors, HealthStatus};
 use http_api::names::JSON;
 use http_api::routes;
 use serde_json::Value;
@@ -57,7 +57,7 @@ fn list(Connectors { connectors }: &Connectors) -> String {
     ]);
     for connector in connectors {
         let ConnectorState { problem, waiting, last_delivery, last_error, health, .. } = &connector.state;
-        let failure = health.last_error.as_ref().filter(|_| health.status == "failing");
+        let failure = health.last_error.as_ref().filter(|_| health.status == HealthStatus::Failing);
         let remark = problem.as_ref().or(failure).or(health.passed_over.first()).or(last_error.as_ref());
         let domains = connector.settings.get("domains").and_then(Value::as_array);
         let domains: Vec<_> = domains.into_iter().flatten().filter_map(Value::as_str).collect();
@@ -66,7 +66,7 @@ fn list(Connectors { connectors }: &Connectors) -> String {
             connector.settings.get("kind").and_then(Value::as_str).unwrap_or_default().to_owned(),
             if domains.is_empty() { "all".to_owned() } else { domains.join(" ") },
             // An older API has no health.
-            if health.status.is_empty() { "-".to_owned() } else { health.status.clone() },
+            if health.status.is_absent() { "-".to_owned() } else { health.status.to_string() },
             waiting.to_string(),
             last_delivery.clone().unwrap_or_else(|| "-".to_owned()),
             remark.cloned().unwrap_or_default(),

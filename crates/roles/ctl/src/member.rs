@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use http_api::json::{ClusterStatus, MemberState, Members};
+use http_api::json::{ClusterStatus, MemberRole, MemberState, Members};
 use http_api::routes;
 use tokio::time::Instant;
 
@@ -143,13 +143,18 @@ pub fn view(Members { members, removed }: &Members) -> String {
     let mut by_name = Vec::from_iter(members);
     by_name.sort_by_key(|member| &member.name);
     for MemberState { node, name, grpc, sip, state, .. } in by_name {
-        table.row([name.clone(), state.clone(), grpc.clone(), sip.clone(), node.to_string()]);
+        table.row([name.clone(), state.to_string(), grpc.clone(), sip.clone(), node.to_string()]);
     }
     let mut text = table.render();
     for MemberState { name, error, .. } in members.iter().filter(|member| !member.error.is_empty()) {
         text += &format!("\n{}", printable(&format!("{name} {error}")));
     }
-    if members.iter().filter(|member| !["standby", "leaving"].contains(&&*member.state)).count() == 2 {
+    if members
+        .iter()
+        .filter(|member| !matches!(member.state, MemberRole::Standby | MemberRole::Leaving))
+        .count()
+        == 2
+    {
         text += "\nwith two managers the failure of either stops the service; add a third one";
     }
     if !removed.is_empty() {

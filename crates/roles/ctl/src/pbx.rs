@@ -70,13 +70,14 @@ fn list(Pbxs { pbxs }: &Pbxs) -> String {
     ]);
     let mut reasons = String::new();
     for pbx @ Pbx { state: PbxState { defined_in, problem, sip, ami }, .. } in pbxs {
-        let status =
-            |link: &Option<PbxLinkState>| link.as_ref().map_or("-".to_owned(), |link| link.status.clone());
+        let status = |link: &Option<PbxLinkState>| {
+            link.as_ref().map_or("-".to_owned(), |link| link.status.to_string())
+        };
         let count = |count: Option<u64>| count.map_or("-".to_owned(), |count| count.to_string());
         let (of_sip, of_ami) = (sip.clone().unwrap_or_default(), ami.clone().unwrap_or_default());
         table.row([
             pbx.domain().to_owned(),
-            defined_in.clone(),
+            defined_in.to_string(),
             status(sip),
             count(of_sip.active),
             count(of_sip.wanted),

@@ -1,11 +1,15 @@
 //! `vedette ctl people`: the people of the directory.
 
 mod import;
+mod text_flags;
 
 use std::io::Write;
 use std::path::PathBuf;
 
-use http_api::json::{Erased, People, Person, PersonInvited, PersonSessions, SetPerson};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use http_api::json::{
+    Erased, People, Person, PersonInvited, PersonRole, PersonSessions, PersonState, SetPerson,
+};
 use http_api::query::{PeopleSearch, TableFormat};
 use http_api::routes;
 use url::Url;
@@ -111,16 +115,10 @@ struct Filter {
 
 #[derive(Debug, clap::Args)]
 struct Fields {
-    /// The name on phones and pages
-    #[arg(long)]
-    name: Option<String>,
-    #[arg(long, value_name = "NAME")]
-    department: Option<String>,
-    /// The mail address, by which an OpenID provider knows the person
-    #[arg(long, value_name = "ADDRESS")]
-    email: Option<String>,
-    #[arg(long, ignore_case = true, value_parser = ["user", "reception", "administrator"])]
-    role: Option<String>,
+    #[command(flatten)]
+    texts: text_flags::TextFlags,
+    #[arg(long, ignore_case = true, value_parser = PossibleValuesParser::new(PersonRole::NAMES).map(PersonRole::from))]
+    role: Option<PersonRole>,
     /// The further numbers and addresses, with commas between them; they replace the present ones
     #[arg(long, visible_alias = "numbers", value_name = "LIST")]
     addresses: Option<Vec<String>>,
@@ -209,9 +207,6 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
 impl Fields {
     async fn read(self) -> Result<SetPerson, Failure> {
         Ok(SetPerson {
-            name: self.name,
-            department: self.department,
-            email: self.email,
             role: self.role,
             addresses: list_flag(self.addresses),
             login: self.login,
@@ -223,7 +218,7 @@ impl Fields {
             .await?,
             blocked: self.blocked,
             publishes_for_domain: self.publishes_for_domain,
-            ..SetPerson::default()
+            ..self.texts.change()
         })
     }
 }
@@ -315,7 +310,7 @@ fn list(found: &People) -> String {
         ("ROLE", Left),
     ]);
     for person in &found.people {
-        let role = [&*person.role, unusual_state(person)].join(" ");
+        let role = [person.role.as_str(), unusual_state(person)].join(" ");
         table.row([
             or_dash(person.name.clone()),
             person.number.clone(),
@@ -329,9 +324,9 @@ fn list(found: &People) -> String {
 }
 
 fn unusual_state(person: &Person) -> &'static str {
-    match &*person.state {
-        "missing" => "(missing)",
-        "erasing" => "(being erased)",
+    match person.state {
+        PersonState::Missing => "(missing)",
+        PersonState::Erasing => "(being erased)",
         _ if person.blocked => "(blocked)",
         _ => "",
     }
@@ -353,19 +348,21 @@ fn show(person: &Person) -> String {
     ]);
     let phones =
         person.phones.iter().map(|phone| format!("{} for {}", phone.contact, span(phone.expires.into())));
-    fields([
-        ("address", format!("{} {}", person.address, unusual_state(person)).trim_end().to_owned()),
-        ("name", person.name.clone()),
-        ("number", person.number.clone()),
-        ("addresses", person.addresses.join(", ")),
-        ("department", person.department.clone()),
-        ("email", person.email.clone()),
-        ("role", person.role.clone()),
+    let mut lines =
+        vec![("address", format!("{} {}", person.address, unusual_state(person)).trim_end().to_owned())];
+    let mut texts = person.texts().into_iter().map(|(field, value)| (field.key, value));
+    // The name stands before the numbers.
+    lines.extend(texts.next());
+    lines.extend([("number", person.number.clone()), ("addresses", person.addresses.join(", "))]);
+    lines.extend(texts);
+    lines.extend([
+        ("role", person.role.to_string()),
         ("tenant", person.tenant.clone()),
         ("account", account),
         ("log-in", login),
         ("phones", phones.collect::<Vec<_>>().join(", ")),
-    ])
+    ]);
+    fields(lines)
 }
 
 fn invited(invited: &PersonInvited) -> String {

@@ -442,7 +442,7 @@ fn view_explanation(found: &Explanation) -> String {
             let kind = if subscription.is_list { " (list)" } else { "" };
             table.row([
                 format!("{}{kind}", subscription.call_id),
-                subscription.state.clone(),
+                subscription.state.to_string(),
                 span(subscription.expires.into()),
                 subscription.owner_name.clone(),
                 super::view::or_dash(subscription.last_notify.clone()),

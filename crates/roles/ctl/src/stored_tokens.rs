@@ -2,7 +2,8 @@
 
 use std::io::Write;
 
-use http_api::json::{NewToken, StoredToken, StoredTokens};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use http_api::json::{NewToken, StoredToken, StoredTokens, TokenRole};
 use http_api::routes;
 
 use super::client::Client;
@@ -35,8 +36,8 @@ enum Step {
         /// The name in the audit log
         name: String,
         /// What the token may do; a screen only reads
-        #[arg(long, value_parser = ["user", "reception", "screen", "administrator", "operator"])]
-        role: String,
+        #[arg(long, value_parser = PossibleValuesParser::new(TokenRole::NAMES).map(TokenRole::from))]
+        role: TokenRole,
         /// A tenant or a domain, which is not needed if there is only one; the person of a user's token
         #[arg(long)]
         scope: Option<String>,
@@ -62,10 +63,10 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             "`--expires 0` leaves the token no time: write a duration such as 90d, or leave it out for no end".to_owned(),
         )),
         Step::Add { name, role, scope, expires, ends } => {
-            let scope = match (&*role, scope) {
-                ("user", Some(person)) => names::address(client, person).await?,
+            let scope = match (&role, scope) {
+                (TokenRole::User, Some(person)) => names::address(client, person).await?,
                 (_, Some(scope)) => scope,
-                ("user" | "operator", None) => String::new(),
+                (TokenRole::User | TokenRole::Operator, None) => String::new(),
                 (_, None) => match &client.call(routes::TENANTS).await?.tenants[..] {
                     [only] => only.name.clone(),
                     _ => String::new(),
@@ -114,7 +115,7 @@ fn list(StoredTokens { tokens }: &StoredTokens) -> String {
         table.row([
             id,
             name,
-            role,
+            role.into(),
             or_dash(scope),
             or_dash(ends.as_deref().map(moment).unwrap_or_default()),
             created_by,

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use http_api::json::{SetTenant, Tenant, TenantIssuer, Tenants};
+use http_api::json::{DefinedIn, SetTenant, Tenant, TenantIssuer, Tenants};
 use http_api::routes;
 
 use super::client::Client;
@@ -75,7 +75,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
     match args.step.unwrap_or(Step::List) {
         Step::List => answer(out, as_json, &all, list),
         Step::Show { name } => answer(out, as_json, find(&all, &name)?, show),
-        Step::Add(set) if find(&all, &set.name).is_ok_and(|tenant| tenant.defined_in != "file") => {
+        Step::Add(set) if find(&all, &set.name).is_ok_and(|tenant| tenant.defined_in != DefinedIn::File) => {
             let error = format!("there is a tenant {} already", set.name);
             Err(Failure::refused(409, error, "change it with `tenant set`".into()))
         }
@@ -96,7 +96,8 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
         Step::Remove { name } => {
             let Tenant { name, defined_in, .. } = find(&all, &name)?;
             client.call(routes::REMOVE_TENANT.at([name])).await?;
-            let what = if defined_in == "file" { "the options of the tenant" } else { "the tenant" };
+            let what =
+                if *defined_in == DefinedIn::File { "the options of the tenant" } else { "the tenant" };
             answer(out, as_json, &serde_json::json!({ "removed": name }), |_| {
                 format!("removed {what} {name}")
             })
@@ -165,7 +166,7 @@ fn list(Tenants { tenants }: &Tenants) -> String {
             tenant.name.clone(),
             tenant.domains.join(", "),
             tenant.people.to_string(),
-            tenant.defined_in.clone(),
+            tenant.defined_in.to_string(),
             issuer,
         ]);
     }
@@ -177,7 +178,7 @@ fn show(tenant: &Tenant) -> String {
     fields([
         ("tenant", tenant.name.clone()),
         ("domains", tenant.domains.join(", ")),
-        ("from", tenant.defined_in.clone()),
+        ("from", tenant.defined_in.to_string()),
         ("people", tenant.people.to_string()),
         ("watched by", tenant.watched_by.join(", ")),
         ("forbidden targets", tenant.forbidden_targets.join(", ")),

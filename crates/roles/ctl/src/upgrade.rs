@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use cluster::{LEVEL, ReleaseTooOld};
-use http_api::json::{ClusterStatus, Diverged, MemberState, Members, UpgradeStatus};
+use http_api::json::{ClusterStatus, Diverged, MemberRole, MemberState, Members, UpgradeStatus};
 use http_api::routes;
 
 use super::client::Client;
@@ -70,9 +70,11 @@ impl State {
         found.extend(self.too_old().map(|refusal| refusal.to_string()));
         found.extend(view::leaderless(&self.status));
         for MemberState { name, state, .. } in self.members.iter().flat_map(|members| &members.members) {
-            match &**state {
-                "learner" => found.push(format!("{name} is joining: wait until it votes in every group")),
-                "leaving" => found.push(format!("{name} is leaving: wait until it is removed")),
+            match state {
+                MemberRole::Learner => {
+                    found.push(format!("{name} is joining: wait until it votes in every group"))
+                }
+                MemberRole::Leaving => found.push(format!("{name} is leaving: wait until it is removed")),
                 _ => {}
             }
         }

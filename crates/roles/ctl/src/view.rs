@@ -122,7 +122,7 @@ pub fn watchers(found: &Watchers) -> String {
         table.row([
             watcher.watcher.clone(),
             watcher.event.clone(),
-            watcher.state.clone(),
+            watcher.state.to_string(),
             span(watcher.expires.into()),
             node(&watcher.owner_name, watcher.owner),
             watcher.call_id.clone(),
@@ -239,7 +239,7 @@ fn work(all: &[http_api::json::Work]) -> String {
     let mut table = Table::new([("WORK", Left), ("STATE", Whole), ("LAST SUCCESS", Whole), ("REMARK", Left)]);
     for work in all {
         let last_success = work.health.last_success.clone().unwrap_or_else(|| "never".to_owned());
-        table.row([work.title(), work.health.status.clone(), last_success, work.remark()]);
+        table.row([work.title(), work.health.status.to_string(), last_success, work.remark()]);
     }
     table.render()
 }
@@ -450,8 +450,8 @@ pub fn span(seconds: u64) -> String {
 }
 
 /// Writes a line for each field that has a value, with the values below each other.
-pub fn fields<const N: usize>(fields: [(&str, String); N]) -> String {
-    let given = || fields.iter().filter(|(_, value)| !value.is_empty());
+pub fn fields<'n>(fields: impl AsRef<[(&'n str, String)]>) -> String {
+    let given = || fields.as_ref().iter().filter(|(_, value)| !value.is_empty());
     let width = given().map(|(name, _)| name.len()).max().unwrap_or_default();
     given().map(|(name, value)| format!("{name:<width$}  {}\n", printable(value))).collect()
 }

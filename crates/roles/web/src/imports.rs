@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use people::{PERSON_TEXTS, RowAction};
 use proto::v1;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
@@ -60,7 +61,8 @@ impl Service {
         let parse = move || {
             // The thread has the permit, because it continues if the client disconnects.
             let _permit = permit;
-            sheets::people(&file, domain.as_deref())
+            let texts: Vec<_> = PERSON_TEXTS.iter().map(|field| (field.key, field.set_typed)).collect();
+            sheets::people(&file, domain.as_deref(), &texts)
         };
         let sheet = tokio::task::spawn_blocking(parse)
             .await
@@ -98,15 +100,19 @@ impl Service {
                 Err(status) => sender.send_modify(|progress| progress.failure = Some(status)),
             }
         });
-        let changes = plan.rows.iter().filter(|row| matches!(&*row.action, "add" | "change")).count();
+        let changes = plan
+            .rows
+            .iter()
+            .filter(|row| RowAction::named(&row.action).is_some_and(RowAction::stores))
+            .count();
         Ok(Import { rows: plan.rows, warnings: plan.warnings, changes, progress })
     }
 }
 
 impl Import {
-    /// Returns the number of rows with an action: "add", "change", "same", "skipped" or "refused".
-    pub fn count(&self, action: &str) -> usize {
-        self.rows.iter().filter(|row| row.action == action).count()
+    /// Returns the number of rows with an action.
+    pub fn count(&self, action: RowAction) -> usize {
+        self.rows.iter().filter(|row| row.action == action.name()).count()
     }
 
     /// Waits for progress, and returns the number of people stored so far; `None` at the end.

@@ -26,6 +26,6 @@ pub use cell::{address, is_unchanged};
 pub use content::Content;
 pub use csv_file::misquoted;
 pub use holder::{HolderField, checked_holder};
-pub use people::{BadSheet, PeopleSheet, people};
+pub use people::{BadSheet, PeopleSheet, TextColumn, people};
 pub use sheet::{Sheet, accounts};
 pub use table::warning;

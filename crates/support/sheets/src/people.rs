@@ -89,6 +89,9 @@ pub struct PeopleSheet {
     pub warnings: Vec<String>,
 }
 
+/// The name of a column whose cells are taken as they are, and the function that sets its field.
+pub type TextColumn = (&'static str, fn(&mut PersonFields, String));
+
 /// Why no row of a file can be read: the reason and the remedy.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{}{}", .0.line().map(|line| format!("line {line}: ")).unwrap_or_default(), .0)]
@@ -106,6 +109,7 @@ struct PeopleColumns {
     /// Each with one of [`ACCOUNT`] or [`BLOCKS`].
     account: Vec<(usize, &'static str)>,
     holder: HolderColumns,
+    texts: Vec<(usize, TextColumn)>,
 }
 
 #[derive(Clone, Copy)]
@@ -135,12 +139,14 @@ struct Remarks {
 }
 
 /// Reads a CSV or xlsx file. `domain` is that of the rows that name none. Blocks for a second or more on a large file.
-pub fn people(bytes: &[u8], domain: Option<&str>) -> Result<PeopleSheet, BadSheet> {
+pub fn people(bytes: &[u8], domain: Option<&str>, texts: &[TextColumn]) -> Result<PeopleSheet, BadSheet> {
     let (content, domain) = (Content::of(bytes)?, domain.filter(|domain| !domain.is_empty()));
     // A title such as "Extension" is the header row only if no row has two known names.
-    let table = match content.table(|row| PeopleColumns::of(row, 2))? {
+    let table = match content.table(|row| PeopleColumns::of(row, 2, texts))? {
         Some(table) => table,
-        None => content.table(|row| PeopleColumns::of(row, 1))?.ok_or_else(|| Problem::new(NO_NAMES))?,
+        None => {
+            content.table(|row| PeopleColumns::of(row, 1, texts))?.ok_or_else(|| Problem::new(NO_NAMES))?
+        }
     };
     let (columns, mut rows, mut remarks) = (table.columns, Vec::new(), Remarks::default());
     let mut mails = BTreeMap::new();
@@ -219,7 +225,7 @@ fn replace_shared_phones(
 
 impl PeopleColumns {
     /// Returns `None` unless the row names an address, and has at least `min_known` known names.
-    fn of(row: &Row, min_known: usize) -> Result<Option<PeopleColumns>, Problem> {
+    fn of(row: &Row, min_known: usize, texts: &[TextColumn]) -> Result<Option<PeopleColumns>, Problem> {
         // With the wrong separator, `user,name` is one cell that reads as `username`.
         if row.cells.len() == 1 && row.cells.values().flatten().any(|name| name.contains(SEPARATORS)) {
             return Ok(None);
@@ -257,7 +263,11 @@ impl PeopleColumns {
             (None, _) => None,
         };
         let (domain, context) = (names.only(&["domain", "domain_name"])?, names.first(&["usercontext"]));
-        let columns = PeopleColumns { names, main, domain, context, further, role, account, holder };
+        // The fields that accounts have too are known by many names, which `holder` reads.
+        let texts = texts.iter().filter(|(key, _)| HolderField::ALL.iter().all(|field| field.key() != *key));
+        let texts =
+            texts.filter_map(|text| Some((names.first(&[&text.0.replace('_', "")])?, *text))).collect();
+        let columns = PeopleColumns { names, main, domain, context, further, role, account, holder, texts };
         Ok((columns.used().len() >= min_known).then_some(columns))
     }
 
@@ -270,6 +280,7 @@ impl PeopleColumns {
             .chain(self.further.iter().copied())
             .chain(account)
             .chain(self.holder.used())
+            .chain(self.texts.iter().map(|(at, _)| *at))
             .collect()
     }
 
@@ -379,6 +390,12 @@ impl PeopleColumns {
         fields.department = self.holder.read(row, HolderField::Department)?;
         fields.email = self.holder.read(row, HolderField::Email)?;
         fields.supplier_id = self.holder.read(row, HolderField::PersonId)?;
+        for &(at, (_, set)) in &self.texts {
+            let text = self.cell(row, Some(at))?;
+            if !text.is_empty() {
+                set(fields, text.to_owned());
+            }
+        }
         let mut addresses = Vec::new();
         for &at in &self.further {
             addresses

@@ -296,7 +296,7 @@ mod tests {
     fn people_are_read_from_a_workbook_and_a_damaged_cell_refuses_only_its_row() {
         let rows = ["Staff", "Extension|Name", "=101@1|Anna Berg", "=45000@3|Bob Stone"];
 
-        let sheet = crate::people(&workbook(&[("visible", &rows)]), Some("lab.test")).unwrap();
+        let sheet = crate::people(&workbook(&[("visible", &rows)]), Some("lab.test"), &[]).unwrap();
 
         let anna = sheet.rows[0].fields.as_ref().unwrap();
         assert_eq!((&*anna.address, anna.name()), ("sip:0101@lab.test", "Anna Berg"));

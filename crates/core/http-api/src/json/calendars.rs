@@ -29,6 +29,7 @@ pub struct ShownCalendar {
     /// The meetings of a file that was sent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub busy: Vec<CalendarMeeting>,
+    #[serde(skip_serializing_if = "Health::is_absent")]
     pub health: Health,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub guessed: Option<CalendarGuesses>,
@@ -127,7 +128,7 @@ mod tests {
         let [before, after] =
             [4_999, 5_000].map(|now| ShownCalendar::new(calendar.clone(), Timestamp(now)).health);
 
-        assert_eq!((&*before.status, &*after.status), ("ok", "failing"));
+        assert_eq!((before.status.as_str(), after.status.as_str()), ("ok", "failing"));
         assert!(before.passed_over[0].contains("from 1970-01-01T00:00:05Z on"), "{before:?}");
     }
 }

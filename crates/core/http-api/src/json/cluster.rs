@@ -255,8 +255,7 @@ pub struct MemberState {
     pub sip: String,
     /// A learner has joined and does not vote in every group yet; a drained member votes, and leads and serves nothing; a standby
     /// follows the logs at the second site.
-    #[schema(pattern = "voter|learner|drained|standby|leaving")]
-    pub state: String,
+    pub state: MemberRole,
     /// Why it does not answer; empty otherwise.
     pub error: String,
 }
@@ -281,6 +280,17 @@ pub struct MemberSupport {
     pub supports: u32,
     /// Why it does not answer; empty otherwise.
     pub error: String,
+}
+
+text_enum! {
+    /// The part that a manager takes in the cluster.
+    MemberRole {
+        Voter = "voter",
+        Learner = "learner",
+        Drained = "drained",
+        Standby = "standby",
+        Leaving = "leaving",
+    }
 }
 
 from_message!(MembersStatus => Members { removed } lists { members });

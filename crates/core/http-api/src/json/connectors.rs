@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use super::DefinedIn;
+
 /// `GET /v1/connectors`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Connectors {
@@ -82,8 +84,7 @@ struct ConnectorFields {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ConnectorState {
     /// The settings file of the managers, or this API.
-    #[schema(pattern = "file|api")]
-    pub defined_in: String,
+    pub defined_in: DefinedIn,
     /// Why it does not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
@@ -115,7 +116,7 @@ impl From<v1::Connector> for Connector {
         } = known;
         let some = |text: String| (!text.is_empty()).then_some(text);
         let state = ConnectorState {
-            defined_in: if is_in_file { "file" } else { "api" }.to_owned(),
+            defined_in: if is_in_file { DefinedIn::File } else { DefinedIn::Api },
             problem: some(problem),
             waiting,
             last_delivery: (last_delivery > 0).then(|| Timestamp(last_delivery).date().to_string()),

@@ -9,8 +9,7 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Health {
     /// The result of the last attempt; `unknown` before the first.
-    #[schema(pattern = "ok|failing|unknown")]
-    pub status: String,
+    pub status: HealthStatus,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub last_success: Option<String>,
@@ -25,11 +24,26 @@ pub struct Health {
     pub passed_over: Vec<String>,
 }
 
+text_enum! {
+    /// The result of the last attempt.
+    HealthStatus {
+        Ok = "ok",
+        Failing = "failing",
+        Unknown = "unknown",
+    }
+}
+
+impl Health {
+    pub(super) fn is_absent(&self) -> bool {
+        self.status.is_absent()
+    }
+}
+
 impl From<v1::Health> for Health {
     fn from(health: v1::Health) -> Health {
         let date = |at: u64| (at > 0).then(|| Timestamp(at).date().to_string());
         Health {
-            status: health.status().to_owned(),
+            status: health.status().into(),
             last_success: date(health.last_success),
             last_failure: date(health.last_failure),
             last_error: Some(health.last_error).filter(|reason| !reason.is_empty()),
@@ -41,8 +55,7 @@ impl From<v1::Health> for Health {
 /// One kind of work in the background, in the whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Work {
-    #[schema(pattern = "backup|billing|calendars|clock|connector|pbx|people")]
-    pub kind: String,
+    pub kind: BackgroundWork,
     /// Of a connector, or the domain of a PBX.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
@@ -57,19 +70,32 @@ pub struct Work {
     pub health: Health,
 }
 
+text_enum! {
+    /// The kinds of work in the background.
+    BackgroundWork {
+        Backup = "backup",
+        Billing = "billing",
+        Calendars = "calendars",
+        Clock = "clock",
+        Connector = "connector",
+        Pbx = "pbx",
+        People = "people",
+    }
+}
+
 impl Work {
     /// Joins what the managers report.
     pub fn of<'a>(nodes: impl Iterator<Item = &'a v1::NodeStatus>) -> Vec<Work> {
         let all = v1::Work::merged(nodes.flat_map(|node| node.work.clone())).into_iter();
         all.map(|v1::Work { kind, name, health, is_of_tenant, count, failing }| Work {
-            kind,
+            kind: kind.into(),
             name,
             is_of_tenant,
             count: (count > 0).then_some(count),
             failing: (count > 0).then_some(failing),
             health: match Health::from(health.unwrap_or_default()) {
                 // The times are those of all calendars.
-                health if failing > 0 => Health { status: "failing".into(), ..health },
+                health if failing > 0 => Health { status: HealthStatus::Failing, ..health },
                 health => health,
             },
         })
@@ -80,14 +106,14 @@ impl Work {
     pub fn title(&self) -> String {
         match (self.failing, self.count) {
             (Some(failing @ 1..), Some(count)) => format!("{failing} of {count} {}", self.kind),
-            (_, Some(1)) => format!("1 {}", self.kind.trim_end_matches('s')),
+            (_, Some(1)) => format!("1 {}", self.kind.as_str().trim_end_matches('s')),
             (_, Some(count)) => format!("{count} {}", self.kind),
             _ => format!("{} {}", self.kind, self.name).trim_end().to_owned(),
         }
     }
 
     pub fn is_failing(&self) -> bool {
-        self.health.status == "failing"
+        self.health.status == HealthStatus::Failing
     }
 
     /// Returns why it fails, or else what it has passed over.

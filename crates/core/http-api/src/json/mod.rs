@@ -9,7 +9,7 @@ macro_rules! from_message {
         impl From<v1::$message> for $json {
             fn from(message: v1::$message) -> Self {
                 $json {
-                    $($field: message.$field,)*
+                    $($field: message.$field.into(),)*
                     $($($list: message.$list.into_iter().map(Into::into).collect(),)*)?
                 }
             }
@@ -68,6 +68,12 @@ macro_rules! text_enum {
         impl From<$name> for String {
             fn from(value: $name) -> String {
                 value.as_str().to_owned()
+            }
+        }
+
+        impl AsRef<str> for $name {
+            fn as_ref(&self) -> &str {
+                self.as_str()
             }
         }
 

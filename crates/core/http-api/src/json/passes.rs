@@ -17,8 +17,7 @@ pub struct StoredTokens {
 pub struct StoredToken {
     pub id: String,
     pub name: String,
-    #[schema(pattern = "user|reception|screen|administrator|operator")]
-    pub role: String,
+    pub role: TokenRole,
     /// A tenant or a domain; the address of a user; empty for an operator.
     pub scope: String,
     #[schema(format = DateTime)]
@@ -42,8 +41,7 @@ pub struct StoredToken {
 pub struct NewToken {
     /// 1 to 64 characters; the audit log shows it.
     pub name: String,
-    #[schema(pattern = "user|reception|screen|administrator|operator")]
-    pub role: String,
+    pub role: TokenRole,
     /// A tenant or a domain, which may be left out if the maker has only one; the address of a user; none for an operator.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub scope: String,
@@ -102,8 +100,7 @@ pub struct AuditedChange {
     pub at: String,
     /// An address, `token NAME`, `operator`, or the name of a job.
     pub who: String,
-    #[schema(pattern = "page|api|ctl|grpc|xcap|phone|accounts")]
-    pub door: String,
+    pub door: AuditDoor,
     /// The address of the client.
     pub client: String,
     #[schema(examples("call-rules changed"))]
@@ -120,11 +117,35 @@ pub struct AuditedChange {
     pub whom_name: String,
 }
 
+text_enum! {
+    /// What a token may do within its scope.
+    TokenRole {
+        User = "user",
+        Reception = "reception",
+        Screen = "screen",
+        Administrator = "administrator",
+        Operator = "operator",
+    }
+}
+
+text_enum! {
+    /// The interface through which a change came.
+    AuditDoor {
+        Page = "page",
+        Api = "api",
+        Ctl = "ctl",
+        Grpc = "grpc",
+        Xcap = "xcap",
+        Phone = "phone",
+        Accounts = "accounts",
+    }
+}
+
 impl From<v1::Pass> for StoredToken {
     fn from(pass: v1::Pass) -> StoredToken {
         StoredToken {
             id: people::pass_id(&pass),
-            role: people::role_name(pass.role()).to_owned(),
+            role: people::role_name(pass.role()).into(),
             name: pass.name,
             scope: if pass.address.is_empty() { pass.scope } else { pass.address },
             created: date(pass.began),
@@ -148,7 +169,7 @@ impl From<v1::AuditLine> for AuditedChange {
     fn from(line: v1::AuditLine) -> AuditedChange {
         let v1::AuditEntry { who, door, client, what, whom, detail, domain } = line.entry.unwrap_or_default();
         let (at, who_name, whom_name) = (date(line.at), line.who_name, line.whom_name);
-        AuditedChange { at, who, door, client, what, whom, detail, domain, who_name, whom_name }
+        AuditedChange { at, who, door: door.into(), client, what, whom, detail, domain, who_name, whom_name }
     }
 }
 

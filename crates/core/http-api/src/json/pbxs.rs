@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use super::DefinedIn;
 use super::{Object, typed};
 
 /// `GET /v1/pbxs`.
@@ -53,8 +54,7 @@ struct PbxFields {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PbxState {
     /// The settings file of the managers, or this API.
-    #[schema(pattern = "file|api")]
-    pub defined_in: String,
+    pub defined_in: DefinedIn,
     /// Why it is not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
@@ -70,8 +70,7 @@ pub struct PbxState {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PbxLinkState {
     /// `up` if the leaders of all groups reach the PBX, `down` if one does not.
-    #[schema(pattern = "up|down|unknown")]
-    pub status: String,
+    pub status: PbxLinkStatus,
     /// Why it is down, or else what the PBX has refused last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -106,6 +105,15 @@ pub struct PickUp {
     pub of: String,
 }
 
+text_enum! {
+    /// Whether a PBX is reached.
+    PbxLinkStatus {
+        Up = "up",
+        Down = "down",
+        Unknown = "unknown",
+    }
+}
+
 described_by!(Pbx, PbxFields);
 
 impl Pbx {
@@ -114,20 +122,15 @@ impl Pbx {
         let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let common = |link: &v1::PbxLink| {
             let status = match link {
-                v1::PbxLink { down: 1.., .. } => "down",
-                v1::PbxLink { up, .. } if *up >= groups => "up",
-                _ => "unknown",
+                v1::PbxLink { down: 1.., .. } => PbxLinkStatus::Down,
+                v1::PbxLink { up, .. } if *up >= groups => PbxLinkStatus::Up,
+                _ => PbxLinkStatus::Unknown,
             };
             let health = link.health.clone().unwrap_or_default().into();
-            PbxLinkState {
-                status: status.to_owned(),
-                error: some(&link.error),
-                health,
-                ..PbxLinkState::default()
-            }
+            PbxLinkState { status, error: some(&link.error), health, ..PbxLinkState::default() }
         };
         let state = PbxState {
-            defined_in: if is_in_file { "file" } else { "api" }.to_owned(),
+            defined_in: if is_in_file { DefinedIn::File } else { DefinedIn::Api },
             problem: some(&problem),
             sip: sip.map(|link| PbxLinkState {
                 wanted: Some(link.wanted),

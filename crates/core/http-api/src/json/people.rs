@@ -1,5 +1,6 @@
 //! The people of the directory, their import and their export.
 
+use people::{PERSON_TEXTS, PersonText};
 use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -50,13 +51,11 @@ pub struct Person {
     pub id: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub email: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    #[schema(pattern = "user|reception|administrator")]
-    pub role: String,
+    #[serde(skip_serializing_if = "PersonRole::is_absent")]
+    pub role: PersonRole,
     /// `missing`: the accounts file or billing does not list the person any more.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    #[schema(pattern = "present|missing|erasing")]
-    pub state: String,
+    #[serde(skip_serializing_if = "PersonState::is_absent")]
+    pub state: PersonState,
     /// The accounts file or billing supplies the person.
     #[serde(skip_serializing_if = "is_false")]
     pub supplied: bool,
@@ -108,8 +107,7 @@ pub struct SetPerson {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(pattern = "user|reception|administrator")]
-    pub role: Option<String>,
+    pub role: Option<PersonRole>,
     /// Replaces the further addresses. A number or a name alone is in the domain of the main address.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "typed::given_texts")]
     #[schema(max_items = 32)]
@@ -200,22 +198,55 @@ pub enum ImportLine {
     Failed(Refusal),
 }
 
+text_enum! {
+    /// What a person may do on the pages.
+    PersonRole {
+        User = "user",
+        Reception = "reception",
+        Administrator = "administrator",
+    }
+}
+
+text_enum! {
+    /// Whether a person is still there.
+    PersonState {
+        Present = "present",
+        Missing = "missing",
+        Erasing = "erasing",
+    }
+}
+
+impl Person {
+    /// Returns the rows of [`PERSON_TEXTS`] with their values.
+    pub fn texts(&self) -> Vec<(&'static PersonText, String)> {
+        let fields = serde_json::json!(self);
+        let value = |field: &PersonText| fields[field.key].as_str().unwrap_or_default().to_owned();
+        PERSON_TEXTS.iter().map(|field| (field, value(field))).collect()
+    }
+}
+
+impl SetPerson {
+    /// Returns a change of those rows of [`PERSON_TEXTS`] for which `typed` has a value.
+    pub fn of_texts(typed: impl Fn(&PersonText) -> Option<String>) -> SetPerson {
+        let fields = PERSON_TEXTS.iter().map(|field| (field.key, typed(field)));
+        serde_json::from_value(fields.collect()).expect("a test checks that every text is a field")
+    }
+}
+
 impl From<v1::ShownPerson> for Person {
     fn from(shown: v1::ShownPerson) -> Person {
         let person = shown.person.unwrap_or_default();
         let number = people::number(&person);
-        // What colleagues get has no id.
-        let complete = |text: &str| if person.id == 0 { String::new() } else { text.to_owned() };
         let state = match person.erasure {
-            0 if person.is_missing => "missing",
-            0 => "present",
-            _ => "erasing",
+            0 if person.is_missing => PersonState::Missing,
+            0 => PersonState::Present,
+            _ => PersonState::Erasing,
         };
-        let (id, role, state) = (
-            complete(&format!("{:016x}", person.id)),
-            complete(people::role_name(person.role())),
-            complete(state),
-        );
+        let (id, role, state) = match person.id {
+            // What colleagues get has no id.
+            0 => Default::default(),
+            id => (format!("{id:016x}"), people::role_name(person.role()).into(), state),
+        };
         let account = person.account.unwrap_or_default();
         Person {
             address: person.address,
@@ -246,7 +277,7 @@ impl From<SetPerson> for v1::PersonFields {
             name: set.name,
             department: set.department,
             email: set.email,
-            role: set.role,
+            role: set.role.map(Into::into),
             addresses: set.addresses.map(|addresses| v1::Addresses { addresses }),
             login: set.login,
             sip_password: set.sip_password,
@@ -270,4 +301,29 @@ from_message!(PlannedRow => ImportedRow { line, address, name, department, actio
 
 fn is_false(value: &bool) -> bool {
     !value
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_text_of_a_person_reaches_the_managers() {
+        let mut expected = v1::PersonFields::default();
+        for field in PERSON_TEXTS {
+            (field.set_typed)(&mut expected, field.label.to_owned());
+        }
+
+        let change = SetPerson::of_texts(|field| Some(field.label.to_owned()));
+
+        assert_eq!(v1::PersonFields::from(change), expected);
+    }
+
+    #[test]
+    fn a_role_of_a_later_release_is_passed_on() {
+        let person: Person = serde_json::from_str(r#"{"role": "auditor", "state": "missing"}"#).unwrap();
+
+        assert_eq!(person.state, PersonState::Missing);
+        assert_eq!(serde_json::json!(person)["role"], "auditor");
+    }
 }

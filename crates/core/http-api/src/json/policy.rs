@@ -6,6 +6,7 @@ use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::SubscriptionStatus;
 use super::typed;
 
 /// `GET` and `PUT /v1/lists/{uri}`: a list to which phones subscribe under its address.
@@ -105,8 +106,7 @@ pub struct Explanation {
 /// `GET /v1/call-decision`: what happens to a call.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CallDecision {
-    #[schema(pattern = "ring|forward|refuse")]
-    pub action: String,
+    pub action: CallAction,
     /// Where a forwarded call goes, a SIP or tel URI.
     pub target: String,
     /// Why a call is refused: the person's note if the caller may see it, or the name of the status.
@@ -118,14 +118,22 @@ pub struct CallDecision {
     pub answer_seconds: u32,
 }
 
+text_enum! {
+    /// What happens to a call.
+    CallAction {
+        Ring = "ring",
+        Forward = "forward",
+        Refuse = "refuse",
+    }
+}
+
 from_message!(CallDecision => CallDecision {
     action, target, reason, if_busy, if_unanswered, answer_seconds
 });
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ExplainedSubscription {
-    #[schema(pattern = "active|pending")]
-    pub state: String,
+    pub state: SubscriptionStatus,
     /// The manager that notifies the watcher.
     pub owner_name: String,
     /// Seconds left.

@@ -86,8 +86,7 @@ pub struct Source {
 pub struct Watcher {
     pub watcher: String,
     pub event: String,
-    #[schema(pattern = "active|pending|terminated")]
-    pub state: String,
+    pub state: SubscriptionStatus,
     /// Seconds left.
     pub expires: u32,
     /// The node that notifies this watcher.
@@ -218,6 +217,15 @@ pub struct Dialled {
     /// A log position, "index.offset".
     #[schema(examples("812.3"))]
     pub position: String,
+}
+
+text_enum! {
+    /// The state of a subscription (RFC 6665 section 4.1.3).
+    SubscriptionStatus {
+        Active = "active",
+        Pending = "pending",
+        Terminated = "terminated",
+    }
 }
 
 impl From<v1::PresentityState> for PresentityState {

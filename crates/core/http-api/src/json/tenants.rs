@@ -25,8 +25,7 @@ pub struct Tenant {
     #[schema(nullable = false)]
     pub issuer: Option<TenantIssuer>,
     /// Where the domains are set: in the settings file of the managers, or by this API.
-    #[schema(pattern = "file|api")]
-    pub defined_in: String,
+    pub defined_in: DefinedIn,
     pub people: u64,
 }
 
@@ -61,6 +60,14 @@ pub struct SetTenant {
     pub issuer: Option<TenantIssuer>,
 }
 
+text_enum! {
+    /// The settings file of the managers, or this API.
+    DefinedIn {
+        File = "file",
+        Api = "api",
+    }
+}
+
 impl From<v1::ShownTenant> for Tenant {
     fn from(shown: v1::ShownTenant) -> Tenant {
         let tenant = shown.tenant.unwrap_or_default();
@@ -73,7 +80,7 @@ impl From<v1::ShownTenant> for Tenant {
             forbidden_targets: tenant.forbidden_targets,
             allowed_targets: tenant.allowed_targets,
             issuer: tenant.issuer.map(without_secret),
-            defined_in: if shown.is_in_settings { "file" } else { "api" }.to_owned(),
+            defined_in: if shown.is_in_settings { DefinedIn::File } else { DefinedIn::Api },
             people: shown.people,
         }
     }

@@ -7,6 +7,7 @@ use http_api::json::{ImportLine, Imported, ImportedRow, Refusal};
 use http_api::names::{FILE, NDJSON};
 use http_api::query::{ImportOrigin, ImportQuery};
 use http_api::routes;
+use people::RowAction;
 
 use crate::client::{Client, MAX_ANSWER};
 use crate::failure::Failure;
@@ -121,7 +122,7 @@ fn view(imported: &Imported) -> String {
             ("DEPARTMENT", Left),
         ]);
         for ImportedRow { line, address, name, department, action, detail } in rows {
-            if matches!(&**action, "add" | "change") {
+            if RowAction::named(action).is_some_and(RowAction::stores) {
                 let action = format!("{action} {detail}").trim_end().to_owned();
                 table.row([
                     line.to_string(),
@@ -134,7 +135,9 @@ fn view(imported: &Imported) -> String {
         }
         text += &(table.render() + "\n");
     }
-    for row in rows.iter().filter(|row| row.action == "refused").take(MAX_REFUSED) {
+    for row in
+        rows.iter().filter(|row| RowAction::named(&row.action) == Some(RowAction::Refused)).take(MAX_REFUSED)
+    {
         let whom = if row.address.is_empty() { String::new() } else { format!(" ({})", row.address) };
         text += &(printable(&format!("line {}{whom}: {}", row.line, row.detail)) + "\n");
     }

@@ -10,6 +10,7 @@ use axum::{Extension, Json};
 use futures_util::{StreamExt, stream};
 use http_api::names::NDJSON;
 use http_api::query::{ImportOrigin, ImportQuery};
+use people::RowAction;
 use proto::v1;
 
 use super::history::{domain_of, lines};
@@ -87,8 +88,9 @@ pub async fn import(
 }
 
 fn refused_rows(import: &Import) -> Option<ApiError> {
-    let v1::PlannedRow { line, detail, .. } = import.rows.iter().find(|row| row.action == "refused")?;
-    let refused = import.count("refused");
+    let v1::PlannedRow { line, detail, .. } =
+        import.rows.iter().find(|row| RowAction::named(&row.action) == Some(RowAction::Refused))?;
+    let refused = import.count(RowAction::Refused);
     let error = format!("{refused} of {} rows are refused, first line {line}: {detail}", import.rows.len());
     let hint = "correct or remove these rows and send the import again; nothing was changed";
     Some(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, error, hint))
@@ -96,8 +98,7 @@ fn refused_rows(import: &Import) -> Option<ApiError> {
 
 /// Takes the plan out of an import.
 fn planned(import: &mut Import, preview: bool, refusal: Refusal) -> Imported {
-    let [added, changed, same, skipped, refused] =
-        ["add", "change", "same", "skipped", "refused"].map(|action| import.count(action));
+    let [refused, skipped, changed, added, same] = RowAction::ALL.map(|action| import.count(action));
     let Refusal { code, error, hint, request_id } = refusal;
     let (rows, warnings) = (std::mem::take(&mut import.rows), std::mem::take(&mut import.warnings));
     Imported {

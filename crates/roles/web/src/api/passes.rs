@@ -39,9 +39,9 @@ pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<jso
     service.access.rights_to("tokens", &caller)?;
     let new: json::NewToken =
         body(sent, r#"send {"name": "lobby", "role": "screen", "scope": "acme", "expires": "90d"}"#)?;
-    let role = people::role_of(&new.role).ok_or_else(|| {
+    let role = people::role_of(new.role.as_str()).ok_or_else(|| {
         ApiError::bad_request(
-            format!("{:?} is not a role", new.role),
+            format!("{:?} is not a role", new.role.as_str()),
             "write user, reception, screen, administrator or operator",
         )
     })?;
@@ -181,5 +181,5 @@ fn listed(sessions: Vec<v1::Pass>) -> Json<json::PersonSessions> {
 fn cells(
     AuditedChange { at, who, door, client, what, whom, detail, domain, who_name, whom_name }: AuditedChange,
 ) -> Vec<String> {
-    vec![at, who, door, client, what, whom, detail, domain, who_name, whom_name]
+    vec![at, who, door.into(), client, what, whom, detail, domain, who_name, whom_name]
 }

@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use http_api::query::PeopleSearch;
+use people::PERSON_TEXTS;
 use placement::PresentityKey;
 use proto::v1;
 
@@ -18,8 +19,6 @@ use crate::json;
 use crate::people::MAX_PAGE;
 
 const DEFAULT_PAGE: u32 = 100;
-/// An import reads these columns.
-const COLUMNS: [&str; 7] = ["address", "name", "department", "email", "role", "addresses", "blocked"];
 /// An address can have state without a person, so its erasure and its export are not refused.
 pub const UNKNOWN_ADDRESS: &str = "no person and no account has this address, so this concerns only what was stored under it; check the spelling, and capitals";
 const PERSON_HINT: &str = r#"send {"address": "anna@vedette.test", "name": "Anna Berg", "department": "Sales", "addresses": ["201"]}"#;
@@ -205,24 +204,26 @@ fn table(
     });
     csv::download(
         "people.csv",
-        Body::from_stream(
-            stream::iter([Ok(format!("{}{}{}", csv::BOM, csv::head(&COLUMNS), rows(first)))]).chain(later),
-        ),
+        Body::from_stream(stream::iter([Ok(format!("{}{}{}", csv::BOM, head(), rows(first)))]).chain(later)),
     )
 }
 
+/// Returns the names of the columns, which an import reads.
+fn head() -> String {
+    let texts: Vec<_> = PERSON_TEXTS.iter().map(|field| field.key).collect();
+    csv::head(&[&["address"], &texts[..], &["role", "addresses", "blocked"]].concat())
+}
+
 fn rows(found: v1::FoundPeople) -> String {
-    csv::written(found.people.into_iter().map(json::Person::from).map(|person| {
-        vec![
-            person.address,
-            person.name,
-            person.department,
-            person.email,
-            person.role,
-            person.addresses.join(", "),
-            // An empty cell changes nothing, so the import of an old table lifts no later block.
-            if person.blocked { "yes" } else { "" }.to_owned(),
-        ]
+    csv::written(found.people.into_iter().map(|shown| {
+        let record = shown.person.clone().unwrap_or_default();
+        let person = json::Person::from(shown);
+        // An empty cell changes nothing, so the import of an old table lifts no later block.
+        let blocked = if person.blocked { "yes" } else { "" };
+        let mut cells = vec![person.address];
+        cells.extend(PERSON_TEXTS.iter().map(|field| (field.stored)(&record).to_owned()));
+        cells.extend([person.role.into(), person.addresses.join(", "), blocked.to_owned()]);
+        cells
     }))
 }
 

@@ -16,6 +16,7 @@ use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use facts::Fact;
 use futures_util::future::join_all;
+use http_api::json::SubscriptionStatus;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, Entry};
 use presence::status::Status;
@@ -355,7 +356,10 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 
 fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::Explanation) -> Explained {
     let is_pending = !found.subscriptions.is_empty()
-        && found.subscriptions.iter().all(|subscription| subscription.state == "pending");
+        && found
+            .subscriptions
+            .iter()
+            .all(|subscription| subscription.state == SubscriptionStatus::Pending.as_str());
     let sees = match &*found.handling {
         "allow" if is_pending => format!("{watcher} waits, and sees nothing"),
         "allow" => format!("{watcher} sees {presentity}"),

@@ -11,6 +11,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use call_rules::TargetLimits;
+use http_api::json::SubscriptionStatus;
 use notation::TimeUnit;
 use placement::PresentityKey;
 use presence::compositor::Origin;
@@ -232,11 +233,12 @@ async fn page(
     }
     let handling = |who: &str| named.get(who).copied();
     // The managers apply an answer some milliseconds after they stored it.
-    let (answered, waiting): (Vec<_>, Vec<_>) = of_presence("pending")
+    let (answered, waiting): (Vec<_>, Vec<_>) = of_presence(SubscriptionStatus::Pending.as_str())
         .into_iter()
         .partition(|who| !matches!(handling(who), None | Some(Handling::Confirm)));
     let allowed = answered.into_iter().filter(|who| handling(who) == Some(Handling::Allow));
-    let watching: BTreeSet<_> = of_presence("active").into_iter().chain(allowed).collect();
+    let watching: BTreeSet<_> =
+        of_presence(SubscriptionStatus::Active.as_str()).into_iter().chain(allowed).collect();
     let watching =
         watching.into_iter().map(|who| Watching { is_named: handling(&who) == Some(Handling::Allow), who });
     let blocked = named.iter().filter(|(_, handling)| **handling != Handling::Allow);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use http_api::json::ImportLine;
 use http_client::{Method, StatusCode};
 use proto::v1::{KeptMessage, Pass, PassKind, Person, SipAccount};
 use serde_json::{Value, json};
 use web::Config;
-use web::json::ImportLine;
 
 use crate::fake::{ALICE, Api, FakeManager, TENANT, TOKEN, WITH_ROSTER, config, until};
 use crate::fake_roster::person;

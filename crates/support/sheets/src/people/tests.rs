@@ -4,6 +4,17 @@ use proptest::test_runner::RngSeed;
 use super::*;
 
 #[test]
+fn a_text_column_is_read_by_its_name_and_an_empty_cell_sets_nothing() {
+    let column: TextColumn = ("billing_tenant", |fields, text| fields.billing_tenant = Some(text));
+
+    let sheet = people(b"extension,Billing Tenant\n101,acme\n102,", Some("lab.test"), &[column]).unwrap();
+
+    let read = sheet.rows.into_iter().map(|row| row.fields.unwrap().billing_tenant);
+    assert_eq!(Vec::from_iter(read), [Some("acme".into()), None]);
+    assert_eq!(sheet.warnings, [""; 0]);
+}
+
+#[test]
 fn the_exports_of_pbxs_and_address_books_give_the_same_person() {
     for sheet in [
         "address,name,email\n101@lab.test,Anna Berg,anna@example.com",
@@ -94,7 +105,7 @@ fn a_mistake_refuses_only_its_row() {
             "{row:?}"
         );
     }
-    assert!(people(b"extension\n101", None).unwrap().rows[0].problem.contains("has no domain"));
+    assert!(people(b"extension\n101", None, &[]).unwrap().rows[0].problem.contains("has no domain"));
 }
 
 #[test]
@@ -171,7 +182,7 @@ fn a_file_without_names_or_rows_is_refused() {
         ("extension,name\n", "the file has no row with an address"),
         ("\nuser,domain,domain\n", "line 2: the columns `domain` and `domain` mean the same"),
     ] {
-        let refusal = people(sheet.as_bytes(), None).unwrap_err().to_string();
+        let refusal = people(sheet.as_bytes(), None, &[]).unwrap_err().to_string();
 
         assert!(refusal.starts_with(expected), "{refusal}");
     }
@@ -183,13 +194,13 @@ proptest! {
     #[test]
     fn no_text_ends_the_reader(text in "[a-cxİü1 ,;\"'<>@=\\[\\]\n]{0,40}") {
         for head in ["", "user,name,addresses,email\n", "phone;callerid\n"] {
-            let _ = people(format!("{head}{text}").as_bytes(), Some("lab.test"));
+            let _ = people(format!("{head}{text}").as_bytes(), Some("lab.test"), &[]);
         }
     }
 }
 
 fn read(sheet: &str) -> PeopleSheet {
-    people(sheet.as_bytes(), Some("lab.test")).unwrap_or_else(|bad| panic!("{sheet}: {bad}"))
+    people(sheet.as_bytes(), Some("lab.test"), &[]).unwrap_or_else(|bad| panic!("{sheet}: {bad}"))
 }
 
 fn fields(sheet: &str) -> Vec<PersonFields> {

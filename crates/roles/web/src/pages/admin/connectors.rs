@@ -1,6 +1,7 @@
 //! Connectors, which report presence to other systems: their health, and a form for each kind.
 
 use askama::Template;
+use http_api::json::DefinedIn;
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
@@ -116,7 +117,8 @@ fn edited(visit: &Visit, connectors: &[json::Connector]) -> Result<Settings, Api
     if name.is_empty() {
         return Ok(Settings::from_iter([("kind".to_owned(), visit.query.get("kind").into())]));
     }
-    let stored = connectors.iter().find(|known| known.name() == name && known.state.defined_in == "api");
+    let stored =
+        connectors.iter().find(|known| known.name() == name && known.state.defined_in == DefinedIn::Api);
     Ok(stored.ok_or_else(|| missing("connector", name))?.settings.clone())
 }
 

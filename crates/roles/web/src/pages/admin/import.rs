@@ -10,6 +10,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use people::RowAction;
 use proto::v1::{self, ImportSource};
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
@@ -29,8 +30,6 @@ const MAX_UPLOAD_BYTES: usize = MAX_IMPORT_BYTES + (64 << 10);
 const UPLOAD_TIME: Duration = Duration::from_secs(120);
 /// The rows that a preview shows.
 const MAX_ROWS: usize = 2_000;
-/// The actions of rows, the most important first.
-const ACTIONS: [&str; 5] = ["refused", "skipped", "change", "add", "same"];
 
 /// Limits the memory of uploads.
 static UPLOADS: Semaphore = Semaphore::const_new(4);
@@ -129,7 +128,7 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form,
                 .await?
         }
     };
-    let [refused, skipped, changed, added, same] = ACTIONS.map(|action| import.count(action));
+    let [refused, skipped, changed, added, same] = RowAction::ALL.map(|action| import.count(action));
     if !is_preview && refused == 0 {
         import.finish().await?;
         let skipped = if skipped > 0 { format!(", {skipped} skipped") } else { String::new() };
@@ -138,7 +137,7 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form,
         return Ok((Form::noting(notice), None));
     }
     let Import { mut rows, warnings, .. } = import;
-    rows.sort_by_key(|row| ACTIONS.iter().position(|action| *action == row.action));
+    rows.sort_by_key(|row| RowAction::named(&row.action));
     let left_out = rows.len().saturating_sub(MAX_ROWS);
     rows.truncate(MAX_ROWS);
     let (source, domain) = (source.to_owned(), domain.to_owned());

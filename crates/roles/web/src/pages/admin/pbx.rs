@@ -1,6 +1,7 @@
 //! The PBX of a domain: whether it is reached, and its settings.
 
 use askama::Template;
+use http_api::json::DefinedIn;
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
@@ -81,7 +82,7 @@ impl Editor for PbxEditor {
             && visit.caller().rights != Some(Rights::Everything);
         let (settings, state) = stored.map(|(pbx, _)| (pbx.settings, pbx.state)).unzip();
         let (settings, scope) = (settings.unwrap_or_default(), visit.scope().await);
-        let is_editable = state.as_ref().is_none_or(|state| state.defined_in == "api");
+        let is_editable = state.as_ref().is_none_or(|state| state.defined_in == DefinedIn::Api);
         let sections = SECTIONS.iter().filter(|_| is_editable);
         let sections = sections.map(|(title, table)| Section::of(title, table, &settings)).collect();
         answer(form, |form| PbxPage {

@@ -2,6 +2,7 @@
 
 use askama::Template;
 use axum::http::StatusCode;
+use people::PersonTextKind;
 use placement::PresentityKey;
 use proto::v1;
 
@@ -163,14 +164,11 @@ async fn save(
     let text = |name| typed.all(name).next().map(str::to_owned);
     let mut fields = v1::PersonFields {
         address: address.to_string(),
-        name: text("name"),
-        department: text("department"),
-        email: text("email"),
         role: text("role"),
         addresses: text("addresses").map(|typed| v1::Addresses { addresses: texts(&typed) }),
         login: text("login"),
         sip_password: text("sip_password").filter(|password| !password.is_empty()),
-        ..Default::default()
+        ..json::SetPerson::of_texts(|field| text(field.key)).into()
     };
     let is_checked = |name| !typed.get(name).is_empty();
     fields.is_blocked = is_checked("may_block").then(|| is_checked("blocked"));

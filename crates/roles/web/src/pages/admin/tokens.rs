@@ -1,6 +1,7 @@
 //! The stored tokens of programs and screens. The secret of a new token is shown once.
 
 use askama::Template;
+use http_api::json::TokenRole;
 use notation::DayEdge;
 use proto::v1;
 
@@ -14,12 +15,12 @@ use crate::pages::visitor::{Answer, Fields, Frame};
 /// The tokens that the page shows, the newest first.
 const MAX_TOKENS: usize = 500;
 /// The roles, the least rights first. Only an operator is offered the last role.
-const ROLES: [(&str, &str); 5] = [
-    ("screen", "Screen: only reads"),
-    ("user", "User: acts for one address"),
-    ("reception", "Reception: reads and sets statuses"),
-    ("administrator", "Administrator: the whole tenant"),
-    ("operator", "Operator: everything"),
+static ROLES: [(TokenRole, &str); 5] = [
+    (TokenRole::Screen, "Screen: only reads"),
+    (TokenRole::User, "User: acts for one address"),
+    (TokenRole::Reception, "Reception: reads and sets statuses"),
+    (TokenRole::Administrator, "Administrator: the whole tenant"),
+    (TokenRole::Operator, "Operator: everything"),
 ];
 
 pub struct TokensEditor;
@@ -32,13 +33,13 @@ struct TokensPage<'a> {
     search: &'a str,
     tokens: Vec<Token>,
     left_out: usize,
-    roles: &'static [(&'static str, &'static str)],
+    roles: &'static [(TokenRole, &'static str)],
 }
 
 struct Token {
     id: String,
     name: String,
-    role: &'static str,
+    role: TokenRole,
     scope: String,
     maker: String,
     began: Moment,
@@ -103,7 +104,7 @@ impl Token {
     fn of(pass: v1::Pass) -> Token {
         Token {
             id: people::pass_id(&pass),
-            role: people::role_name(pass.role()),
+            role: people::role_name(pass.role()).into(),
             name: pass.name,
             scope: if pass.address.is_empty() { pass.scope } else { pass.address },
             maker: pass.origin,

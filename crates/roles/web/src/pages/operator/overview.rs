@@ -12,7 +12,7 @@ use proto::v1::{self, VitalsSample};
 
 use super::cluster::{Manager, managers, optional, replicas};
 use super::graph::{Graph, Unit, summed};
-use crate::json::{StandbyCopy, Work};
+use crate::json::{BackgroundWork, StandbyCopy, Work};
 use crate::managers::ManagerClients;
 use crate::pages::session::unix_now;
 use crate::pages::view::Moment;
@@ -174,11 +174,13 @@ fn warnings(nodes: &[&v1::NodeStatus], managers: &[(Manager, Machine)], work: &[
     if nodes.iter().any(|node| !node.diverged.is_empty()) {
         all.push("The copies of two managers differ: see the log of the managers.".to_owned());
     }
-    for billing in work.iter().filter(|work| work.kind == "billing" && work.is_failing()) {
+    for billing in work.iter().filter(|work| work.kind == BackgroundWork::Billing && work.is_failing()) {
         let reason = sentence(&billing.remark());
         all.push(format!("Billing or the accounts file cannot be used, so new and changed accounts may be refused. {reason}"));
     }
-    let is_own = |work: &&Work| work.kind == "pbx" || !work.is_of_tenant && work.kind != "billing";
+    let is_own = |work: &&Work| {
+        work.kind == BackgroundWork::Pbx || !work.is_of_tenant && work.kind != BackgroundWork::Billing
+    };
     let failing = work.iter().filter(|work| work.is_failing()).filter(is_own);
     all.extend(
         failing.map(|work| {
