@@ -47,6 +47,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("crates/support/limits", &[]),
     ("crates/support/sheets", &["notation", "address", "proto", "settings"]),
+    ("crates/core/router", &["limits", "people", "placement", "presence-agent", "proto", "sip"]),
     ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
     ("crates/roles/dispatcher", &["proxy", "sip", "placement", "proto", "tls", "traces"]),
     (
@@ -54,6 +55,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         &[
             "allocator",
             "presence-agent",
+            "router",
             "calendar",
             "call-rules",
             "connectors",
@@ -136,6 +138,7 @@ const PURE: &[&str] = &[
     "crates/support/settings",
     "crates/protocol/presence",
     "crates/core/presence-agent",
+    "crates/core/router",
     "crates/core/proxy",
     "crates/core/facts",
     "crates/core/shard",

@@ -8,6 +8,7 @@
 //! | module | job |
 //! |---|---|
 //! | `values`, `settings`, [`config`], [`api`] | what all parts share, and the requests of the API |
+//! | [`exchange`] | the calls and feeds between groups, as values |
 //! | `requests`, [`auth`] | SIP requests and answers of billing as values |
 //! | `gate` | what a reader may see; the only way to a composed document |
 //! | `context` | what a part gets of the agent: the state to read, the gate and the outbox |
@@ -22,6 +23,7 @@ pub mod api;
 pub mod auth;
 pub mod config;
 mod context;
+pub mod exchange;
 mod features;
 mod gate;
 pub mod jobs;

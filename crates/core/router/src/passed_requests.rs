@@ -1,0 +1,111 @@
+//! The SIP requests that a router has passed on lately.
+//!
+//! A dispatcher concludes from a manager's 503 that no copy which it sent there was processed. A router cannot say that of a copy whose
+//! stream has ended, so such a request gets no 503, neither from the router nor from the next replica.
+
+use std::time::Duration;
+
+use limits::Cache;
+use sip::{Instant, Message, Name};
+
+/// For so long a request is retransmitted (RFC 3261 Timer F).
+const RETRANSMITTED: Duration = Duration::from_secs(32);
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct PassedRequests {
+    /// The stream and the time of the first copy, by [`key`].
+    first_copies: Cache<u64, (u64, Instant)>,
+    /// The number of streams that have ended.
+    stream: u64,
+    swept_at: Instant,
+}
+
+impl PassedRequests {
+    pub fn new(limit: usize, now: Instant) -> PassedRequests {
+        PassedRequests { first_copies: Cache::new(limit), stream: 0, swept_at: now }
+    }
+
+    pub fn add(&mut self, request: &Message, now: Instant) {
+        let key = key(request);
+        if self.stream_of(key, now).is_none() {
+            self.first_copies.insert(key, (self.stream, now));
+        }
+    }
+
+    /// Drops the requests whose retransmissions have ended. Returns how often the limit has dropped others since the last call.
+    pub fn sweep(&mut self, now: Instant) -> u64 {
+        if now >= self.swept_at + SWEEP_EVERY {
+            self.first_copies.retain(|(_, at)| now < *at + RETRANSMITTED);
+            self.swept_at = now;
+        }
+        self.first_copies.take_evictions()
+    }
+
+    pub fn end_stream(&mut self) {
+        self.stream += 1;
+    }
+
+    /// Returns whether a request may be answered 503, and then forgets it. `message` is the request or that response.
+    pub fn may_refuse(&mut self, message: &Message, now: Instant) -> bool {
+        let key = key(message);
+        let is_unprocessed = self.stream_of(key, now).is_none_or(|stream| stream == self.stream);
+        if is_unprocessed {
+            self.first_copies.remove(&key);
+        }
+        is_unprocessed
+    }
+
+    fn stream_of(&self, key: u64, now: Instant) -> Option<u64> {
+        self.first_copies.peek(&key).filter(|(_, at)| now < *at + RETRANSMITTED).map(|(stream, _)| *stream)
+    }
+}
+
+/// Not the branch, which a dispatcher changes between its attempts.
+fn key(message: &Message) -> u64 {
+    placement::hash([message.call_id(), message.text(Name::CSeq).unwrap_or_default()].join(" ").as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_gets_no_503_while_the_replica_of_an_earlier_stream_may_have_processed_it() {
+        let [unanswered, refused, new] = [1, 2, 3].map(request);
+        let now = Instant(0);
+        let refusal =
+            |request| Message::parse(presence_agent::unavailable(request), &sip::Limits::default()).unwrap();
+        let mut passed = PassedRequests::new(8, now);
+        passed.add(&unanswered, now);
+        passed.add(&refused, now);
+        assert!(passed.may_refuse(&refusal(&refused), now));
+
+        passed.end_stream();
+        passed.add(&unanswered, now);
+
+        assert!(!passed.may_refuse(&unanswered, now) && !passed.may_refuse(&refusal(&unanswered), now));
+        assert!(passed.may_refuse(&refused, now) && passed.may_refuse(&new, now));
+        assert!(passed.may_refuse(&unanswered, now + RETRANSMITTED));
+    }
+
+    #[test]
+    fn only_requests_that_may_be_retransmitted_count_for_the_limit() {
+        let evictions_with = |pause: Duration| -> u64 {
+            let start = Instant(0);
+            let mut passed = PassedRequests::new(8, start);
+            let pass = |cseq| {
+                passed.add(&request(cseq), start + pause * cseq);
+                passed.sweep(start + pause * cseq)
+            };
+            (1..=9).map(pass).sum()
+        };
+
+        assert_eq!(evictions_with(RETRANSMITTED / 2), 0);
+        assert_eq!(evictions_with(SWEEP_EVERY), 1);
+    }
+
+    fn request(cseq: u32) -> Message {
+        crate::tests::request(cseq.into()).message
+    }
+}
