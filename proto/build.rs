@@ -1,6 +1,6 @@
 //! Compiles the .proto files with a compiler written in Rust, so that the build needs no protoc.
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "auth",
     "presence",
     "call_policy",
@@ -19,6 +19,7 @@ const FILES: [&str; 18] = [
     "membership",
     "backup",
     "groups",
+    "routing",
 ];
 
 /// The types within the values that `GroupCall` carries.

@@ -3,3 +3,4 @@
 pub(crate) mod domain_copies;
 pub(crate) mod known_connectors;
 pub(crate) mod known_pbxs;
+pub mod wire;

@@ -3,7 +3,7 @@
 //! This crate has no rules of presence. Each group has a driver, a task that owns the group's agent. All other
 //! tasks send their inputs to the driver through one bounded queue. For a group at other managers a `relay` takes the place of the driver.
 
-mod compat;
+pub mod compat;
 pub mod config;
 mod groups;
 mod health;
@@ -14,6 +14,7 @@ pub mod metrics;
 mod services;
 #[cfg(test)]
 mod testing;
+pub mod wire;
 
 pub use config::{Auth, Config};
 pub use groups::restore::GroupConverter;

@@ -140,10 +140,15 @@ impl History {
 }
 
 impl HistoryEntry {
+    /// Returns an entry that is only read, and is part of no [`History`].
+    pub fn detached(position: Position, at: Timestamp, event: SourceEvent) -> HistoryEntry {
+        HistoryEntry { position, at, event: Arc::new(event), kept_until: Minute(0), fingerprint: 0 }
+    }
+
     /// `audit` is an encoded [`v1::AuditEntries`].
     pub(crate) fn of_audit(audit: &[u8], moment: Moment) -> HistoryEntry {
-        let event = Arc::new(SourceEvent { source: "".into(), kind: SourceEventKind::published(audit) });
-        HistoryEntry { position: moment.at, at: moment.date, event, kept_until: Minute(0), fingerprint: 0 }
+        let event = SourceEvent { source: "".into(), kind: SourceEventKind::published(audit) };
+        HistoryEntry::detached(moment.at, moment.date, event)
     }
 
     fn is_of(&self, event: &SourceEvent, fingerprint: u32) -> bool {
@@ -221,12 +226,12 @@ impl History {
                 action: event as u32,
             });
         }
-        record.actions = events.into_iter().map(|event| event_record(event)).collect();
+        record.actions = events.into_iter().map(|event| event.record()).collect();
         record.keep = self.keep.0;
     }
 
     pub(crate) fn read(keep: u32, changes: Vec<v1::ChangeRecord>, events: Vec<v1::ActionRecord>) -> History {
-        let events: Vec<_> = events.into_iter().map(event).map(Arc::new).collect();
+        let events: Vec<_> = events.into_iter().map(SourceEvent::of_record).map(Arc::new).collect();
         let change = |change: v1::ChangeRecord| {
             let event = events.get(change.action as usize)?.clone();
             Some(HistoryEntry {
@@ -241,22 +246,24 @@ impl History {
     }
 }
 
-fn event_record(event: &SourceEvent) -> v1::ActionRecord {
-    let (kind, summary) = match &event.kind {
-        SourceEventKind::Published(summary) => (v1::ActionKind::Set, Bytes::copy_from_slice(summary)),
-        SourceEventKind::Removed => (v1::ActionKind::Removed, Bytes::new()),
-        SourceEventKind::Expired => (v1::ActionKind::Expired, Bytes::new()),
-    };
-    v1::ActionRecord { source: event.source.to_string(), kind: kind.into(), summary }
-}
+impl SourceEvent {
+    pub fn record(&self) -> v1::ActionRecord {
+        let (kind, summary) = match &self.kind {
+            SourceEventKind::Published(summary) => (v1::ActionKind::Set, Bytes::copy_from_slice(summary)),
+            SourceEventKind::Removed => (v1::ActionKind::Removed, Bytes::new()),
+            SourceEventKind::Expired => (v1::ActionKind::Expired, Bytes::new()),
+        };
+        v1::ActionRecord { source: self.source.to_string(), kind: kind.into(), summary }
+    }
 
-fn event(record: v1::ActionRecord) -> SourceEvent {
-    let kind = match record.kind() {
-        v1::ActionKind::Set => SourceEventKind::Published((&*record.summary).into()),
-        v1::ActionKind::Removed => SourceEventKind::Removed,
-        v1::ActionKind::Expired => SourceEventKind::Expired,
-    };
-    SourceEvent { source: record.source.into(), kind }
+    pub fn of_record(record: v1::ActionRecord) -> SourceEvent {
+        let kind = match record.kind() {
+            v1::ActionKind::Set => SourceEventKind::Published((&*record.summary).into()),
+            v1::ActionKind::Removed => SourceEventKind::Removed,
+            v1::ActionKind::Expired => SourceEventKind::Expired,
+        };
+        SourceEvent { source: record.source.into(), kind }
+    }
 }
 
 #[cfg(test)]

@@ -398,6 +398,16 @@ fn subscription(
 }
 
 /// For other managers, as the record in a snapshot.
+impl Subscription {
+    pub fn record(&self) -> v1::SubscriptionRecord {
+        subscription_record(self, Level::HIGHEST)
+    }
+
+    pub fn of_record(record: v1::SubscriptionRecord) -> Result<Subscription, BadSnapshot> {
+        subscription(record, &mut SharedText::default())
+    }
+}
+
 impl Serialize for Subscription {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&subscription_record(self, Level::new(u32::MAX)).encode_to_vec())

@@ -62,6 +62,11 @@ impl AltContact {
         &self.uri
     }
 
+    /// In thousandths.
+    pub fn priority(&self) -> u16 {
+        self.priority
+    }
+
     /// Returns the priority for PIDF: between 0 and 1, without trailing zeros.
     pub(super) fn decimal(&self) -> String {
         simple::decimal(self.priority)

@@ -1,0 +1,130 @@
+//! The tests of `compat::wire` also send every recorded request, reply and report through this codec.
+
+use std::fmt::Debug;
+
+use bytes::Bytes;
+use placement::{GroupId, PresentityKey};
+use presence::position::Position;
+use presence_agent::api::{ApiReply, ApiRequest, BoardReader};
+use presence_agent::exchange::{CallFailure, CallNumber, FeedUpdate, RoutedAnswer, RoutedCall};
+use prost::Message as _;
+use proto::v1::{self, WireFromReplica, WireToReplica};
+use router::{FromReplica, ToReplica};
+use sip::{Limits, Message};
+
+use super::{CallerCodec, MAX_MESSAGE_BYTES, ProtobufCodec, ReplicaCodec, WireError, WireFault};
+
+pub const LIMITS: Limits = Limits { message: 1_000, start_line: 100, headers: 10, header: 100 };
+const NUMBER: CallNumber = CallNumber(7);
+
+#[test]
+fn messages_to_a_replica_arrive_unchanged() {
+    let alice = PresentityKey::restored("alice@lab.test");
+    let request = Bytes::from("OPTIONS sip:101@lab.test SIP/2.0\r\nContent-Length: 0\r\n\r\n");
+    let request = Message::parse(request, &LIMITS).unwrap();
+    let state = Box::new(v1::MovePresentity { from: "Alice@lab.test".into(), ..Default::default() });
+    let without_domains = ApiRequest::Glance(BoardReader::Colleague([].into()), Vec::new());
+
+    for message in [
+        ToReplica::Request { link: 3, message: request.clone(), main: None },
+        ToReplica::Request { link: 3, message: request, main: Some(alice.clone()) },
+        ToReplica::BeginAgain,
+        ToReplica::Call(NUMBER, RoutedCall::FlushHistory),
+        ToReplica::Call(NUMBER, RoutedCall::ImportName { state, calls_back: true, fingerprint: 9 }),
+        ToReplica::Call(NUMBER, RoutedCall::RetireName { name: alice, fingerprint: 9 }),
+        ToReplica::Call(NUMBER, RoutedCall::Api(Box::new(without_domains))),
+    ] {
+        assert_same(&sent_to_replica(message.clone()), &message);
+    }
+}
+
+#[test]
+fn messages_from_a_replica_arrive_unchanged() {
+    let progress = FeedUpdate::Erased(v1::ErasureProgress { upto: 9, ..Default::default() });
+    let split = FeedUpdate::Complete { slots: Default::default(), child: Some(GroupId(2)) };
+    let deleted = [("alice@lab.test".to_owned(), 5)].into();
+
+    for message in [
+        FromReplica::Heartbeat,
+        FromReplica::Response { link: 3, message: "SIP/2.0 200 OK".into() },
+        FromReplica::Answer(NUMBER, Ok(RoutedAnswer::Done)),
+        FromReplica::Answer(NUMBER, Ok(RoutedAnswer::Watches(vec![(4, None)]))),
+        FromReplica::Answer(NUMBER, Err(CallFailure::Unreachable)),
+        FromReplica::Answer(NUMBER, Err(CallFailure::Overloaded)),
+        FromReplica::Answer(NUMBER, Err(CallFailure::Lost)),
+        FromReplica::Feed(vec![FeedUpdate::Begin, progress, split]),
+        FromReplica::History(v1::RecordPart { deleted, ..Default::default() }),
+    ] {
+        assert_same(&sent_from_replica(message.clone()), &message);
+    }
+}
+
+#[test]
+fn an_unknown_call_fails_alone() {
+    // call { number: 7, field 15: {} }
+    let message = WireToReplica::decode(&b"\x1a\x04\x08\x07\x7a\x00"[..]).unwrap();
+
+    let error = ReplicaCodec::decode(&mut ProtobufCodec, message, &LIMITS).unwrap_err();
+
+    assert_eq!((error.call, error.fault.label()), (Some(NUMBER), "unknown"));
+}
+
+#[test]
+fn an_unknown_enum_value_is_not_read_as_a_known_one() {
+    // answer { number: 7, failure: 99 }
+    let error = refusal_of(b"\x1a\x04\x08\x07\x28\x63");
+
+    assert_eq!((error.call, error.fault.label()), (Some(NUMBER), "unknown"));
+}
+
+#[test]
+fn an_unknown_message_or_update_ends_the_stream() {
+    // field 15: {}, and feed { updates { field 15: {} } }
+    for bytes in [&b"\x7a\x00"[..], b"\x22\x04\x0a\x02\x7a\x00"] {
+        let error = refusal_of(bytes);
+
+        assert_eq!((error.call, error.fault.label()), (None, "unknown"));
+    }
+}
+
+#[test]
+fn an_answer_above_the_limit_fails_alone() {
+    let reply = ApiReply::Document(vec![0; MAX_MESSAGE_BYTES].into(), Position(1));
+    let answer = FromReplica::Answer(NUMBER, Ok(RoutedAnswer::Api(Box::new(reply))));
+
+    let error = ReplicaCodec::encode(&mut ProtobufCodec, answer).err();
+
+    assert!(
+        matches!(error, Some(WireError { call: Some(NUMBER), fault: WireFault::TooLarge(_) })),
+        "{error:?}"
+    );
+}
+
+/// Returns the message as the other end reads it from the bytes.
+pub fn sent_to_replica(message: ToReplica) -> ToReplica {
+    let bytes = CallerCodec::encode(&mut ProtobufCodec, message).unwrap().encode_to_vec();
+    let received = WireToReplica::decode(&bytes[..]).unwrap();
+    only(ReplicaCodec::decode(&mut ProtobufCodec, received, &LIMITS).unwrap())
+}
+
+pub fn sent_from_replica(message: FromReplica) -> FromReplica {
+    let bytes = only(ReplicaCodec::encode(&mut ProtobufCodec, message).unwrap()).encode_to_vec();
+    let received = WireFromReplica::decode(&bytes[..]).unwrap();
+    only(CallerCodec::decode(&mut ProtobufCodec, received).unwrap())
+}
+
+#[track_caller]
+pub fn only<T>(mut items: Vec<T>) -> T {
+    assert_eq!(items.len(), 1);
+    items.remove(0)
+}
+
+/// The messages of the router have no `PartialEq`.
+#[track_caller]
+pub fn assert_same<T: Debug>(found: &T, expected: &T) {
+    assert_eq!(format!("{found:?}"), format!("{expected:?}"));
+}
+
+fn refusal_of(bytes: &[u8]) -> WireError {
+    CallerCodec::decode(&mut ProtobufCodec, WireFromReplica::decode(bytes).unwrap()).unwrap_err()
+}
