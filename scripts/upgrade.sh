@@ -5,6 +5,8 @@
 # every manager must accept every entity-tag, and every watcher must have the newest state.
 #
 # Then all managers of a second cluster crash before its upgrade is finished. The older release must have every acknowledged change.
+#
+# A third cluster has its groups at different managers, a standby, lists, rules of domains, a connector and a PBX: see upgrade/placed.py.
 set -euo pipefail
 
 readonly ARGUMENTS="OLD_BINARY NEW_BINARY" PAUSE=${PAUSE:-10}
@@ -39,6 +41,8 @@ main() {
   finish
   "$here/cluster/local.sh" stop
   crash_and_roll_back
+  "$here/cluster/local.sh" stop
+  PYTHONPATH=$here python3 -B "$here/upgrade/placed.py" "$old" "$new" "$DIR/placed"
 }
 
 end_at_higher_level() {
