@@ -1,5 +1,8 @@
 //! Compiles the .proto files with a compiler written in Rust, so that the build needs no protoc.
 
+#[path = "generate/operations.rs"]
+mod operations;
+
 const FILES: [&str; 19] = [
     "auth",
     "presence",
@@ -32,6 +35,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("cargo:rerun-if-changed={file}");
     }
     let descriptors = protox::compile(&files, ["."])?;
+    let pool = protox::prost_reflect::DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
     let with_serde = |builder: tonic_prost_build::Builder, name| {
         builder
             .type_attribute(format!(".vedette.v1.{name}"), "#[derive(serde::Serialize, serde::Deserialize)]")
@@ -46,5 +50,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     api.open_files(["vedette/v1/presence.proto", "vedette/v1/call_policy.proto"])?;
     let folder = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(folder.join("api.descriptors"), api.encode_file_descriptor_set())?;
+    std::fs::write(folder.join("operations.rs"), operations::module(&pool)?)?;
     Ok(())
 }

@@ -2,14 +2,18 @@
 //! between nodes (`raft`, `replica`, `membership`), and the format of backups (`backup`). Their documentation is in
 //! the .proto files.
 
-mod actor;
 mod calendar_clock;
 mod failure;
 mod health;
+mod operation;
 mod pbx_link;
+mod precondition;
+mod write;
 
-pub use actor::{actor_of, set_actor};
-pub use failure::reason;
+pub use failure::{RefusalCause, reason};
+pub use operation::{Operation, OperationInfo, OperationKind, Right, Unstamped};
+pub use precondition::{Precondition, UnmetCondition};
+pub use write::WriteMetadata;
 
 /// The `FileDescriptorSet` of the services on the port of the API, with their comments, for gRPC reflection.
 pub const API_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/api.descriptors"));
@@ -18,6 +22,16 @@ pub const API_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/api
 pub mod v1 {
     #![allow(clippy::large_enum_variant, clippy::doc_markdown)]
     tonic::include_proto!("vedette.v1");
+}
+
+/// A type for each [`Operation`].
+pub mod op {
+    use tonic::Streaming;
+
+    use crate::operation::{Operation, OperationInfo, OperationKind, Right, Unstamped, only_message};
+    use crate::v1;
+
+    include!(concat!(env!("OUT_DIR"), "/operations.rs"));
 }
 
 /// The messages that OpenTelemetry collectors accept.

@@ -557,8 +557,11 @@ fn a_write_that_reaches_the_log_after_its_deadline_is_not_stored() {
 #[test]
 fn a_late_copy_of_a_stored_write_is_reported_as_stored() {
     let mut server = Server::with_digest();
-    let write =
-        Write { repeat_key: Some(RepeatKey([7; 16])), deadline: Some(Timestamp(1_003_500)), actor: None };
+    let write = Write {
+        repeat_key: Some(RepeatKey([7; 16])),
+        deadline: Some(Timestamp(1_003_500)),
+        ..Write::internal()
+    };
     set_status(&mut server, Status::Away, write.clone());
     server.advance(4_000);
 

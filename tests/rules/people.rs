@@ -4,7 +4,7 @@ use facts::Fact;
 use people::Editor;
 use placement::PresentityKey;
 use presence_agent::Config;
-use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, ChangeRoster};
+use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, ChangeRoster, Write};
 use presence_agent::driver::Input;
 use proto::v1::roster_change::Kind;
 use proto::v1::{Addresses, ConnectorRights, Person, PersonFields, Tenant};
@@ -232,8 +232,7 @@ fn set(server: &mut Server, fields: PersonFields) -> Vec<Message> {
 
 /// Returns the NOTIFYs of the next second.
 fn change(server: &mut Server, kind: Kind) -> Vec<Message> {
-    let request =
-        ApiRequest::ChangeRoster(ChangeRoster { changes: vec![people::change(kind)], audit: Vec::new() });
+    let request = ApiRequest::ChangeRoster(ChangeRoster::one(&Write::internal(), kind, None));
     let sent = server.handle(Input::Api(ApiTicket(1), request));
     assert!(matches!(server.reply.take(), Some(ApiReply::RosterAt(_))));
     let mut notifies = server.accept(sent);

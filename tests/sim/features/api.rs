@@ -176,8 +176,10 @@ impl World {
 
     fn call_main(&mut self, id: usize, mut request: Request, main: PresentityKey) {
         let repeat_key = Some(RepeatKey((id as u128).to_be_bytes()));
-        let (key, write) =
-            (main.clone(), Write { repeat_key, deadline: Some(Timestamp(request.deadline)), actor: None });
+        let (key, write) = (
+            main.clone(),
+            Write { repeat_key, deadline: Some(Timestamp(request.deadline)), ..Write::internal() },
+        );
         let Place { node, group } = self.place_of(&request, &main);
         let is_number = matches!(Address::parse(main.as_str()), Some(Address::Number(_)));
         request.is_misplaced = is_number && !self.nodes[node].drivers[group].knows_addresses;

@@ -59,6 +59,7 @@ impl World {
                 let person =
                     Person { id: 1, address: address(leaver).to_string(), erasure: 1, ..Person::default() };
                 let change = ChangeRoster {
+                    write: Write::internal(),
                     changes: vec![people::change(Kind::SetPerson(person))],
                     audit: Vec::new(),
                 };

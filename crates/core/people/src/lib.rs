@@ -12,11 +12,13 @@
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
 //! | `texts` | the table of the texts that describe a person |
 //! | `import`, `supply` | what an import or a list of accounts would change |
+//! | `audit` | what the audit log says about a change of a person |
 //! | `holders` | whether an address has another holder than before |
 //! | `passes` | tokens, invitations and sessions, and the rights of their holders |
 //! | `makers` | who made a token or an invitation, and what ends with that maker |
 
 mod account;
+mod audit;
 mod holders;
 mod import;
 mod makers;
@@ -32,6 +34,7 @@ mod texts;
 mod words;
 
 pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
+pub use audit::{PersonChange, audit_entry};
 pub use import::{ImportPlan, RowAction};
 pub use makers::Maker;
 pub use passes::{pass_id, role_name, role_of};
@@ -65,6 +68,8 @@ pub enum BadChangeKind {
     Missing,
     /// Another record prevents the change.
     Conflict,
+    /// The condition of the write is false.
+    ConditionUnmet,
 }
 
 impl BadChangeKind {

@@ -2,6 +2,8 @@
 //!
 //! They travel between managers by the names of their variants and fields. So keep these, and give a new field a `#[serde(default)]`.
 
+mod person_edit;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
@@ -16,9 +18,11 @@ use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
+use proto::Precondition;
 use proto::v1::{self, SubscriptionState};
 use serde::{Deserialize, Serialize};
 
+pub use self::person_edit::{PersonEdit, check_condition};
 pub use crate::shard::DomainDocuments;
 use crate::shard::{Bound, Capability, CommandRefusal, HistoryEntry, SubscriptionId};
 
@@ -42,8 +46,10 @@ pub enum ApiRequest {
     Show(BoardReader, Admission),
     /// The phones and the kept messages of a user.
     Belongings(PresentityKey),
-    /// The addresses of the stored lists of all groups.
+    /// The addresses of the stored lists, as far as the groups have reported them.
     Lists,
+    /// As `Lists`, but unavailable until every group has reported.
+    AllLists,
     /// The first few addresses of a domain that have documents, kept messages or a history.
     StoredIn(String),
     /// What this group stores for all domains, unless that still has this version.
@@ -108,6 +114,7 @@ impl ApiRequest {
             | Self::Admit(..)
             | Self::Glance(..)
             | Self::Lists
+            | Self::AllLists
             | Self::LastNotify(_)
             | Self::StoredIn(_)
             | Self::DomainDocuments(_)
@@ -124,9 +131,9 @@ impl ApiRequest {
 
     pub fn deadline_mut(&mut self) -> Option<&mut Timestamp> {
         match self {
-            Self::SetSource(SetSource { write, .. }) | Self::SetDocument(SetDocument { write, .. }) => {
-                write.deadline.as_mut()
-            }
+            Self::SetSource(SetSource { write, .. })
+            | Self::SetDocument(SetDocument { write, .. })
+            | Self::ChangeRoster(ChangeRoster { write, .. }) => write.deadline.as_mut(),
             _ => None,
         }
     }
@@ -142,7 +149,7 @@ pub struct ProgramCredentials {
     pub source: String,
 }
 
-/// What the first door fixes for a write; retries at other managers keep it. The agent chooses what is missing.
+/// What the first door fixes for a write; retries at other managers keep it. Every request that proposes a change has one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Write {
     pub repeat_key: Option<RepeatKey>,
@@ -150,6 +157,37 @@ pub struct Write {
     pub deadline: Option<Timestamp>,
     /// Who writes, through which door and from where. Without it the change is not audited.
     pub actor: Option<Arc<v1::AuditEntry>>,
+    /// The oldest version of the catalogue on which the admission of the write depends.
+    #[serde(default)]
+    pub admitted_at: Option<u64>,
+    /// Checked when the change is planned. The command then names the revision that met the condition.
+    #[serde(skip)]
+    pub condition: Precondition,
+}
+
+impl Write {
+    /// Returns a write for which no client waits. The agent chooses its idempotency key and its deadline.
+    pub fn internal() -> Write {
+        Write {
+            repeat_key: None,
+            deadline: None,
+            actor: None,
+            admitted_at: None,
+            condition: Precondition::default(),
+        }
+    }
+
+    /// Returns the write for a further command of the same request. With the same key the log would take that command for a repeat.
+    pub fn part(&self, name: &str) -> Write {
+        let salt = u128::from(placement::hash(name.as_bytes()));
+        let salted = |key: RepeatKey| RepeatKey((u128::from_be_bytes(key.0) ^ salt).to_be_bytes());
+        Write { repeat_key: self.repeat_key.map(salted), ..self.clone() }
+    }
+
+    /// Returns an entry of the audit log that has only the actor.
+    pub fn audit_entry(&self) -> v1::AuditEntry {
+        self.actor.as_deref().cloned().unwrap_or_default()
+    }
 }
 
 /// All changes take effect, or none does.
@@ -157,6 +195,21 @@ pub struct Write {
 pub struct ChangeRoster {
     pub changes: Vec<v1::RosterChange>,
     pub audit: Vec<v1::AuditEntry>,
+    pub write: Write,
+}
+
+impl ChangeRoster {
+    pub fn one(
+        write: &Write,
+        change: v1::roster_change::Kind,
+        audit: Option<v1::AuditEntry>,
+    ) -> ChangeRoster {
+        ChangeRoster {
+            changes: vec![people::change(change)],
+            audit: Vec::from_iter(audit),
+            write: write.clone(),
+        }
+    }
 }
 
 /// The roster of a replica, with the settings about it whose defaults depend on the age of the cluster.

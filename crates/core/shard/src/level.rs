@@ -76,6 +76,8 @@ pub enum Capability {
     TwoClocks,
     /// A token or an invitation records the limits of its maker, and an invitation is removed with its maker.
     Makers,
+    /// A write has the version of the catalogue at which it was admitted, and is refused after a later erasure.
+    Admissions,
 }
 
 impl Level {
@@ -139,7 +141,7 @@ impl Capability {
             | SharedQuotas
             | LateRefreshes
             | MovedPhones => Level::THIRD,
-            TwoClocks | Makers => Level::FOURTH,
+            TwoClocks | Makers | Admissions => Level::FOURTH,
         }
     }
 }

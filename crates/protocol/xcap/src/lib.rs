@@ -8,7 +8,6 @@
 
 mod document;
 mod edit;
-mod entity_tag;
 mod erasure;
 mod name;
 mod refusal;
@@ -21,7 +20,6 @@ mod text;
 mod usage;
 
 pub use edit::{Found, Written, read, remove, write};
-pub use entity_tag::check_entity_tag;
 pub use erasure::without_users;
 pub use refusal::DOCUMENT_BYTES;
 pub use refusal::Refusal;

@@ -1,5 +1,7 @@
 //! The groups at this manager: a driver for each group with a replica here, and the way to all others.
 
+pub(crate) mod addresses;
+pub(crate) mod api_link;
 pub(crate) mod boards;
 pub(crate) mod demux;
 pub(crate) mod driver;

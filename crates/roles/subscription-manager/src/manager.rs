@@ -11,20 +11,11 @@ use cluster::{DiskSpace, Group, GroupEvents, Members, Node, RECORD, Startup};
 use history::Recorder;
 use placement::rendezvous;
 use presence_agent::SharedAccounts;
-use proto::v1::admin_server::AdminServer;
-use proto::v1::backup_health_server::BackupHealthServer;
-use proto::v1::call_policy_server::CallPolicyServer;
-use proto::v1::connectors_server::ConnectorsServer;
-use proto::v1::groups_server::GroupsServer;
-use proto::v1::logins_server::LoginsServer;
-use proto::v1::pbxs_server::PbxsServer;
-use proto::v1::people_server::{People, PeopleServer};
-use proto::v1::presence_server::{Presence, PresenceServer};
-use proto::v1::readers_server::ReadersServer;
-use proto::v1::record_server::RecordServer;
+use proto::v1::people_server::People;
+use proto::v1::presence_server::Presence;
 use tls::{Incoming, Protocol};
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -33,18 +24,18 @@ use tracing::{error, info, warn};
 use crate::compat::known_connectors::KnownConnectors;
 use crate::compat::known_pbxs::KnownPbxs;
 use crate::config::{Auth, Config};
+use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::boards::Boards;
 use crate::groups::demux::Demux;
 use crate::groups::driver::{Driver, Neighbours};
-use crate::groups::relay::{self, Relays};
+use crate::groups::relay::Relays;
 use crate::health::backups::BackupHealth;
 use crate::health::shortage;
 use crate::history::gaps::GapFiller;
 use crate::history::reader::RecordReader;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
-use crate::services::people::MAX_REQUEST;
-use crate::services::presence::{Api, ApiLink};
+use crate::services::ManagerServices;
 
 /// A manager whose ports are bound and whose data folder is locked.
 pub struct Manager {
@@ -52,6 +43,7 @@ pub struct Manager {
     startup: Startup,
     auth: Option<AuthLink>,
     api: ApiLink,
+    services: ManagerServices,
     demux: Arc<OnceLock<Demux>>,
     members: Arc<OnceLock<Members>>,
     /// Bound to reserve the port. It listens once the manager can answer.
@@ -61,8 +53,7 @@ pub struct Manager {
 
 /// The record takes at most this part of the disk.
 const RECORD_SHARE: u64 = 4;
-/// The imports of people at one manager at a time.
-const IMPORTS: usize = 2;
+
 /// Connections waiting to be accepted.
 const BACKLOG: u32 = 1_024;
 
@@ -92,8 +83,19 @@ impl Manager {
             ),
         };
         let startup = Startup::open(config.node.clone()).await?;
-        let (api, demux, members) = (ApiLink::new(), Arc::default(), Arc::default());
-        Ok(Manager { config, startup, auth, api, demux, members, sip, grpc })
+        let api = ApiLink::default();
+        let services = ManagerServices::new(&config, &api);
+        Ok(Manager {
+            config,
+            startup,
+            auth,
+            api,
+            services,
+            demux: Arc::default(),
+            members: Arc::default(),
+            sip,
+            grpc,
+        })
     }
 
     /// Checks the configuration without binding ports or opening files.
@@ -124,8 +126,8 @@ impl Manager {
     }
 
     /// Returns the API of this manager, for callers in the same process.
-    pub fn api(&self) -> impl People + Presence + use<> {
-        self.api.clone()
+    pub fn api(&self) -> (impl People + use<>, impl Presence + use<>) {
+        (self.services.people.clone(), self.services.presence.clone())
     }
 
     /// Returns the members of the cluster, once this manager is one.
@@ -136,27 +138,14 @@ impl Manager {
     /// Returns a token that is cancelled when this standby is promoted. The caller must then stop the manager, restore its data folder
     /// in place, and start it again.
     pub fn promoted(&self) -> CancellationToken {
-        self.api.promoted.clone()
+        self.services.admin.promoted.clone()
     }
 
     /// Serves until `shutdown`, then completes pending requests and closes the log. If a group fails, the whole
     /// node stops: it would otherwise accept requests that it cannot answer.
     pub async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let connections = CancellationToken::new();
-        let routes = self
-            .startup
-            .routes()
-            .add_service(PresenceServer::new(self.api.clone()))
-            .add_service(CallPolicyServer::new(self.api.clone()))
-            .add_service(ReadersServer::new(self.api.clone()))
-            .add_service(PeopleServer::new(self.api.clone()).max_decoding_message_size(MAX_REQUEST))
-            .add_service(LoginsServer::new(self.api.clone()))
-            .add_service(RecordServer::new(self.api.clone()))
-            .add_service(ConnectorsServer::new(self.api.clone()))
-            .add_service(PbxsServer::new(self.api.clone()))
-            .add_service(BackupHealthServer::new(self.api.clone()))
-            .add_service(GroupsServer::new(self.api.clone()).max_decoding_message_size(relay::MAX_MESSAGE))
-            .add_service(AdminServer::new(self.api.clone()));
+        let routes = self.services.add_to(self.startup.routes());
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
         let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
         let entered = tokio::select! {
@@ -185,6 +174,7 @@ impl Manager {
                     config: self.config,
                     auth: self.auth,
                     api: self.api,
+                    services: self.services,
                     demux,
                     accounts: SharedAccounts::default(),
                     node,
@@ -205,6 +195,7 @@ struct ActiveManager {
     config: Config,
     auth: Option<AuthLink>,
     api: ApiLink,
+    services: ManagerServices,
     demux: Demux,
     accounts: SharedAccounts,
     node: Node,
@@ -229,32 +220,23 @@ impl ActiveManager {
         let record = recorder.clone().map(|recorder| RecordReader::new(recorder, is_adopted));
         let backup_health = BackupHealth::open(&self.config.node.data, self.node.clocks());
         let ((rosters, roster), boards) = (watch::channel(None), Boards::new(self.config.limits.boards));
+        self.services.open(&self.node, record.clone(), backup_health.clone());
         self.api.open(Api {
             name: self.config.node.name.clone(),
             directory: self.node.directory(),
             system: self.node.system(),
-            upgrade: self.node.upgrade(),
             clocks: self.node.clocks(),
-            backups: self.node.backups(),
-            backup_health: backup_health.clone(),
             members: self.node.members(),
             roster,
             has_accounts: matches!(self.config.auth, Auth::Directory),
             auth: self.auth.clone(),
-            issuers: self.config.connectors.issuers().cloned(),
             boards: boards.clone(),
-            imports: Arc::new(Semaphore::new(IMPORTS)),
             limits: self.config.limits,
-            feature_code: self.config.agent.feature_code.clone(),
             demux: self.demux.clone(),
             links: links.clone(),
             splits: self.node.splits(),
-            steps_left: self.node.steps_left(),
-            record: record.clone(),
-            keeps_record: self.config.record.keep_days > 0,
             connectors: connectors.clone(),
             pbxs: pbxs.clone(),
-            session_key: self.config.secret.derive("session"),
             work,
         });
         let (supplied, supply) = watch::channel(None);
@@ -262,7 +244,12 @@ impl ActiveManager {
             .auth
             .clone()
             .map(|auth| tokio::spawn(crate::links::supplier::run(self.api.clone(), auth, supplied)));
-        let collecting = tokio::spawn(crate::health::work::collect(self.api.clone(), supply, collected));
+        let collecting = tokio::spawn(crate::health::work::collect(
+            self.api.clone(),
+            backup_health.clone(),
+            supply,
+            collected,
+        ));
         let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
         let adopting = record
             .map(|record| tokio::spawn(crate::history::adoption::run(self.api.clone(), record, adopted)));
@@ -286,6 +273,7 @@ impl ActiveManager {
         let data = self.config.node.data.clone();
         let vitals = tokio::spawn(crate::health::vitals::record(
             self.api.clone(),
+            self.services.admin.vitals.clone(),
             data,
             links.reached(),
             shortage.clone(),
@@ -350,7 +338,7 @@ impl ActiveManager {
         for (group, events) in waiting.extract_if(.., |(group, _)| self.demux.expect_driver(group.id())) {
             let agent = self.agent_config(&group);
             let driver = || Driver::new(&self.config, agent, (group, events), neighbours.clone());
-            if let Some(driver) = self.api.vitals.tally.counting(driver) {
+            if let Some(driver) = self.services.admin.vitals.tally.counting(driver) {
                 drivers.spawn(driver.run(shutdown.clone()));
             }
         }

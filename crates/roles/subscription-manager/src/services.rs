@@ -1,11 +1,128 @@
-//! The gRPC services that API servers and operators call.
+//! The gRPC services that API servers and operators call. Each has its own state, and reaches the groups through an [`ApiLink`].
 
-pub(crate) mod admin;
-pub(crate) mod codec;
-pub(crate) mod connectors;
-pub(crate) mod history;
-pub(crate) mod logins;
-pub(crate) mod pbxs;
-pub(crate) mod people;
-pub(crate) mod presence;
-pub(crate) mod readers;
+mod admin;
+mod codec;
+mod connectors;
+mod history;
+mod logins;
+mod pbxs;
+mod people;
+mod presence;
+mod readers;
+mod writes;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use cluster::Node;
+use proto::v1::admin_server::AdminServer;
+use proto::v1::backup_health_server::BackupHealthServer;
+use proto::v1::call_policy_server::CallPolicyServer;
+use proto::v1::connectors_server::ConnectorsServer;
+use proto::v1::groups_server::GroupsServer;
+use proto::v1::logins_server::LoginsServer;
+use proto::v1::pbxs_server::PbxsServer;
+use proto::v1::people_server::PeopleServer;
+use proto::v1::presence_server::PresenceServer;
+use proto::v1::readers_server::ReadersServer;
+use proto::v1::record_server::RecordServer;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+
+use self::admin::{AdminService, ClusterControls};
+use self::history::HistoryService;
+use self::logins::LoginsService;
+use self::people::PeopleService;
+use self::presence::PresenceService;
+use self::readers::ReadersService;
+use crate::config::Config;
+use crate::groups::api_link::{ApiLink, OnceJoined};
+use crate::groups::relay;
+use crate::health::backups::BackupHealth;
+use crate::health::vitals::Vitals;
+use crate::history::reader::RecordReader;
+
+/// The imports of people at one manager at a time.
+const IMPORTS: usize = 2;
+
+/// All services of a manager. They answer UNAVAILABLE until the manager is a member of a cluster.
+pub struct ManagerServices {
+    pub presence: PresenceService,
+    pub people: PeopleService,
+    pub admin: AdminService,
+    readers: ReadersService,
+    logins: LoginsService,
+    history: HistoryService,
+    link: ApiLink,
+}
+
+impl ManagerServices {
+    pub fn new(config: &Config, link: &ApiLink) -> ManagerServices {
+        let issuers = config.connectors.issuers();
+        let history = HistoryService {
+            link: link.clone(),
+            reader: OnceJoined::default(),
+            is_kept: config.record.keep_days > 0,
+        };
+        let readers = ReadersService { link: link.clone(), session_key: config.secret.derive("session") };
+        ManagerServices {
+            presence: PresenceService {
+                link: link.clone(),
+                feature_code: config.agent.feature_code.clone(),
+                history: history.clone(),
+                readers: readers.clone(),
+            },
+            people: PeopleService {
+                link: link.clone(),
+                history: history.clone(),
+                issuers: issuers.cloned(),
+                imports: Arc::new(Semaphore::new(IMPORTS)),
+            },
+            admin: AdminService {
+                link: link.clone(),
+                controls: OnceJoined::default(),
+                history: history.clone(),
+                started: Instant::now(),
+                vitals: Vitals::default(),
+                promoted: CancellationToken::new(),
+            },
+            logins: LoginsService {
+                link: link.clone(),
+                issuers: issuers.cloned(),
+                state_key: readers.session_key.derive("login"),
+            },
+            readers,
+            history,
+            link: link.clone(),
+        }
+    }
+
+    pub fn add_to(&self, routes: Routes) -> Routes {
+        routes
+            .add_service(PresenceServer::new(self.presence.clone()))
+            .add_service(CallPolicyServer::new(self.presence.clone()))
+            .add_service(ReadersServer::new(self.readers.clone()))
+            .add_service(
+                PeopleServer::new(self.people.clone()).max_decoding_message_size(people::MAX_REQUEST),
+            )
+            .add_service(LoginsServer::new(self.logins.clone()))
+            .add_service(RecordServer::new(self.history.clone()))
+            .add_service(ConnectorsServer::new(self.link.clone()))
+            .add_service(PbxsServer::new(self.link.clone()))
+            .add_service(AdminServer::new(self.admin.clone()))
+            .add_service(BackupHealthServer::new(self.admin.clone()))
+            .add_service(GroupsServer::new(self.link.clone()).max_decoding_message_size(relay::MAX_MESSAGE))
+    }
+
+    /// Gives the services what exists only at a member of a cluster.
+    pub fn open(&self, node: &Node, history: Option<RecordReader>, backup_health: BackupHealth) {
+        self.history.reader.set(history);
+        self.admin.controls.set(ClusterControls {
+            upgrade: node.upgrade(),
+            backups: node.backups(),
+            backup_health,
+            steps_left: node.steps_left(),
+        });
+    }
+}

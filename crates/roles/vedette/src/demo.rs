@@ -58,14 +58,14 @@ pub fn mark(folder: &Path) -> anyhow::Result<()> {
 /// Gives [`USERS`] to each domain without people, and the whole company to the first domain. `has_statuses`: the people without phones
 /// get statuses, which connectors would report.
 pub async fn fill(
-    api: &(impl People + Presence),
+    (directory, presence): &(impl People, impl Presence),
     domains: &[String],
     has_statuses: bool,
 ) -> anyhow::Result<()> {
     for (number, domain) in domains.iter().enumerate() {
         let rights = Some(ConnectorRights { is_operator: false, domains: vec![domain.clone()] });
         let known = FindPeopleRequest { rights: rights.clone(), limit: 1, ..FindPeopleRequest::default() };
-        if api.find_people(Request::new(known)).await?.get_ref().count > 0 {
+        if directory.find_people(Request::new(known)).await?.get_ref().count > 0 {
             continue;
         }
         let people = &COMPANY[..if number == 0 { COMPANY.len() } else { USERS.len() }];
@@ -73,11 +73,11 @@ pub async fn fill(
             .iter()
             .map(|person| ImportRow { fields: Some(fields(person, domain)), ..ImportRow::default() });
         let import = ImportRequest { rights, rows: rows.collect(), ..ImportRequest::default() };
-        api.import(by_demo(import)).await?.into_inner().try_collect::<Vec<_>>().await?;
+        directory.import(by_demo(import)).await?.into_inner().try_collect::<Vec<_>>().await?;
         let statuses = people.iter().filter(|[.., status, _]| has_statuses && !status.is_empty()).map(
             |[user, .., status, note]| {
                 let (presentity, source) = (format!("sip:{user}@{domain}"), "portal".to_owned());
-                api.publish(by_demo(PublishRequest {
+                presence.publish(by_demo(PublishRequest {
                     presentity,
                     source,
                     status: (*status).to_owned(),
@@ -96,7 +96,7 @@ pub async fn fill(
 fn by_demo<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     let actor = AuditEntry { who: "demo".to_owned(), door: "grpc".to_owned(), ..AuditEntry::default() };
-    proto::set_actor(request.metadata_mut(), &actor);
+    proto::WriteMetadata { actor: Some(actor), ..Default::default() }.add_to(request.metadata_mut());
     request
 }
 

@@ -10,10 +10,9 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap, header};
 use placement::PresentityKey;
-use proto::v1::{self, ConnectorRights, Role};
+use proto::v1::{self, Role};
 
 use crate::error::ApiError;
-use crate::gate::Operation;
 use crate::passes::TOKEN_PREFIX;
 use crate::proxies::Local;
 use crate::rights::Rights;
@@ -41,6 +40,8 @@ pub struct Caller {
     pub door: Door,
     /// The token of a user whose maker could not start that user's calls.
     pub starts_no_calls: bool,
+    /// The version of the catalogue in which a manager found `person`.
+    pub admitted_at: Option<u64>,
 }
 
 /// The interface through which a request came, for the audit log. A client can choose between `Api` and `Ctl`.
@@ -122,77 +123,6 @@ impl Access {
         self.open_reads == OpenReads::All || self.open_reads == OpenReads::Local && caller.is_local
     }
 
-    /// Checks access to a presentity for a client without a token or a log-in.
-    pub fn admit_guest(&self, operation: Operation, guest: &Caller) -> Result<(), ApiError> {
-        match operation {
-            Operation::Read if self.is_open_to(guest) => Ok(()),
-            Operation::Read | Operation::ReadPrivate => {
-                Err(self.needs_token("reading needs a bearer token here"))
-            }
-            Operation::SetStatus | Operation::Write => Err(self.needs_token("writing needs a bearer token")),
-        }
-    }
-
-    /// Checks access to the state of the cluster.
-    pub fn may_operate(&self, caller: &Caller) -> Result<(), ApiError> {
-        match &caller.rights {
-            None if self.is_open_to(caller) => Ok(()),
-            None => Err(self.needs_token("the state of the cluster needs the operator's token here")),
-            Some(Rights::Everything) => Ok(()),
-            Some(rights) => Err(outside(rights, "the state of the cluster is for its operator")),
-        }
-    }
-
-    /// Checks access to changes of the cluster.
-    pub fn may_manage(&self, caller: &Caller) -> Result<(), ApiError> {
-        match &caller.rights {
-            None => Err(self.needs_token("changing the cluster needs the operator's token")),
-            Some(_) => self.may_operate(caller),
-        }
-    }
-
-    /// Checks access to a backup, which contains all data. Open reading does not allow it.
-    pub fn may_copy(&self, caller: &Caller) -> Result<(), ApiError> {
-        match &caller.rights {
-            None => Err(self.needs_token("a backup needs the operator's token")),
-            Some(_) => self.may_operate(caller),
-        }
-    }
-
-    /// Checks access to the histories of a domain, or of everybody. Returns the domains; none for all of them. Open reading
-    /// does not allow it.
-    pub fn may_export(&self, caller: &Caller, domain: Option<String>) -> Result<Vec<String>, ApiError> {
-        match (&caller.rights, domain) {
-            (None, _) => Err(self.needs_token("an export needs a bearer token")),
-            (Some(Rights::Everything), domain) => Ok(domain.into_iter().collect()),
-            (Some(Rights::Domains(domains)), None) if !domains.is_empty() => Ok(domains.to_vec()),
-            (Some(Rights::Domains(domains)), Some(domain)) if domains.contains(&domain) => Ok(vec![domain]),
-            (Some(rights), _) => Err(outside(rights, "this token does not open these histories")),
-        }
-    }
-
-    /// Returns whose connectors the client may see and change. Open reading does not include them.
-    pub fn connector_rights(&self, caller: &Caller) -> Result<ConnectorRights, ApiError> {
-        self.rights_to("connectors", caller)
-    }
-
-    /// Returns whose PBXs the client may see and change.
-    pub fn pbx_rights(&self, caller: &Caller) -> Result<ConnectorRights, ApiError> {
-        self.rights_to("PBXs", caller)
-    }
-
-    /// Returns the domains that an operator or an administrator manages. `things` is a plural for the refusal.
-    pub fn rights_to(&self, things: &str, caller: &Caller) -> Result<ConnectorRights, ApiError> {
-        match &caller.rights {
-            None => Err(self.needs_token(&format!("{things} need a bearer token"))),
-            Some(Rights::Everything) => Ok(ConnectorRights { is_operator: true, domains: Vec::new() }),
-            Some(Rights::Domains(domains)) => {
-                Ok(ConnectorRights { is_operator: false, domains: domains.to_vec() })
-            }
-            Some(rights) => Err(outside(rights, &format!("{things} are for operators and administrators"))),
-        }
-    }
-
     pub fn needs_token(&self, error: &str) -> ApiError {
         refused("token");
         if self.tokens.is_empty() {
@@ -221,6 +151,7 @@ impl Caller {
             who,
             door,
             starts_no_calls: false,
+            admitted_at: None,
         }
     }
 
@@ -250,9 +181,12 @@ impl Caller {
             Role::Screen => Rights::Screen(domains?),
         };
         let who = person.as_ref().map_or_else(|| format!("token {}", holder.name), ToString::to_string);
+        // A manager of version 0.3.0 sends no version.
+        let admitted_at = (person.is_some() && holder.version > 0).then_some(holder.version);
         Some(Caller {
             rights: Some(rights),
             token: None,
+            admitted_at,
             person,
             who,
             starts_no_calls: holder.starts_no_calls,
@@ -343,6 +277,8 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
+    use proto::{Right, op};
+
     use super::*;
     use crate::tokens::{Token, TokenSecret};
 
@@ -408,7 +344,7 @@ mod tests {
         let access = access(true);
         let caller = |rights| Caller { rights, ..guest() };
         let may = |rights: Option<Rights>, domain: Option<&str>| {
-            access.may_export(&caller(rights), domain.map(str::to_owned)).ok()
+            access.exported_domains(&caller(rights), domain.map(str::to_owned)).ok()
         };
         let tenant =
             |domains: &[&str]| Some(Rights::Domains(domains.iter().map(|name| (*name).to_owned()).collect()));
@@ -437,10 +373,12 @@ mod tests {
             let bearer = |token| who(&access, Some(&format!("Bearer {token}"))).unwrap();
             let (anyone, operator, user) = (who(&access, None).unwrap(), bearer(OPERATOR), bearer(ALICE));
 
-            let operates = |who| access.may_operate(who).is_ok();
-            let manages = |who| access.may_manage(who).is_ok() && access.may_copy(who).is_ok();
-            let admitted = [Operation::Read, Operation::ReadPrivate, Operation::Write]
-                .map(|operation| access.admit_guest(operation, &anyone).is_ok());
+            let operates = |who| access.check::<op::Status>(who).is_ok();
+            let manages = |who| {
+                access.check::<op::ChangeMember>(who).is_ok() && access.check::<op::Backup>(who).is_ok()
+            };
+            let admitted = [Right::ReadState, Right::ReadPrivate, Right::Change]
+                .map(|right| access.scope(right, &anyone).is_ok());
             assert_eq!(admitted, [open_reads, false, false]);
             assert_eq!((operates(&anyone), operates(&operator), operates(&user)), (open_reads, true, false));
             assert_eq!((manages(&anyone), manages(&operator), manages(&user)), (false, true, false));

@@ -2,8 +2,6 @@
 
 use std::borrow::Cow;
 
-use axum::http::StatusCode;
-use http_api::json::ErrorCode;
 use notation::{BadInput, ListedParty, Party};
 use placement::PresentityKey;
 use presence::status::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, is_listed_name, is_source_name};
@@ -84,13 +82,6 @@ pub fn lifetime(expires: u64) -> Result<u32, ApiError> {
         let hint = "write the seconds from now until the source expires, not a Unix time; 0 keeps it until it is removed";
         ApiError::bad_request(format!("`expires` is {expires} seconds, which is more than a year"), hint)
     })
-}
-
-/// `what_needs` is the subject of the refusal with its verb.
-pub fn needs_level_3(what_needs: &str) -> ApiError {
-    let error = format!("{what_needs} level 3, and the upgrade of the cluster is not finished");
-    ApiError::new(StatusCode::CONFLICT, error, "finish the upgrade with `vedette ctl upgrade finish`")
-        .with_code(ErrorCode::UpgradeUnfinished)
 }
 
 pub fn check_publication(request: &v1::PublishRequest) -> Result<(), ApiError> {

@@ -1,20 +1,17 @@
 //! Connectors of operators and tenants. The managers store, check and run them.
 
-use proto::v1;
+use proto::{op, v1};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::service::Service;
-use crate::throttle::RequestKind;
 
 impl Service {
     /// Returns the connectors that the client may manage. The deliveries are those of all leaders.
     pub async fn connectors(&self, caller: &Caller) -> Result<Vec<v1::Connector>, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        let request = v1::ListConnectorsRequest { rights: Some(self.access.connector_rights(caller)?) };
-        let ask = async |manager: ManagerClients| manager.connectors().list(request.clone()).await;
-        let (found, all) = tokio::join!(self.managers.read(ask), self.managers.each(ask));
+        let request = self.admit::<op::ListConnectors>(caller, Default::default()).await?;
+        let found = self.managers.read::<op::ListConnectors>(request.clone());
+        let (found, all) = tokio::join!(found, self.managers.each::<op::ListConnectors>(request));
         let mut found = found?.connectors;
         for connector in &mut found {
             let is_same = |other: &&v1::Connector| {
@@ -34,20 +31,14 @@ impl Service {
         name: &str,
         settings: String,
     ) -> Result<v1::Connector, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        let rights = Some(self.access.connector_rights(caller)?);
-        let request = v1::SetConnectorRequest { rights, name: name.to_owned(), settings: settings.into() };
-        let ask = async |manager: ManagerClients| manager.connectors().set(request.clone()).await;
-        Ok(self.managers.write(&caller.actor(), ask).await?)
+        let request =
+            v1::SetConnectorRequest { rights: None, name: name.to_owned(), settings: settings.into() };
+        self.call::<op::SetConnector>(caller, request).await
     }
 
     pub async fn remove_connector(&self, caller: &Caller, name: &str) -> Result<(), ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        let rights = Some(self.access.connector_rights(caller)?);
-        let request = v1::RemoveConnectorRequest { rights, name: name.to_owned() };
-        let ask = async |manager: ManagerClients| manager.connectors().remove(request.clone()).await;
-        self.managers.write(&caller.actor(), ask).await?;
-        Ok(())
+        let request = v1::RemoveConnectorRequest { rights: None, name: name.to_owned() };
+        self.call::<op::RemoveConnector>(caller, request).await.map(drop)
     }
 }
 

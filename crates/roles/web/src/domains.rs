@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use proto::v1;
+use proto::{op, v1};
 use tokio::time::sleep;
 
-use crate::managers::{ManagerClients, Managers};
+use crate::managers::Managers;
 
 /// The pause before the domains are requested again after a broken stream.
 const RETRY: Duration = Duration::from_secs(1);
@@ -30,13 +30,10 @@ impl ServedDomains {
 
     /// Keeps the list current. Never returns.
     pub async fn follow(&self, managers: &Managers) {
-        let ask = async |manager: ManagerClients| {
-            manager.people().follow_domains(v1::FollowDomainsRequest {}).await
-        };
         loop {
-            if managers.has_level_3()
+            if managers.supports::<op::FollowDomains>()
                 && managers.any_serving()
-                && let Ok(mut changes) = managers.authorize(ask).await
+                && let Ok(mut changes) = managers.read::<op::FollowDomains>(v1::FollowDomainsRequest {}).await
             {
                 while let Ok(Some(added)) = changes.message().await {
                     let added = added.domains.into_iter().filter(|domain| !self.configured.contains(domain));

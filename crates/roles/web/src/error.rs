@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use http_api::json::{self, ErrorCode};
 use http_api::names::{ERROR_CODE, REQUEST_ID};
+use proto::RefusalCause;
 use sip::TooOften;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
@@ -16,10 +17,7 @@ use tonic::{Code, Status};
 const ELECTION: u64 = 2;
 /// Seconds after which a client may send a password again.
 const NEXT_ATTEMPT: u64 = 10;
-/// The [`cause`] of a refusal that needs a higher level of the cluster.
-pub const LEVEL: &str = "level";
-/// The [`cause`] of a refusal after too many wrong passwords.
-const ATTEMPTS: &str = "attempts";
+
 const CHALLENGE: HeaderValue = HeaderValue::from_static("Bearer realm=\"vedette\"");
 
 /// An error response.
@@ -156,11 +154,6 @@ impl From<TooOften> for ApiError {
     }
 }
 
-/// Returns the cause that a manager names in the metadata of a refusal; empty if it names no cause.
-pub fn cause(status: &Status) -> &str {
-    status.metadata().get("vedette-cause").and_then(|cause| cause.to_str().ok()).unwrap_or_default()
-}
-
 impl From<Status> for ApiError {
     fn from(status: Status) -> ApiError {
         let error = match status.message() {
@@ -174,9 +167,12 @@ impl From<Status> for ApiError {
             Code::PermissionDenied | Code::Unauthenticated => {
                 ApiError::forbidden(&error, "ask an administrator of the tenant, or an operator")
             }
-            Code::FailedPrecondition if cause(&status) == LEVEL => {
+            Code::FailedPrecondition if RefusalCause::Level.is_cause_of(&status) => {
                 let hint = "finish the upgrade with `vedette ctl upgrade finish`";
                 ApiError::new(StatusCode::CONFLICT, error, hint).with_code(ErrorCode::UpgradeUnfinished)
+            }
+            Code::FailedPrecondition if RefusalCause::Condition.is_cause_of(&status) => {
+                ApiError::new(StatusCode::PRECONDITION_FAILED, error, remedy)
             }
             Code::FailedPrecondition | Code::AlreadyExists => {
                 let hint = "remove what is no longer needed, then send it again";
@@ -187,7 +183,7 @@ impl From<Status> for ApiError {
                 let error = error.trim_end_matches("; retry in a few seconds");
                 ApiError::busy(error, "ask again shortly; `GET /v1/status` shows which managers answer")
             }
-            Code::ResourceExhausted if cause(&status) == ATTEMPTS => {
+            Code::ResourceExhausted if RefusalCause::Attempts.is_cause_of(&status) => {
                 let hint = format!("check the password; retry in {NEXT_ATTEMPT} s");
                 ApiError::new(StatusCode::TOO_MANY_REQUESTS, error, hint)
                     .inviting(Invitation::ComeBack(NEXT_ATTEMPT))

@@ -1,4 +1,4 @@
-//! The check of rights for a presentity.
+//! Decides the [`Right`] that an operation needs. Every door calls its operations through [`Service::call`] or [`Service::admit`].
 //!
 //! Rights belong to users, not to addresses: an address is resolved to its present owner, the rights are compared
 //! with the owner's main address, and the operation uses that main address. A stream repeats the check.
@@ -8,25 +8,20 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use futures_util::future::try_join_all;
 use placement::PresentityKey;
+use proto::v1::ConnectorRights;
+use proto::{Operation, Right, op};
 use tokio::time::sleep;
 
-use crate::caller::{Caller, outside};
+use crate::caller::{Access, Caller, outside};
 use crate::error::ApiError;
+use crate::people::of_domain;
 use crate::readers::RECHECK;
 use crate::rights::Rights;
-use crate::service::Service;
-use crate::throttle::RequestKind;
+use crate::service::{Service, address};
+use crate::throttle::{RequestKind, refused};
 
-/// What a caller wants to do with a presentity.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Operation {
-    Read,
-    /// Reads what names other people (rules, lists, forwards), which open reading does not include.
-    ReadPrivate,
-    /// Sets or removes a status that a person chooses, which reception may do for others.
-    SetStatus,
-    Write,
-}
+const RECORDS: &str = "tokens and the records of people";
+const FOR_SERVERS: &str = "this operation is not for clients";
 
 /// The right of a caller to follow presentities.
 pub struct Grant {
@@ -37,27 +32,89 @@ pub struct Grant {
 }
 
 impl Service {
-    /// Counts a request and checks its rights. Returns the address for the call to a manager.
-    pub async fn admit(
+    /// Admits a request, and performs it.
+    pub async fn call<O: Operation>(
         &self,
-        operation: Operation,
         caller: &Caller,
-        address: &PresentityKey,
-    ) -> Result<PresentityKey, ApiError> {
-        self.count(operation.kind(), caller)?;
-        self.authorize(operation, caller, address).await
+        request: O::Request,
+    ) -> Result<O::Reply, ApiError> {
+        let request = self.admit::<O>(caller, request).await?;
+        Ok(self.managers.perform::<O>(caller, request).await?)
     }
 
-    /// Checks rights as [`Self::admit`] does, for a request that was counted.
+    /// Counts a request and decides its right. Returns the request for the managers: with the main address for which the right was
+    /// decided, and limited to the domains of the caller.
+    pub async fn admit<O: Operation>(
+        &self,
+        caller: &Caller,
+        mut request: O::Request,
+    ) -> Result<O::Request, ApiError> {
+        let kind = if O::INFO.kind.is_read() { RequestKind::Read } else { RequestKind::Write };
+        self.count(kind, caller)?;
+        let right = O::right(&request);
+        let scope = match O::address(&mut request) {
+            Some(text) if right == Right::OwnRecord && text.is_empty() => self.access.scope(right, caller)?,
+            Some(text) => {
+                let (main, scope) = self.decide_for(right, kind, caller, &self.subject(text)?).await?;
+                *text = address(&main);
+                scope
+            }
+            None => self.access.scope(right, caller)?,
+        };
+        if let Some(field) = O::scope(&mut request) {
+            *field = scope;
+        }
+        Ok(request)
+    }
+
+    /// Parses the address in a request: a URI, or a domain as `@example.com`.
+    pub fn subject(&self, text: &str) -> Result<PresentityKey, ApiError> {
+        match text.strip_prefix('@') {
+            Some(domain) => Ok(PresentityKey::of_domain(domain)),
+            None => self.presentity(text),
+        }
+    }
+
+    /// Decides a right for an address. Returns the address and the domains for the call to a manager.
+    async fn decide_for(
+        &self,
+        right: Right,
+        kind: RequestKind,
+        caller: &Caller,
+        address: &PresentityKey,
+    ) -> Result<(PresentityKey, ConnectorRights), ApiError> {
+        let right = match right {
+            // The directory decides whose record an address is, so an administrator needs no answer of billing.
+            Right::OwnRecord if caller.reader().is_none() => {
+                let scope = self.access.scope(right, caller)?;
+                return match &caller.rights {
+                    Some(own) if !own.cover(address) => Err(not_opened(own, address)),
+                    _ => Ok((address.clone(), scope)),
+                };
+            }
+            Right::OwnRecord if kind == RequestKind::Read => Right::ReadPrivate,
+            Right::OwnRecord => Right::Change,
+            right => right,
+        };
+        let main = self.authorize(right, caller, address).await?;
+        if right == Right::StartCall {
+            check_starts_calls(caller, &main)?;
+        }
+        let scope = of_domain(main.domain());
+        Ok((main, scope))
+    }
+
+    /// Decides whether the caller covers the user of an address, and returns the main address. Does not count the request.
     pub async fn authorize(
         &self,
-        operation: Operation,
+        right: Right,
         caller: &Caller,
         address: &PresentityKey,
     ) -> Result<PresentityKey, ApiError> {
-        let kind = operation.kind();
+        let is_read = matches!(right, Right::ReadState | Right::ReadPrivate);
+        let kind = if is_read { RequestKind::Read } else { RequestKind::Write };
         let rights = match &caller.rights {
-            None => return self.access.admit_guest(operation, caller).map(|()| address.clone()),
+            None => return self.access.scope(right, caller).map(|_| address.clone()),
             // Every owner is covered, and the manager resolves the address.
             Some(Rights::Everything) => return Ok(address.clone()),
             Some(rights) => rights,
@@ -73,7 +130,7 @@ impl Service {
         }
         let is_covered = match rights {
             Rights::Reception(_) if caller.person.as_ref() == Some(&owner.main) => true,
-            Rights::Reception(_) if operation == Operation::SetStatus => {
+            Rights::Reception(_) if right == Right::SetStatus => {
                 return Ok(self.view(kind, caller, address).await?.0);
             }
             Rights::User(user) => {
@@ -86,9 +143,7 @@ impl Service {
             }
             rights => rights.cover(&owner.main),
         };
-        // The refusal does not name the owner.
-        let refusal = || outside(rights, &format!("this token does not open {}", address.uri()));
-        is_covered.then_some(owner.main).ok_or_else(refusal)
+        is_covered.then_some(owner.main).ok_or_else(|| not_opened(rights, address))
     }
 
     /// Admits a stream of presentities.
@@ -142,27 +197,94 @@ impl Service {
             if caller.reads_views() {
                 return Ok(self.view(RequestKind::Read, caller, address).await?.0);
             }
-            let admitted = self.authorize(Operation::Read, caller, address).await?;
+            let admitted = self.authorize(Right::ReadState, caller, address).await?;
             Ok(self.readers.resolve(RequestKind::Read, &admitted).await?.main)
         });
         try_join_all(owners).await
     }
 }
 
-impl Operation {
-    /// Returns the operation that changes the status of a source. The sources of programs and phones are not for reception.
-    pub fn of_source(source: &str) -> Operation {
-        let kind = source.split(':').next().unwrap_or_default();
-        let is_chosen =
-            ["portal", "ctl", "feature-code"].iter().any(|chosen| kind.eq_ignore_ascii_case(chosen));
-        if is_chosen { Operation::SetStatus } else { Operation::Write }
+impl Access {
+    /// Decides the right of an operation that is about no address, without counting a request. A door calls it before it reads a body.
+    pub fn check<O: Operation>(&self, caller: &Caller) -> Result<ConnectorRights, ApiError> {
+        self.scope(O::INFO.right, caller)
     }
 
-    fn kind(self) -> RequestKind {
-        if matches!(self, Operation::SetStatus | Operation::Write) {
-            RequestKind::Write
-        } else {
-            RequestKind::Read
+    /// Decides a right without an address. Returns the domains in which the caller has it.
+    pub fn scope(&self, right: Right, caller: &Caller) -> Result<ConnectorRights, ApiError> {
+        let Some(rights) = &caller.rights else {
+            return self.admit_guest(right, caller).map(|()| ConnectorRights::default());
+        };
+        let refusal = match (right, rights) {
+            (Right::Server, _) => FOR_SERVERS.to_owned(),
+            (Right::Proof, _) => return Ok(ConnectorRights::default()),
+            (_, Rights::Everything) => return Ok(ConnectorRights { is_operator: true, domains: Vec::new() }),
+            (Right::Find, Rights::User(user)) => return Ok(of_domain(user.domain())),
+            (Right::Find, _) | (Right::Administer(_) | Right::OwnRecord, Rights::Domains(_)) => {
+                return Ok(ConnectorRights { is_operator: false, domains: rights.domains().to_vec() });
+            }
+            (Right::Administer(things), _) => format!("{things} are for operators and administrators"),
+            (Right::OwnRecord, _) => format!("{RECORDS} are for operators and administrators"),
+            (Right::SeeCluster | Right::Operate(_), _) => {
+                "the state of the cluster is for its operator".to_owned()
+            }
+            (
+                Right::ReadState | Right::ReadPrivate | Right::SetStatus | Right::Change | Right::StartCall,
+                _,
+            ) => "this token does not open every address".to_owned(),
+        };
+        Err(outside(rights, &refusal))
+    }
+
+    /// Returns the domains of an export: the wanted domain, or else all of the caller. An empty list means every domain.
+    pub fn exported_domains(&self, caller: &Caller, wanted: Option<String>) -> Result<Vec<String>, ApiError> {
+        let scope = self.check::<op::Export>(caller)?;
+        let domains = wanted.map_or_else(|| scope.domains.clone(), |domain| vec![domain]);
+        let are_own = !domains.is_empty() && domains.iter().all(|domain| scope.domains.contains(domain));
+        match &caller.rights {
+            Some(rights) if !scope.is_operator && !are_own => {
+                Err(outside(rights, "this token does not open these histories"))
+            }
+            _ => Ok(domains),
         }
     }
+
+    /// Decides a right for a client without a token or a log-in.
+    fn admit_guest(&self, right: Right, guest: &Caller) -> Result<(), ApiError> {
+        let refusal = match right {
+            Right::Proof => return Ok(()),
+            Right::ReadState | Right::SeeCluster if self.is_open_to(guest) => return Ok(()),
+            Right::ReadState | Right::ReadPrivate => "reading needs a bearer token here",
+            Right::SetStatus | Right::Change | Right::StartCall => "writing needs a bearer token",
+            Right::OwnRecord => &format!("{RECORDS} need a bearer token"),
+            Right::Find => "people need a bearer token",
+            Right::Administer(things) => &format!("{things} need a bearer token"),
+            Right::SeeCluster => "the state of the cluster needs the operator's token here",
+            Right::Operate(what) => &format!("{what} needs the operator's token"),
+            Right::Server => FOR_SERVERS,
+        };
+        Err(self.needs_token(refusal))
+    }
+}
+
+fn check_starts_calls(caller: &Caller, user: &PresentityKey) -> Result<(), ApiError> {
+    // Calls cost money, and programs with a tenant's token only set statuses.
+    if let Some(rights @ Rights::Domains(_)) = &caller.rights
+        && caller.person.as_ref() != Some(user)
+    {
+        return Err(outside(rights, "a call needs the token of this user or of the operator"));
+    }
+    if caller.starts_no_calls {
+        refused("rights");
+        return Err(ApiError::forbidden(
+            "an administrator made this token, and may not start the calls of this user",
+            "ask the operator for a token of this user",
+        ));
+    }
+    Ok(())
+}
+
+/// Names the requested address, and not its user.
+fn not_opened(rights: &Rights, address: &PresentityKey) -> ApiError {
+    outside(rights, &format!("this token does not open {}", address.uri()))
 }

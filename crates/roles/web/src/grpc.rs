@@ -11,6 +11,7 @@ use facts::Fact;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
 use presence::position::Position;
+use proto::op;
 use proto::v1::call_policy_server::{CallPolicy, CallPolicyServer};
 use proto::v1::presence_server::{Presence, PresenceServer};
 use proto::v1::{
@@ -26,8 +27,7 @@ use tonic::{Code, Request, Response, Status};
 use crate::api::{MAX_BODY, REQUEST_TIME};
 use crate::caller::{Caller, Door};
 use crate::error::ApiError;
-use crate::gate::Operation;
-use crate::service::Service;
+use crate::service::{Service, address};
 use crate::{metrics, refusals};
 
 pub const SERVICES: [&str; 2] = ["vedette.v1.Presence", "vedette.v1.CallPolicy"];
@@ -171,9 +171,8 @@ impl Presence for Grpc {
 
     async fn get_document(&self, request: Request<GetDocumentRequest>) -> Answer<Document> {
         self.answer("GetDocument", request, async |caller, message| {
-            let owner =
-                self.0.admit(Operation::ReadPrivate, &caller, &self.0.owner(&message.presentity)?).await?;
-            self.0.named_document(&owner, &message.name).await
+            let presentity = address(&self.0.owner(&message.presentity)?);
+            self.0.call::<op::GetDocument>(&caller, GetDocumentRequest { presentity, ..message }).await
         })
         .await
     }

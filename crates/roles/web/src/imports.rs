@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use people::{PERSON_TEXTS, RowAction};
-use proto::v1;
+use proto::{op, v1};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::service::Service;
-use crate::throttle::{RequestKind, refused};
+use crate::throttle::refused;
 
 /// The largest file, in bytes: 100,000 rows of 300 bytes.
 pub const MAX_IMPORT_BYTES: usize = 32 << 20;
@@ -51,7 +50,7 @@ impl Service {
         domain: Option<&str>,
         is_preview: bool,
     ) -> Result<Import, ApiError> {
-        self.administer(RequestKind::Write, "imports", caller)?;
+        self.admit::<op::Import>(caller, Default::default()).await?;
         if file.len() > MAX_IMPORT_BYTES {
             return Err(too_large(MAX_IMPORT_BYTES));
         }
@@ -75,16 +74,14 @@ impl Service {
 
     /// Begins an import, and returns with its plan. Sets `rights` of the request.
     pub async fn import(&self, caller: &Caller, request: v1::ImportRequest) -> Result<Import, ApiError> {
-        let rights = Some(self.administer(RequestKind::Write, "imports", caller)?);
-        let request = v1::ImportRequest { rights, ..request };
+        let request = self.admit::<op::Import>(caller, request).await?;
         let planned = async {
-            let ask = async |manager: ManagerClients| manager.people().import(request.clone()).await;
-            let mut pieces = self.managers.begin_writes(&caller.actor(), ask).await?;
+            let mut pieces = self.managers.perform::<op::Import>(caller, request).await?;
             Ok::<_, Status>((pieces.message().await?.unwrap_or_default(), pieces))
         };
         // A connection that breaks has no code of the manager.
         let failed = |status: Status| {
-            if matches!(status.code(), Code::Unknown | Code::Cancelled) {
+            if matches!(status.code(), Code::Unknown | Code::Cancelled | Code::DeadlineExceeded) {
                 interrupted(status, "before its plan arrived")
             } else {
                 status.into()

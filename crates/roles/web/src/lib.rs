@@ -34,6 +34,7 @@ mod blocks;
 mod caller;
 mod checks;
 mod clock;
+mod conditions;
 mod config;
 mod connectors;
 mod cors;

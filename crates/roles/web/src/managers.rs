@@ -1,8 +1,7 @@
 //! The gRPC client for managers, with failover.
 //!
-//! Any manager can answer for any presentity, so requests are distributed in turn, to serving managers first. A read
-//! is repeated at the next manager after a timeout. A write is repeated until its deadline (`writes`), and fails with
-//! UNAVAILABLE only if it was certainly not stored.
+//! Any manager can answer for any presentity, so requests are distributed in turn, to serving managers first. The
+//! [`OperationKind`] decides when a call is repeated at the next manager. A write fails with UNAVAILABLE only if it was certainly not stored.
 
 mod probing;
 
@@ -11,43 +10,39 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use axum::http::uri::PathAndQuery;
 use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
 use placement::host_port;
 use presence::position::Position;
-use proto::v1::admin_client::AdminClient;
-use proto::v1::call_policy_client::CallPolicyClient;
-use proto::v1::connectors_client::ConnectorsClient;
-use proto::v1::logins_client::LoginsClient;
-use proto::v1::pbxs_client::PbxsClient;
-use proto::v1::people_client::PeopleClient;
-use proto::v1::presence_client::PresenceClient;
-use proto::v1::readers_client::ReadersClient;
-use proto::v1::record_client::RecordClient;
-use proto::v1::{AuditEntry, ExportPiece, ExportRequest, PresentityState, RosterChanged, WatchRequest};
+use proto::OperationKind::{Control, Lookup, Read, SlowRead, Write, WriteOnce, WriteSeries};
+use proto::v1::{ExportPiece, ExportRequest, PresentityState, RosterChanged, WatchRequest};
+use proto::{Operation, OperationKind, Unstamped, op};
 use tls::InternalTls;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use tonic::service::interceptor::InterceptedService;
+use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, ConnectError, Response, Status, Streaming};
+use tonic::{Code, ConnectError, IntoRequest, Request, Status, Streaming};
 use tracing::debug;
 
+use crate::caller::Caller;
 use crate::outages::Outages;
-use crate::writes::{LogClock, Stamp, Stamping};
+use crate::writes::{LogClock, Stamp};
 use crate::{BindError, metrics};
 
 /// The timeout after which a read is repeated at the next manager.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a call about the cluster; shorter than the timeout of a request.
 const OPERATE_TIMEOUT: Duration = Duration::from_millis(4500);
+/// The first level with idempotency keys and deadlines of writes.
+const IDEMPOTENT_WRITES: u32 = 3;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Detects a manager that is suspended or disconnected on an idle event stream.
 const PING_INTERVAL: Duration = Duration::from_secs(2);
-/// The longest response, in bytes: a list of some 100,000 watchers.
-const MAX_ANSWER: usize = 16 * 1024 * 1024;
-/// The longest message of an import, in bytes: the rows of the largest file, or their plan.
-const MAX_IMPORT_MESSAGE: usize = 128 * 1024 * 1024;
+/// The longest response, in bytes: the plan of the largest import.
+const MAX_ANSWER: usize = 128 * 1024 * 1024;
+
 /// The beginning of the error when no manager gave a reason of its own.
 pub const NO_ANSWER: &str = "no manager answers";
 
@@ -85,25 +80,10 @@ struct Manager {
     is_withdrawn: AtomicBool,
 }
 
-/// The gRPC clients for one manager, which share a connection.
-#[derive(Clone)]
-pub struct ManagerClients(Link);
+/// One attempt of a call at one manager.
+trait Attempt<T>: Future<Output = Result<T, Status>> {}
 
-/// The future that a method of a gRPC client returns.
-pub trait Answer<T>: Future<Output = Result<Response<T>, Status>> {}
-
-impl<T, F: Future<Output = Result<Response<T>, Status>>> Answer<T> for F {}
-
-type Link = InterceptedService<Channel, Stamping>;
-
-#[derive(Clone, Copy, PartialEq)]
-enum CallKind {
-    Read,
-    /// A read that depends on billing. A manager that refuses it may still serve presence.
-    Authorize,
-    /// A call about the cluster, which is not repeated after a timeout. A manager that refuses it may still serve presence.
-    Operate,
-}
+impl<T, F: Future<Output = Result<T, Status>>> Attempt<T> for F {}
 
 /// Why the managers that were called did not perform a call.
 #[derive(Default)]
@@ -143,141 +123,72 @@ impl Managers {
         self.used.read().clone()
     }
 
-    /// Reads from one manager after another until one answers.
-    pub async fn read<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
-        self.call(CallKind::Read, call).await
-    }
-
-    /// Reads as [`Self::read`] does, for calls that a manager refuses while billing does not answer.
-    pub async fn authorize<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
-        self.call(CallKind::Authorize, call).await
-    }
-
-    /// Writes through one manager after another, with one [`Stamp`] for all attempts. After an attempt with an unknown
-    /// result the only error is DEADLINE_EXCEEDED, and it is returned when the write is settled.
-    pub async fn write<T, F: Answer<T>>(
+    /// Performs an operation for a caller whose rights were checked. This is the only way to send a write.
+    pub async fn perform<O: Operation>(
         &self,
-        actor: &AuditEntry,
-        call: impl Fn(ManagerClients) -> F,
-    ) -> Result<T, Status> {
-        let stamp = Stamp::new(*self.clock.lock(), actor);
-        let (mut failures, mut is_unknown) = (Failures::default(), false);
-        for manager in self.in_turn().iter().take_while(|_| Instant::now() < stamp.deadline) {
-            let status = match timeout_at(stamp.settled(), call(manager.clients(Some(stamp.clone())))).await {
-                Ok(Ok(answer)) => return Ok(answer.into_inner()),
-                Ok(Err(status)) => status,
-                Err(_) => timed_out(),
-            };
-            let may_be_stored = may_be_stored(&status);
-            is_unknown |= may_be_stored;
-            // Below level 3 a second copy could replace a later write, while the manager still has the first copy.
-            if is_retryable(&status) || may_be_stored && self.has_level_3() {
-                failures.record(manager, status, true);
-            } else if is_unknown {
-                break;
-            } else {
-                return Err(status);
+        caller: &Caller,
+        request: impl IntoRequest<O::Request>,
+    ) -> Result<O::Reply, Status> {
+        let mut request = request.into_request();
+        let kind = O::INFO.kind;
+        if kind.is_write() && self.clock.lock().is_none() {
+            // Before the first probe the log time is unknown, and the write would have no deadline.
+            self.find_members().await;
+        }
+        self.check_level(O::INFO.level).await?;
+        let clock = *self.clock.lock();
+        let stamp = match kind {
+            Write | WriteOnce => Stamp::new(clock, caller),
+            WriteSeries => Stamp::of_series(O::encoded_len(request.get_ref()), clock, caller),
+            Read | Lookup | SlowRead | Control => {
+                return self.ask(self.in_turn(), kind, |channel| send::<O>(channel, &request)).await;
             }
-        }
-        if is_unknown {
-            sleep_until(stamp.settled()).await;
-            return Err(timed_out());
-        }
-        Err(failures.into_status(self))
+        };
+        stamp.metadata.add_to(request.metadata_mut());
+        self.write(kind, &stamp, |channel| send::<O>(channel, &request)).await
     }
 
-    /// Performs a call that only one manager takes, and that must not take effect twice. The next manager is asked only if the last one
-    /// has certainly done nothing; a manager that is not responsible answers ABORTED. DEADLINE_EXCEEDED: the result is unknown.
-    pub async fn once<T, F: Answer<T>>(
+    /// Asks one manager after another until one answers. Checks no rights.
+    pub async fn read<O: Unstamped>(
         &self,
-        actor: &AuditEntry,
-        call: impl Fn(ManagerClients) -> F,
-    ) -> Result<T, Status> {
-        let stamp = Stamp::new(*self.clock.lock(), actor);
-        let mut failures = Failures::default();
-        for manager in self.in_turn().iter().take_while(|_| Instant::now() < stamp.deadline) {
-            let answer = timeout_at(stamp.settled(), call(manager.clients(Some(stamp.clone())))).await;
-            match answer.unwrap_or_else(|_| Err(timed_out())) {
-                Ok(answer) => return Ok(answer.into_inner()),
-                Err(status) if may_be_stored(&status) => {
-                    sleep_until(stamp.settled()).await;
-                    return Err(timed_out());
-                }
-                Err(status) if status.code() == Code::Aborted => {
-                    failures.refusal.get_or_insert_with(|| {
-                        Status::unavailable("no leader takes the request; nothing was done")
-                    });
-                }
-                // The responsible manager sends a remedy.
-                Err(status) if is_retryable(&status) && status.details().is_empty() => {
-                    failures.record(manager, status, false)
-                }
-                Err(status) => return Err(status),
-            }
-        }
-        Err(failures.into_status(self))
-    }
-
-    /// Begins a series of writes, to each of which the manager gives a deadline. The next manager is asked only if the last manager has
-    /// certainly stored nothing. The caller limits the time.
-    pub async fn begin_writes<T, F: Answer<T>>(
-        &self,
-        actor: &AuditEntry,
-        call: impl Fn(ManagerClients) -> F,
-    ) -> Result<T, Status> {
-        let mut failures = Failures::default();
-        for manager in self.in_turn() {
-            match call(manager.clients(Some(Stamp::new(None, actor)))).await {
-                Ok(answer) => return Ok(answer.into_inner()),
-                Err(status)
-                    if is_retryable(&status) && !may_be_stored(&status) && status.details().is_empty() =>
-                {
-                    failures.record(&manager, status, false);
-                }
-                Err(status) => return Err(status),
-            }
-        }
-        Err(failures.into_status(self))
-    }
-
-    /// Performs a call about the cluster.
-    pub async fn operate<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Result<T, Status> {
-        self.call(CallKind::Operate, call).await
+        request: impl IntoRequest<O::Request>,
+    ) -> Result<O::Reply, Status> {
+        self.read_preferring::<O>(|_| false, request).await
     }
 
     /// Does the same, and first asks the managers whose addresses are preferred.
-    pub async fn operate_preferring<T, F: Answer<T>>(
+    pub async fn read_preferring<O: Unstamped>(
         &self,
         is_preferred: impl Fn(&str) -> bool,
-        call: impl Fn(ManagerClients) -> F,
-    ) -> Result<T, Status> {
+        request: impl IntoRequest<O::Request>,
+    ) -> Result<O::Reply, Status> {
+        let request = request.into_request();
         let mut order = self.in_turn();
         order.sort_by_key(|manager| !is_preferred(&manager.address));
-        self.call_in_order(order, CallKind::Operate, call).await
+        self.ask(order, O::INFO.kind, |channel| send::<O>(channel, &request)).await
     }
 
-    /// Does the same at one manager only.
-    pub async fn operate_at<T, F: Answer<T>>(
-        &self,
-        address: &str,
-        call: impl Fn(ManagerClients) -> F,
-    ) -> Result<T, Status> {
+    /// Calls only the manager with this address.
+    pub async fn at<O: Unstamped>(&self, address: &str, request: O::Request) -> Result<O::Reply, Status> {
+        let request = Request::new(request);
         let only = self.used().iter().filter(|manager| manager.address == address).cloned().collect();
-        self.call_in_order(only, CallKind::Operate, call).await
+        self.ask(only, O::INFO.kind, |channel| send::<O>(channel, &request)).await
     }
 
     /// Calls every serving manager and returns the answers that arrive in time.
-    pub async fn each<T, F: Answer<T>>(&self, call: impl Fn(ManagerClients) -> F) -> Vec<T> {
+    pub async fn each<O: Unstamped>(&self, request: impl IntoRequest<O::Request>) -> Vec<O::Reply> {
+        let request = request.into_request();
         self.find_members().await;
         let used = self.used();
         let serving = used.iter().filter(|manager| manager.is_serving());
-        let answers = serving.map(|manager| timeout(PROBE_TIMEOUT, call(manager.clients(None))));
-        join_all(answers).await.into_iter().flatten().flatten().map(Response::into_inner).collect()
+        let answers =
+            serving.map(|manager| timeout(PROBE_TIMEOUT, send::<O>(manager.channel.clone(), &request)));
+        join_all(answers).await.into_iter().flatten().flatten().collect()
     }
 
     /// Waits until every serving manager has a version of the roster, so that the next request sees a change at any manager.
     pub async fn reach(&self, version: u64) {
-        self.each(async |manager| manager.people().reach(RosterChanged { version }).await).await;
+        self.each::<op::Reach>(RosterChanged { version }).await;
     }
 
     /// Begins an export at a manager with a complete record, or at any if there is none. Also returns whether it is complete.
@@ -286,7 +197,8 @@ impl Managers {
         let mut failures = Failures::default();
         for manager in self.in_turn() {
             let begun = timeout(READ_TIMEOUT, async {
-                let mut pieces = manager.clients(None).record().export(request.clone()).await?.into_inner();
+                let mut pieces =
+                    send::<op::Export>(manager.channel.clone(), &Request::new(request.clone())).await?;
                 let first = pieces.message().await?.unwrap_or_default();
                 Ok((first, pieces))
             });
@@ -309,7 +221,7 @@ impl Managers {
     ) -> Result<Streaming<PresentityState>, Status> {
         let after = seen.map(|position| position.to_string()).unwrap_or_default();
         let request = WatchRequest { presentity: presentity.to_owned(), after, program: program.to_owned() };
-        self.read(async |manager| manager.presence().watch(request.clone()).await).await
+        self.read::<op::Watch>(request).await
     }
 
     pub fn any_serving(&self) -> bool {
@@ -323,33 +235,74 @@ impl Managers {
         addresses.join(", ")
     }
 
-    async fn call<T, F: Answer<T>>(
-        &self,
-        kind: CallKind,
-        call: impl Fn(ManagerClients) -> F,
-    ) -> Result<T, Status> {
-        self.call_in_order(self.in_turn(), kind, call).await
-    }
-
-    async fn call_in_order<T, F: Answer<T>>(
+    async fn ask<T, F: Attempt<T>>(
         &self,
         order: Vec<Arc<Manager>>,
-        kind: CallKind,
-        call: impl Fn(ManagerClients) -> F,
+        kind: OperationKind,
+        attempt: impl Fn(Channel) -> F,
     ) -> Result<T, Status> {
-        let limit = if kind == CallKind::Operate { OPERATE_TIMEOUT } else { READ_TIMEOUT };
+        let is_slow = matches!(kind, SlowRead | Control);
+        let limit = if is_slow { OPERATE_TIMEOUT } else { READ_TIMEOUT };
         let mut failures = Failures::default();
         for manager in order {
-            let status = match timeout(limit, call(manager.clients(None))).await {
-                Ok(Ok(answer)) => return Ok(answer.into_inner()),
-                Ok(Err(status)) if !is_retryable(&status) => return Err(status),
-                Ok(Err(status)) => status,
-                Err(_) if kind == CallKind::Operate => return Err(timed_out()),
+            let status = match timeout(limit, attempt(manager.channel.clone())).await {
+                Ok(Err(status)) if is_retryable(&status) => status,
+                Ok(answer) => return answer,
+                Err(_) if is_slow => return Err(timed_out()),
                 Err(_) => timed_out(),
             };
-            failures.record(&manager, status, kind == CallKind::Read);
+            failures.record(&manager, status, kind == Read);
         }
         Err(failures.into_status(self))
+    }
+
+    /// Writes through one manager after another. After an attempt with an unknown result the only error is DEADLINE_EXCEEDED, and it is
+    /// returned when the write is settled.
+    async fn write<T, F: Attempt<T>>(
+        &self,
+        kind: OperationKind,
+        stamp: &Stamp,
+        attempt: impl Fn(Channel) -> F,
+    ) -> Result<T, Status> {
+        let mut failures = Failures::default();
+        let mut is_unknown = false;
+        for manager in self.in_turn().iter().take_while(|_| Instant::now() < stamp.deadline) {
+            let answer = attempt(manager.channel.clone());
+            let answer = match kind {
+                // The plan may take longer than the deadline. The caller limits that time.
+                WriteSeries => answer.await,
+                _ => timeout_at(stamp.settled(), answer).await.unwrap_or_else(|_| Err(timed_out())),
+            };
+            let Err(status) = answer else { return answer };
+            is_unknown |= may_be_stored(&status);
+            if kind == WriteOnce && status.code() == Code::Aborted {
+                // Another manager is responsible.
+                failures.refusal.get_or_insert_with(|| {
+                    Status::unavailable("no leader takes the request; nothing was done")
+                });
+            } else if self.may_repeat(kind, &status) {
+                failures.record(manager, status, kind == Write);
+            } else if is_unknown {
+                break;
+            } else {
+                return Err(status);
+            }
+        }
+        if is_unknown {
+            sleep_until(stamp.settled()).await;
+            return Err(timed_out());
+        }
+        Err(failures.into_status(self))
+    }
+
+    /// Returns whether a write with this error may be sent to the next manager.
+    fn may_repeat(&self, kind: OperationKind, status: &Status) -> bool {
+        if kind == Write {
+            // Without idempotency keys a second copy could replace a later write, while the manager still has the first copy.
+            return is_retryable(status) || may_be_stored(status) && self.has_level(IDEMPOTENT_WRITES);
+        }
+        // Only the responsible manager sends a remedy.
+        is_retryable(status) && !may_be_stored(status) && status.details().is_empty()
     }
 
     fn in_turn(&self) -> Vec<Arc<Manager>> {
@@ -429,10 +382,6 @@ impl Manager {
         })
     }
 
-    fn clients(&self, stamp: Option<Stamp>) -> ManagerClients {
-        ManagerClients(InterceptedService::new(self.channel.clone(), Stamping(stamp)))
-    }
-
     fn is_foreign(&self) -> bool {
         self.is_foreign.load(Ordering::Relaxed)
     }
@@ -446,42 +395,14 @@ impl Manager {
     }
 }
 
-impl ManagerClients {
-    pub fn presence(&self) -> PresenceClient<Link> {
-        PresenceClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
-    }
-
-    pub fn call_policy(&self) -> CallPolicyClient<Link> {
-        CallPolicyClient::new(self.0.clone())
-    }
-
-    pub fn connectors(&self) -> ConnectorsClient<Link> {
-        ConnectorsClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
-    }
-
-    pub fn pbxs(&self) -> PbxsClient<Link> {
-        PbxsClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
-    }
-
-    pub fn record(&self) -> RecordClient<Link> {
-        RecordClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
-    }
-
-    pub fn readers(&self) -> ReadersClient<Link> {
-        ReadersClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
-    }
-
-    pub fn people(&self) -> PeopleClient<Link> {
-        PeopleClient::new(self.0.clone()).max_decoding_message_size(MAX_IMPORT_MESSAGE)
-    }
-
-    pub fn logins(&self) -> LoginsClient<Link> {
-        LoginsClient::new(self.0.clone())
-    }
-
-    pub fn admin(&self) -> AdminClient<Link> {
-        AdminClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
-    }
+/// Sends a copy of a request to one manager.
+async fn send<O: Operation>(channel: Channel, request: &Request<O::Request>) -> Result<O::Reply, Status> {
+    let mut copy = Request::new(request.get_ref().clone());
+    copy.metadata_mut().clone_from(request.metadata());
+    let mut client = Grpc::new(channel).max_decoding_message_size(MAX_ANSWER);
+    client.ready().await.map_err(|error| Status::from_error(error.into()))?;
+    let response = client.server_streaming(copy, PathAndQuery::from_static(O::INFO.path), O::codec()).await?;
+    O::receive(response.into_inner()).await
 }
 
 /// Returns whether the manager did not take the call, or the connection failed. Only a status that was created locally

@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
-use proto::v1;
+use proto::{op, v1};
 use tonic::{Code, Streaming};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::service::Service;
-use crate::throttle::RequestKind;
 
 /// More than a leader needs to hand a group over.
 const HANDOVER: Duration = Duration::from_millis(600);
@@ -23,8 +21,7 @@ impl Service {
         &self,
         caller: &Caller,
     ) -> Result<Vec<(String, Result<v1::NodeStatus, String>)>, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_operate(caller)?;
+        self.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
         let mut managers = self.managers.status().await;
         let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
         let lacks_leader =
@@ -33,7 +30,7 @@ impl Service {
             tokio::time::sleep(HANDOVER).await;
             managers = self.managers.status().await;
         }
-        if self.access.may_manage(caller).is_err() {
+        if self.access.check::<op::Vitals>(caller).is_err() {
             for node in managers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok()) {
                 node.work.retain(|work| work.name.is_empty() && !work.is_of_tenant);
                 let reasons = node.work.iter_mut().filter_map(|work| work.health.as_mut());
@@ -45,18 +42,12 @@ impl Service {
 
     /// Returns the cluster's present level and the level that the build of each member supports.
     pub async fn upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_operate(caller)?;
-        let ask = async |manager: ManagerClients| manager.admin().upgrade(v1::UpgradeRequest {}).await;
-        Ok(self.managers.operate(ask).await?)
+        self.call::<op::Upgrade>(caller, v1::UpgradeRequest {}).await
     }
 
     /// Returns the members with their roles.
     pub async fn members(&self, caller: &Caller) -> Result<v1::MembersStatus, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_operate(caller)?;
-        let ask = async |manager: ManagerClients| manager.admin().members(v1::MembersRequest {}).await;
-        Ok(self.managers.operate(ask).await?)
+        self.call::<op::Members>(caller, v1::MembersRequest {}).await
     }
 
     /// Drains, removes or resumes a member.
@@ -66,11 +57,10 @@ impl Service {
         name: &str,
         change: v1::MemberChange,
     ) -> Result<v1::MembersStatus, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_manage(caller)?;
         let request = v1::ChangeMemberRequest { name: name.to_owned(), change: change.into() };
-        let ask = async |manager: ManagerClients| manager.admin().change_member(request.clone()).await;
-        self.managers.operate(ask).await.map_err(|status| {
+        let request = self.admit::<op::ChangeMember>(caller, request).await?;
+
+        self.managers.perform::<op::ChangeMember>(caller, request).await.map_err(|status| {
             let hint = "`vedette ctl member` and `GET /v1/members` show who is there";
             match status.code() {
                 Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), hint),
@@ -86,8 +76,7 @@ impl Service {
         caller: &Caller,
         group: Option<u32>,
     ) -> Result<v1::SplitInProgress, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_manage(caller)?;
+        self.admit::<op::SplitGroup>(caller, Default::default()).await?;
         const HINT: &str = "`vedette ctl group` shows the groups";
         if group == Some(0) {
             return Err(ApiError::bad_request("group 0 is the system group, which has no slots", HINT));
@@ -103,8 +92,7 @@ impl Service {
         };
         let highest = nodes.filter_map(highest_at).max().unwrap_or(0);
         let request = v1::SplitGroupRequest { group: group.unwrap_or(0), child: highest + 1 };
-        let ask = async |manager: ManagerClients| manager.admin().split_group(request).await;
-        self.managers.operate(ask).await.map_err(|status| match status.code() {
+        self.managers.perform::<op::SplitGroup>(caller, request).await.map_err(|status| match status.code() {
             Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message(), HINT),
             Code::NotFound => ApiError::new(StatusCode::NOT_FOUND, status.message(), HINT),
             Code::DeadlineExceeded => {
@@ -117,30 +105,26 @@ impl Service {
 
     /// Raises the cluster's level to the highest one that every member supports.
     pub async fn finish_upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_manage(caller)?;
-        let ask =
-            async |manager: ManagerClients| manager.admin().finish_upgrade(v1::FinishUpgradeRequest {}).await;
-        self.managers.operate(ask).await.map_err(|status| match status.code() {
-            Code::FailedPrecondition => {
-                let hint = "start the newer release there, then finish the upgrade again";
-                ApiError::new(StatusCode::CONFLICT, status.message(), hint)
+        let request = self.admit::<op::FinishUpgrade>(caller, v1::FinishUpgradeRequest {}).await?;
+        self.managers.perform::<op::FinishUpgrade>(caller, request).await.map_err(|status| {
+            match status.code() {
+                Code::FailedPrecondition => {
+                    let hint = "start the newer release there, then finish the upgrade again";
+                    ApiError::new(StatusCode::CONFLICT, status.message(), hint)
+                }
+                _ => status.into(),
             }
-            _ => status.into(),
         })
     }
 
     /// Sets all groups to the time of the managers' clocks, which must be about `time`.
     pub async fn confirm_time(&self, caller: &Caller, time: u64) -> Result<(), ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_manage(caller)?;
+        let request = self.admit::<op::ConfirmTime>(caller, v1::ConfirmTimeRequest { time }).await?;
         const HINT: &str = "`vedette ctl status` shows the clocks and the groups";
         let managers = self.managers.status().await;
-        let ask = async |manager: ManagerClients| {
-            manager.admin().confirm_time(v1::ConfirmTimeRequest { time }).await
-        };
         let answering = managers.iter().filter(|(_, status)| status.is_ok());
-        let calls: Vec<_> = answering.map(|(address, _)| self.managers.operate_at(address, ask)).collect();
+        let calls: Vec<_> =
+            answering.map(|(address, _)| self.managers.at::<op::ConfirmTime>(address, request)).collect();
         let answers = join_all(calls).await;
 
         let groups: BTreeSet<_> = answers.iter().flatten().flat_map(|answer| &answer.groups).collect();
@@ -164,8 +148,7 @@ impl Service {
 
     /// Begins to make the standbys the cluster. Returns the status of the founder.
     pub async fn promote(&self, caller: &Caller) -> Result<v1::NodeStatus, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        self.access.may_manage(caller)?;
+        self.admit::<op::Promote>(caller, Default::default()).await?;
         let conflict =
             |error: &str| ApiError::new(StatusCode::CONFLICT, error, "`vedette ctl site` shows both sites");
         let managers = self.managers.status().await.into_iter();
@@ -186,8 +169,7 @@ impl Service {
         }
         let ask = async |address: &str, begins| {
             let request = v1::PromoteRequest { founder: founder.node, begins };
-            let ask = async |manager: ManagerClients| manager.admin().promote(request).await;
-            self.managers.operate_at(address, ask).await.map_err(|status| match status.code() {
+            self.managers.at::<op::Promote>(address, request).await.map_err(|status| match status.code() {
                 Code::FailedPrecondition => conflict(status.message()),
                 _ => status.into(),
             })
@@ -203,9 +185,7 @@ impl Service {
 
     /// Returns a backup of the cluster, in pieces, from a manager that has the most.
     pub async fn backup(&self, caller: &Caller) -> Result<Streaming<v1::BackupPiece>, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        self.access.may_copy(caller)?;
-        let ask = async |manager: ManagerClients| manager.admin().backup(v1::BackupRequest {}).await;
+        let request = self.admit::<op::Backup>(caller, v1::BackupRequest {}).await?;
         let managers = self.managers.status().await;
         let ranked = managers
             .iter()
@@ -214,9 +194,11 @@ impl Service {
         let best = ranked.iter().map(|(_, rank)| rank).max();
         let is_best =
             |address: &str| ranked.iter().any(|(known, rank)| *known == address && Some(rank) == best);
-        self.managers.operate_preferring(is_best, ask).await.map_err(|status| match status.code() {
-            Code::ResourceExhausted => ApiError::busy(status.message(), "then ask again"),
-            _ => status.into(),
+        self.managers.read_preferring::<op::Backup>(is_best, request).await.map_err(|status| {
+            match status.code() {
+                Code::ResourceExhausted => ApiError::busy(status.message(), "then ask again"),
+                _ => status.into(),
+            }
         })
     }
 }

@@ -8,13 +8,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::SignedDuration;
 use people::Maker;
 use placement::PresentityKey;
+use proto::op;
 use proto::v1::{self, PassKind};
 use tonic::Code;
 
 use crate::caller::Caller;
 use crate::clock;
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::service::Service;
 use crate::throttle::RequestKind;
 use crate::tokens::{self, TokenId};
@@ -48,15 +48,14 @@ impl Service {
 
     /// Returns the tokens that the caller's domains cover, oldest first.
     pub async fn tokens(&self, caller: &Caller) -> Result<Vec<v1::Pass>, ApiError> {
-        self.passes(among(self.administer(RequestKind::Read, "tokens", caller)?, PassKind::Token, "")).await
+        Ok(self.call::<op::FindPasses>(caller, among(PassKind::Token, "")).await?.passes)
     }
 
     /// Makes a token with the name, role, scope and end of `pass`. Also returns a warning if the token got an earlier end.
     pub async fn add_token(&self, caller: &Caller, pass: v1::Pass) -> Result<(NewPass, String), ApiError> {
-        let rights = self.administer(RequestKind::Write, "tokens", caller)?;
         let v1::Pass { name, role, scope, ends, .. } = pass;
         let pass = v1::Pass { kind: PassKind::Token.into(), name, role, scope, ends, ..Default::default() };
-        let new = self.store_with_secret(caller, rights, pass).await?;
+        let new = self.store_with_secret(caller, pass).await?;
         let mut warning = String::new();
         if new.pass.ends != ends {
             warning = format!(
@@ -69,8 +68,9 @@ impl Service {
 
     /// Revokes the token with this id or name.
     pub async fn revoke_token(&self, caller: &Caller, id: &str) -> Result<v1::Pass, ApiError> {
-        let rights = self.administer(RequestKind::Write, "tokens", caller)?;
-        self.remove_pass(caller, among(rights, PassKind::Token, ""), id).await
+        let request = v1::RemovePassRequest { among: Some(among(PassKind::Token, "")), id: id.to_owned() };
+        let request = self.admit::<op::RemovePass>(caller, request).await?;
+        self.remove_pass(caller, request.among.unwrap_or_default(), id).await
     }
 
     /// Returns a warning that names the tokens which outlast their maker; empty if there are none.
@@ -80,8 +80,8 @@ impl Service {
             Maker::Token(_) => "this token",
         };
         let listed = async {
-            let rights = self.access.rights_to("tokens", caller)?;
-            self.passes(among(rights, PassKind::Token, "")).await
+            let rights = Some(self.access.check::<op::FindPasses>(caller)?);
+            self.passes(v1::FindPassesRequest { rights, ..among(PassKind::Token, "") }).await
         };
         // The change of the maker is stored, so the request must not fail.
         let Ok(mut tokens) = listed.await else {
@@ -102,7 +102,6 @@ impl Service {
 
     /// Makes an invitation, with which a person sets a password or binds an identity.
     pub async fn invite(&self, caller: &Caller, address: &PresentityKey) -> Result<NewPass, ApiError> {
-        let rights = self.administer(RequestKind::Write, "invitations", caller)?;
         let ends = clock::now().0 + INVITATION_TIME.as_millis() as u64;
         let pass = v1::Pass {
             kind: PassKind::Invitation.into(),
@@ -110,7 +109,7 @@ impl Service {
             ends,
             ..Default::default()
         };
-        self.store_with_secret(caller, rights, pass).await
+        self.store_with_secret(caller, pass).await
     }
 
     /// Returns the person whom the code of an invitation is for; `None` if the code is wrong, used or too old. Counts a wrong code.
@@ -129,8 +128,7 @@ impl Service {
         caller: &Caller,
         address: &PresentityKey,
     ) -> Result<Vec<v1::Pass>, ApiError> {
-        let (rights, address) = self.rights_to_person(RequestKind::Read, caller, address).await?;
-        self.passes(among(rights, PassKind::Session, address.as_str())).await
+        Ok(self.call::<op::FindPasses>(caller, among(PassKind::Session, &address.uri())).await?.passes)
     }
 
     /// Ends one session of a person, or all sessions without an id. Returns the ended sessions.
@@ -140,8 +138,11 @@ impl Service {
         address: &PresentityKey,
         id: Option<&str>,
     ) -> Result<Vec<v1::Pass>, ApiError> {
-        let (rights, address) = self.rights_to_person(RequestKind::Write, caller, address).await?;
-        let among = among(rights, PassKind::Session, address.as_str());
+        let request = v1::RemovePassRequest {
+            among: Some(among(PassKind::Session, &address.uri())),
+            id: String::new(),
+        };
+        let among = self.admit::<op::RemovePass>(caller, request).await?.among.unwrap_or_default();
         if let Some(id) = id {
             return Ok(vec![self.remove_pass(caller, among, id).await?]);
         }
@@ -165,8 +166,7 @@ impl Service {
         pass: v1::Pass,
     ) -> Result<v1::Pass, ApiError> {
         let request = v1::AddPassRequest { rights: Some(rights), pass: Some(pass) };
-        let ask = async |manager: ManagerClients| manager.people().add_pass(request.clone()).await;
-        let added = self.managers.write(&caller.actor(), ask).await?;
+        let added = self.managers.perform::<op::AddPass>(caller, request).await?;
         self.managers.reach(added.version).await;
         Ok(added.pass.unwrap_or_default())
     }
@@ -179,27 +179,18 @@ impl Service {
         id: &str,
     ) -> Result<v1::Pass, ApiError> {
         let request = v1::RemovePassRequest { among: Some(among), id: id.to_owned() };
-        let ask = async |manager: ManagerClients| manager.people().remove_pass(request.clone()).await;
-        let removed = self.managers.write(&caller.actor(), ask).await?;
+        let removed = self.managers.perform::<op::RemovePass>(caller, request).await?;
         self.managers.reach(removed.version).await;
         Ok(removed.pass.unwrap_or_default())
     }
 
     /// Returns passes to a caller whose rights were checked.
     pub async fn passes(&self, among: v1::FindPassesRequest) -> Result<Vec<v1::Pass>, ApiError> {
-        Ok(self
-            .managers
-            .read(async |manager| manager.people().find_passes(among.clone()).await)
-            .await?
-            .passes)
+        Ok(self.managers.read::<op::FindPasses>(among).await?.passes)
     }
 
-    async fn store_with_secret(
-        &self,
-        caller: &Caller,
-        rights: v1::ConnectorRights,
-        pass: v1::Pass,
-    ) -> Result<NewPass, ApiError> {
+    async fn store_with_secret(&self, caller: &Caller, pass: v1::Pass) -> Result<NewPass, ApiError> {
+        let rights = self.admit::<op::AddPass>(caller, Default::default()).await?.rights.unwrap_or_default();
         let secret = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()));
         let maker_token = match caller.token {
             Some(TokenId::Stored(key)) => key.to_vec().into(),
@@ -216,7 +207,7 @@ impl Service {
 
     async fn holder(&self, kind: PassKind, key: [u8; 32]) -> Result<Option<v1::Holder>, ApiError> {
         let request = v1::IdentifyRequest { kind: kind.into(), key: key.to_vec().into() };
-        match self.managers.read(async |manager| manager.people().identify(request.clone()).await).await {
+        match self.managers.read::<op::Identify>(request).await {
             Ok(holder) => Ok(Some(holder)),
             Err(status) if status.code() == Code::Unauthenticated => Ok(None),
             Err(status) => Err(status.into()),
@@ -225,6 +216,6 @@ impl Service {
 }
 
 /// Selects the passes of a kind; with an address only those of that person.
-pub fn among(rights: v1::ConnectorRights, kind: PassKind, address: &str) -> v1::FindPassesRequest {
-    v1::FindPassesRequest { rights: Some(rights), kind: kind.into(), address: address.to_owned() }
+pub fn among(kind: PassKind, address: &str) -> v1::FindPassesRequest {
+    v1::FindPassesRequest { rights: None, kind: kind.into(), address: address.to_owned() }
 }

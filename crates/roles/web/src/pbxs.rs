@@ -2,25 +2,20 @@
 
 use axum::http::StatusCode;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 use tonic::Code;
 
-use crate::caller::{Caller, outside};
+use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::gate::Operation;
-use crate::managers::ManagerClients;
-use crate::rights::Rights;
 use crate::service::Service;
-use crate::throttle::{RequestKind, refused};
 
 impl Service {
     /// Returns the PBXs that the client may manage, of one domain or of all. The states are those of all leaders.
     pub async fn pbxs(&self, caller: &Caller, domain: &str) -> Result<v1::PbxList, ApiError> {
-        self.count(RequestKind::Read, caller)?;
-        let request =
-            v1::ListPbxsRequest { rights: Some(self.access.pbx_rights(caller)?), domain: domain.to_owned() };
-        let ask = async |manager: ManagerClients| manager.pbxs().list(request.clone()).await;
-        let (found, all) = tokio::join!(self.managers.read(ask), self.managers.each(ask));
+        let request = v1::ListPbxsRequest { rights: None, domain: domain.to_owned() };
+        let request = self.admit::<op::ListPbxs>(caller, request).await?;
+        let found = self.managers.read::<op::ListPbxs>(request.clone());
+        let (found, all) = tokio::join!(found, self.managers.each::<op::ListPbxs>(request));
         let mut found = found?;
         for pbx in found.pbxs.iter_mut().filter(|_| !all.is_empty()) {
             let (mut sip, mut ami) = (v1::PbxLink::default(), v1::PbxLink::default());
@@ -43,24 +38,14 @@ impl Service {
         domain: &str,
         settings: String,
     ) -> Result<v1::Pbx, ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        let rights = Some(self.access.pbx_rights(caller)?);
-        let request = v1::SetPbxRequest { rights, domain: domain.to_owned(), settings: settings.into() };
-        Ok(self
-            .managers
-            .write(&caller.actor(), async |manager| manager.pbxs().set(request.clone()).await)
-            .await?)
+        let request =
+            v1::SetPbxRequest { rights: None, domain: domain.to_owned(), settings: settings.into() };
+        self.call::<op::SetPbx>(caller, request).await
     }
 
     pub async fn remove_pbx(&self, caller: &Caller, domain: &str) -> Result<(), ApiError> {
-        self.count(RequestKind::Write, caller)?;
-        let request =
-            v1::RemovePbxRequest { rights: Some(self.access.pbx_rights(caller)?), domain: domain.to_owned() };
-        Ok(self
-            .managers
-            .write(&caller.actor(), async |manager| manager.pbxs().remove(request.clone()).await)
-            .await
-            .map(drop)?)
+        let request = v1::RemovePbxRequest { rights: None, domain: domain.to_owned() };
+        self.call::<op::RemovePbx>(caller, request).await.map(drop)
     }
 
     /// Lets the phone of a user ring, and the PBX then dial a number or pick up the call that rings there.
@@ -71,25 +56,9 @@ impl Service {
         number: String,
         is_pickup: bool,
     ) -> Result<(), ApiError> {
-        let user = self.admit(Operation::Write, caller, user).await?;
-        // Calls cost money, and programs with a tenant's token only set statuses.
-        if let Some(rights @ Rights::Domains(_)) = &caller.rights
-            && caller.person.as_ref() != Some(&user)
-        {
-            return Err(outside(rights, "a call needs the token of this user or of the operator"));
-        }
-        if caller.starts_no_calls {
-            refused("rights");
-            return Err(ApiError::forbidden(
-                "an administrator made this token, and may not start the calls of this user",
-                "ask the operator for a token of this user",
-            ));
-        }
         let request = v1::StartCallRequest { user: user.uri(), number, is_pickup };
-        let started = self
-            .managers
-            .once(&caller.actor(), async |manager| manager.pbxs().start_call(request.clone()).await)
-            .await;
+        let request = self.admit::<op::StartCall>(caller, request).await?;
+        let started = self.managers.perform::<op::StartCall>(caller, request).await;
         started.map(drop).map_err(|status| match status.code() {
             Code::DeadlineExceeded => {
                 let hint = "see whether the phone rings before you send it again";

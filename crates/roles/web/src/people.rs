@@ -1,6 +1,4 @@
 //! The operations about the directory of people, its tenants and its audit log. The managers store and check the records.
-//!
-//! This file decides which role may make a call; the manager limits the call to the domains of the caller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,15 +7,13 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use people::Maker;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{Precondition, RefusalCause, Right, op, v1};
 use tokio::time::{sleep, timeout_at};
 use tonic::{Code, Streaming};
 use tracing::warn;
 
-use crate::caller::{Caller, outside};
-use crate::error::{ApiError, LEVEL, cause};
-use crate::gate::Operation;
-use crate::managers::ManagerClients;
+use crate::caller::Caller;
+use crate::error::ApiError;
 use crate::rights::Rights;
 use crate::service::Service;
 use crate::throttle::RequestKind;
@@ -31,6 +27,8 @@ const MAX_SEARCH: usize = 256;
 const ERASURE_CHECK: Duration = Duration::from_millis(100);
 /// The time that a request keeps for its answer after it has waited for an erasure.
 const ANSWER_TIME: Duration = Duration::from_millis(500);
+/// Below this level a manager may be of a release that ignores the condition of a write about a person.
+const CONDITIONS_OF_PEOPLE: u32 = 4;
 const STILL_REGISTERED: &str = "phones with the former password get calls until their registrations expire; a block ends the registrations";
 
 /// An erasure that has begun.
@@ -55,24 +53,20 @@ impl Service {
         caller: &Caller,
         request: v1::FindPeopleRequest,
     ) -> Result<v1::FoundPeople, ApiError> {
-        self.count(RequestKind::Read, caller)?;
+        let mut request = self.admit::<op::FindPeople>(caller, request).await?;
         check_search(&request.search)?;
         if let Some(Rights::User(user)) = &caller.rights {
             // The token of a removed account opens nothing.
-            self.authorize(Operation::Read, caller, user).await?;
+            self.authorize(Right::ReadState, caller, user).await?;
+            // The manager knows the other domains of the user's tenant.
+            request.rights = Some(v1::ConnectorRights::default());
         }
-        let rights = Some(match caller.rights {
-            // The manager knows the domains of the user's tenant.
-            Some(Rights::User(_)) => v1::ConnectorRights::default(),
-            _ => self.finding_rights(caller)?,
-        });
-        let (reader, limit) = (caller.reader(), if request.limit == 0 { MAX_PAGE } else { request.limit });
-        let request = v1::FindPeopleRequest { rights, reader, limit, ..request };
-        let mut found = self
-            .managers
-            .authorize(async |manager| manager.people().find_people(request.clone()).await)
-            .await?;
-        if request.reader.is_some() {
+        request.reader = caller.reader();
+        if request.limit == 0 {
+            request.limit = MAX_PAGE;
+        }
+        let mut found = self.managers.read::<op::FindPeople>(request).await?;
+        if caller.reader().is_some() {
             found.people = found.people.into_iter().map(for_colleagues).collect();
         }
         Ok(found)
@@ -86,7 +80,7 @@ impl Service {
         uris: BTreeSet<String>,
     ) -> BTreeMap<String, v1::Person> {
         let mut people = BTreeMap::new();
-        let Ok(rights) = self.access.rights_to("people", caller) else { return people };
+        let Ok(rights) = self.access.check::<op::Export>(caller) else { return people };
         let addresses: Vec<_> =
             uris.iter().filter_map(|uri| Some(PresentityKey::of(uri)?.to_string())).collect();
         for addresses in addresses.chunks(MAX_PAGE as usize) {
@@ -96,10 +90,7 @@ impl Service {
                 limit: MAX_PAGE,
                 ..Default::default()
             };
-            let found = self
-                .managers
-                .authorize(async |manager| manager.people().find_people(request.clone()).await)
-                .await;
+            let found = self.managers.read::<op::FindPeople>(request).await;
             let found = found.unwrap_or_default().people.into_iter().filter_map(|shown| shown.person);
             people.extend(found.map(|person| (PresentityKey::restored(&person.address).uri(), person)));
         }
@@ -108,15 +99,13 @@ impl Service {
 
     /// Returns the address that a user, a number or the name of a person means.
     pub async fn find_name(&self, caller: &Caller, name: &str) -> Result<PresentityKey, ApiError> {
-        self.count(RequestKind::Read, caller)?;
+        let request = v1::FindNameRequest { rights: None, name: name.to_owned() };
+        let request = self.admit::<op::FindName>(caller, request).await?;
         check_search(name)?;
-        let request =
-            v1::FindNameRequest { rights: Some(self.finding_rights(caller)?), name: name.to_owned() };
         if name.contains('@') {
             return self.presentity(name);
         }
-        let found =
-            self.managers.read(async |manager| manager.people().find_name(request.clone()).await).await;
+        let found = self.managers.read::<op::FindName>(request).await;
         let found = match found {
             // The answer and its suggestions may name people whom this reader may not find.
             Ok(found) if caller.reader().is_some() => {
@@ -141,8 +130,9 @@ impl Service {
         caller: &Caller,
         address: &PresentityKey,
     ) -> Result<v1::PersonDetails, ApiError> {
-        let (rights, address) = self.rights_to_person(RequestKind::Read, caller, address).await?;
-        self.stored_person(rights, &address.uri()).await
+        let request = v1::GetPersonRequest { rights: None, address: address.uri() };
+        let request = self.admit::<op::GetPerson>(caller, request).await?;
+        self.stored_person(request.rights.unwrap_or_default(), &request.address).await
     }
 
     /// Returns whether neither the directory nor billing knows an address; `false` if the managers do not answer.
@@ -151,14 +141,16 @@ impl Service {
             && self.readers.resolve(RequestKind::Read, address).await.is_ok_and(|owner| !owner.is_account)
     }
 
-    /// Adds or changes a person. `is_new` refuses an address that a person has.
+    /// Adds or changes a person. The person must be new with `is_new`, and must exist without it.
     pub async fn set_person(
         &self,
         caller: &Caller,
         fields: v1::PersonFields,
         is_new: bool,
+        condition: &Precondition,
     ) -> Result<v1::PersonChanged, ApiError> {
-        let rights = Some(self.administer(RequestKind::Write, "changes of people", caller)?);
+        let request = v1::SetPersonRequest { rights: None, fields: Some(fields.clone()), is_new };
+        let request = self.admit::<op::SetPerson>(caller, request).await?;
         let is_demoted = fields
             .role
             .as_deref()
@@ -172,9 +164,8 @@ impl Service {
         if !is_new && !fields.is_blocked() && (changes_password || fields.is_blocked.is_some()) {
             before = self.details_or_default(&user).await;
         }
-        let request = v1::SetPersonRequest { rights, fields: Some(fields), is_new };
-        let ask = async |manager: ManagerClients| manager.people().set_person(request.clone()).await;
-        let mut changed = self.managers.write(&caller.actor(), ask).await?;
+        let request = self.conditional(request, condition).await?;
+        let mut changed = self.managers.perform::<op::SetPerson>(caller, request).await?;
         self.managers.reach(changed.version).await;
         if may_lose_rights
             && let Some(person) = changed.person.as_ref().and_then(|shown| shown.person.as_ref())
@@ -193,24 +184,26 @@ impl Service {
     }
 
     /// Begins to erase everything of a person, and waits for the end as long as the request may take.
-    pub async fn erase_person(&self, caller: &Caller, address: &PresentityKey) -> Result<Erasure, ApiError> {
-        let rights = self.administer(RequestKind::Write, "erasures", caller)?;
-        let request = v1::GetPersonRequest { rights: Some(rights.clone()), address: address.uri() };
-        let ask = async |manager: ManagerClients| manager.people().erase_person(request.clone()).await;
+    pub async fn erase_person(
+        &self,
+        caller: &Caller,
+        address: &PresentityKey,
+        condition: &Precondition,
+    ) -> Result<Erasure, ApiError> {
+        let request = v1::GetPersonRequest { rights: None, address: address.uri() };
+        let request = self.admit::<op::ErasePerson>(caller, request).await?;
+        let erasure = self.conditional(request.clone(), condition).await?;
         let v1::PersonErased { version, address, has_account, has_pbx, is_unchecked } =
-            self.managers.write(&caller.actor(), ask).await?;
+            self.managers.perform::<op::ErasePerson>(caller, erasure).await?;
         let tokens_left = self.tokens_left_by(caller, Maker::Person(&address)).await;
-        let request = v1::GetPersonRequest { address: address.clone(), ..request.clone() };
+        let request = v1::GetPersonRequest { address: address.clone(), ..request };
         let is_erasing =
             |details: &v1::PersonDetails| record(details).is_some_and(|person| person.erasure > 0);
         let finished = async {
             self.managers.reach(version).await;
             // Every manager is asked, so that no manager refuses the next holder of the address.
             loop {
-                let all = self
-                    .managers
-                    .each(async |manager| manager.people().get_person(request.clone()).await)
-                    .await;
+                let all = self.managers.each::<op::GetPerson>(request.clone()).await;
                 if !all.is_empty() && !all.iter().any(is_erasing) {
                     return;
                 }
@@ -222,31 +215,19 @@ impl Service {
     }
 
     pub async fn tenants(&self, caller: &Caller) -> Result<Vec<v1::ShownTenant>, ApiError> {
-        let rights = self.administer(RequestKind::Read, "tenants", caller)?;
-        Ok(self
-            .managers
-            .read(async |manager| manager.people().find_tenants(rights.clone()).await)
-            .await?
-            .tenants)
+        Ok(self.call::<op::FindTenants>(caller, Default::default()).await?.tenants)
     }
 
     /// Adds, changes or removes a tenant. Sets `rights` of the request.
     pub async fn set_tenant(&self, caller: &Caller, request: v1::SetTenantRequest) -> Result<(), ApiError> {
-        let rights = Some(self.administer(RequestKind::Write, "tenants", caller)?);
-        let request = v1::SetTenantRequest { rights, ..request };
-        let ask = async |manager: ManagerClients| manager.people().set_tenant(request.clone()).await;
-        self.managers.reach(self.managers.write(&caller.actor(), ask).await?.version).await;
+        let changed = self.call::<op::SetTenant>(caller, request).await?;
+        self.managers.reach(changed.version).await;
         Ok(())
     }
 
     /// Returns the addresses of the stored lists.
     pub async fn lists(&self, caller: &Caller) -> Result<Vec<String>, ApiError> {
-        let rights = self.administer(RequestKind::Read, "all lists", caller)?;
-        Ok(self
-            .managers
-            .read(async |manager| manager.people().find_lists(rights.clone()).await)
-            .await?
-            .addresses)
+        Ok(self.call::<op::FindLists>(caller, Default::default()).await?.addresses)
     }
 
     /// Returns the entries of the audit log, newest first. Sets `rights` of the request.
@@ -255,10 +236,9 @@ impl Service {
         caller: &Caller,
         request: v1::AuditRequest,
     ) -> Result<Streaming<v1::AuditPiece>, ApiError> {
-        let rights = Some(self.administer(RequestKind::Read, "entries of the audit log", caller)?);
+        let request = self.admit::<op::Audit>(caller, request).await?;
         check_search(&request.search)?;
-        let request = v1::AuditRequest { rights, ..request };
-        Ok(self.managers.read(async |manager| manager.people().audit(request.clone()).await).await?)
+        Ok(self.managers.read::<op::Audit>(request).await?)
     }
 
     /// Adds an entry to the audit log about something that changes nothing, such as an export. The rights must have been checked. `domain` is
@@ -266,12 +246,8 @@ impl Service {
     pub async fn note(&self, caller: &Caller, what: &str, whom: &str, domain: &str) -> Result<(), ApiError> {
         let entry =
             v1::AuditEntry { what: what.into(), whom: whom.into(), domain: domain.into(), ..caller.actor() };
-        match self
-            .managers
-            .write(&caller.actor(), async |manager| manager.people().note(entry.clone()).await)
-            .await
-        {
-            Err(status) if cause(&status) != LEVEL => Err(status.into()),
+        match self.managers.perform::<op::Note>(caller, entry).await {
+            Err(status) if !RefusalCause::Level.is_cause_of(&status) => Err(status.into()),
             _ => Ok(()),
         }
     }
@@ -292,38 +268,6 @@ impl Service {
         });
     }
 
-    /// Counts a request that only operators and administrators may make, and returns their domains.
-    pub fn administer(
-        &self,
-        kind: RequestKind,
-        things: &str,
-        caller: &Caller,
-    ) -> Result<v1::ConnectorRights, ApiError> {
-        self.count(kind, caller)?;
-        self.access.rights_to(things, caller)
-    }
-
-    /// Counts a request about one person, which also that person may make. Returns the rights and the address for the call to a manager.
-    pub async fn rights_to_person(
-        &self,
-        kind: RequestKind,
-        caller: &Caller,
-        address: &PresentityKey,
-    ) -> Result<(v1::ConnectorRights, PresentityKey), ApiError> {
-        if caller.reader().is_none() {
-            let rights = self.administer(kind, "the records of people", caller)?;
-            return match &caller.rights {
-                Some(own) if !own.cover(address) => {
-                    Err(outside(own, &format!("this token does not open {}", address.uri())))
-                }
-                _ => Ok((rights, address.clone())),
-            };
-        }
-        let operation = if kind == RequestKind::Read { Operation::ReadPrivate } else { Operation::Write };
-        let owner = self.admit(operation, caller, address).await?;
-        Ok((of_domain(owner.domain()), owner))
-    }
-
     /// Returns the targets to which a user may not forward; none if the managers do not answer.
     pub async fn target_limits(&self, user: &PresentityKey) -> call_rules::TargetLimits {
         let details = self.details_or_default(user).await;
@@ -339,14 +283,27 @@ impl Service {
         self.stored_person(of_domain(user.domain()), &user.uri()).await.unwrap_or_default()
     }
 
+    /// Adds the condition to a write about a person.
+    async fn conditional<T>(
+        &self,
+        message: T,
+        condition: &Precondition,
+    ) -> Result<tonic::Request<T>, ApiError> {
+        let mut request = tonic::Request::new(message);
+        if condition != Precondition::NONE {
+            self.managers.check_level(CONDITIONS_OF_PEOPLE).await?;
+            condition.add_to(request.metadata_mut().as_mut());
+        }
+        Ok(request)
+    }
+
     async fn stored_person(
         &self,
         rights: v1::ConnectorRights,
         address: &str,
     ) -> Result<v1::PersonDetails, ApiError> {
         let request = v1::GetPersonRequest { rights: Some(rights.clone()), address: address.to_owned() };
-        let details =
-            self.managers.read(async |manager| manager.people().get_person(request.clone()).await).await?;
+        let details = self.managers.read::<op::GetPerson>(request).await?;
         // An operator can give a person a further address in another tenant.
         match record(&details)
             .is_none_or(|person| people::covers(&rights, people::domain_of(&person.address)))
@@ -357,16 +314,6 @@ impl Service {
                 format!("this token does not open {address}"),
                 "ask the operator",
             )),
-        }
-    }
-
-    fn finding_rights(&self, caller: &Caller) -> Result<v1::ConnectorRights, ApiError> {
-        match &caller.rights {
-            Some(Rights::User(user)) => Ok(of_domain(user.domain())),
-            Some(Rights::Reception(domains) | Rights::Screen(domains)) => {
-                Ok(v1::ConnectorRights { is_operator: false, domains: domains.to_vec() })
-            }
-            _ => self.access.rights_to("people", caller),
         }
     }
 }

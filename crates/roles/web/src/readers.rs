@@ -7,13 +7,13 @@ use axum::body::Bytes;
 use limits::Cache;
 use parking_lot::Mutex;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{RefusalCause, op, v1};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::caller::Door;
-use crate::error::{ApiError, LEVEL, cause};
-use crate::managers::{ManagerClients, Managers};
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::managers::Managers;
 use crate::throttle::RequestKind;
 
 /// The interval at which streams are authorised again.
@@ -82,8 +82,7 @@ impl Readers {
         }
         let ask = async {
             let request = v1::ResolveRequest { address: address.uri() };
-            let ask = async |manager: ManagerClients| manager.readers().resolve(request.clone()).await;
-            match self.managers.authorize(ask).await {
+            match self.managers.read::<op::Resolve>(request).await {
                 Ok(v1::ResolveResponse { main, is_account, is_denied, addresses, email }) => {
                     let addresses =
                         addresses.iter().filter_map(|address| PresentityKey::of(address)).collect();
@@ -114,8 +113,7 @@ impl Readers {
     ) -> Result<SessionCheck, ApiError> {
         let ask = async {
             let request = v1::CheckSessionRequest { id: id_bytes(id), proof: proof.clone(), is_stored };
-            let ask = async |manager: ManagerClients| manager.readers().check_session(request.clone()).await;
-            let found = match self.managers.authorize(ask).await {
+            let found = match self.managers.read::<op::CheckSession>(request).await {
                 Ok(found) => found,
                 Err(status) => {
                     return match status.code() {
@@ -145,14 +143,12 @@ impl Readers {
     }
 
     /// Ends a session for all instances. Below level 3 the managers cannot store that, which is no error.
-    pub async fn end_session(&self, id: u128, expires: u64) -> Result<(), Status> {
+    pub async fn end_session(&self, caller: &Caller, id: u128, expires: u64) -> Result<(), Status> {
         let request = v1::EndSessionRequest { id: id_bytes(id), expires };
-        let end = async |manager: ManagerClients| manager.readers().end_session(request.clone()).await;
-        let actor = v1::AuditEntry { door: Door::Page.name().to_owned(), ..Default::default() };
-        let ended = self.managers.write(&actor, end).await;
+        let ended = self.managers.perform::<op::EndSession>(caller, request).await;
         self.sessions.forget(&id);
         match ended {
-            Err(status) if cause(&status) != LEVEL => Err(status),
+            Err(status) if !RefusalCause::Level.is_cause_of(&status) => Err(status),
             _ => Ok(()),
         }
     }

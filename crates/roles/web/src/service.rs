@@ -10,7 +10,7 @@ use futures_util::future::try_join_all;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use placement::PresentityKey;
 use presence::position::Position;
-use proto::v1;
+use proto::{Precondition, RefusalCause, op, v1};
 use sip::digest::Credentials;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout_at;
@@ -21,15 +21,15 @@ use tonic::{Code, Status, Streaming};
 use crate::caller::{Access, Caller};
 use crate::checks::{calling_party, check_note, check_publication, check_source, presentity};
 use crate::domains::ServedDomains;
-use crate::error::{ApiError, LEVEL, cause};
+use crate::error::ApiError;
 use crate::events::follower::Follower;
-use crate::gate::{Grant, Operation};
-use crate::managers::{ManagerClients, Managers};
+use crate::gate::Grant;
+use crate::managers::Managers;
 use crate::readers::Readers;
 use crate::rights::Rights;
 use crate::throttle::{RequestKind, Throttle};
 use crate::views::ViewFollower;
-use crate::{Config, HttpLimits, writes};
+use crate::{Config, HttpLimits, conditions, writes};
 
 /// How often a change of a document is tried.
 const CHANGE_ATTEMPTS: usize = 5;
@@ -168,9 +168,7 @@ impl Service {
             self.count(RequestKind::Read, caller)?;
             return Ok(self.view(RequestKind::Read, caller, presentity).await?.1);
         }
-        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
-        let request = v1::GetRequest { presentity: presentity.uri(), consistent };
-        Ok(self.managers.read(async |manager| manager.presence().get(request.clone()).await).await?)
+        self.call::<op::Get>(caller, v1::GetRequest { presentity: presentity.uri(), consistent }).await
     }
 
     pub async fn watchers(
@@ -178,13 +176,12 @@ impl Service {
         caller: &Caller,
         presentity: &PresentityKey,
     ) -> Result<v1::WatchersResponse, ApiError> {
-        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
         let request = v1::WatchersRequest { presentity: presentity.uri(), followers_only: false };
-        let found = self.managers.read(async |manager| manager.presence().watchers(request.clone()).await);
+        let request = self.admit::<op::Watchers>(caller, request).await?;
+        let found = self.managers.read::<op::Watchers>(request.clone());
         // Every manager has all subscriptions, but only the API clients that follow at itself.
-        let request = v1::WatchersRequest { followers_only: true, ..request.clone() };
-        let followers =
-            self.managers.each(async |manager| manager.presence().watchers(request.clone()).await);
+        let request = v1::WatchersRequest { followers_only: true, ..request };
+        let followers = self.managers.each::<op::Watchers>(request);
         let (found, followers) = tokio::join!(found, followers);
         let followers = followers.into_iter().flat_map(|answer| answer.followers).collect();
         Ok(v1::WatchersResponse { followers, ..found? })
@@ -195,9 +192,7 @@ impl Service {
         caller: &Caller,
         presentity: &PresentityKey,
     ) -> Result<v1::SourcesResponse, ApiError> {
-        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
-        let request = v1::SourcesRequest { presentity: presentity.uri() };
-        Ok(self.managers.read(async |manager| manager.presence().sources(request.clone()).await).await?)
+        self.call::<op::Sources>(caller, v1::SourcesRequest { presentity: presentity.uri() }).await
     }
 
     pub async fn history(
@@ -206,26 +201,22 @@ impl Service {
         presentity: &PresentityKey,
         request: v1::HistoryRequest,
     ) -> Result<v1::HistoryResponse, ApiError> {
-        let presentity = &self.admit(Operation::Read, caller, presentity).await?;
         let request = v1::HistoryRequest { presentity: presentity.uri(), ..request };
-        let found =
-            self.managers.read(async |manager| manager.presence().history(request.clone()).await).await?;
+        let request = self.admit::<op::History>(caller, request).await?;
+        let found = self.managers.read::<op::History>(request.clone()).await?;
         if !found.incomplete {
             return Ok(found);
         }
         // A new manager still reads the record of the others.
-        let others =
-            self.managers.each(async |manager| manager.presence().history(request.clone()).await).await;
+        let others = self.managers.each::<op::History>(request).await;
         let best =
             others.into_iter().chain([found]).max_by_key(|found| (!found.incomplete, found.changes.len()));
         Ok(best.unwrap_or_default())
     }
 
     pub async fn delete_history(&self, caller: &Caller, presentity: &PresentityKey) -> Result<(), ApiError> {
-        let presentity = &self.admit(Operation::Write, caller, presentity).await?;
         let request = v1::DeleteHistoryRequest { presentity: presentity.uri() };
-        let ask = async |manager: ManagerClients| manager.record().delete_history(request.clone()).await;
-        Ok(self.managers.write(&caller.actor(), ask).await.map(drop)?)
+        self.call::<op::DeleteHistory>(caller, request).await.map(drop)
     }
 
     /// Returns the recorded changes of a domain, or of all presentities that the caller's token covers, between two times
@@ -237,10 +228,11 @@ impl Service {
         from: u64,
         to: u64,
     ) -> Result<(Streaming<v1::ExportPiece>, bool), ApiError> {
-        self.count(RequestKind::Read, caller)?;
+        let request =
+            self.admit::<op::Export>(caller, v1::ExportRequest { domains: Vec::new(), from, to }).await?;
         let domain = domain.map(|domain| domain.trim_start_matches('@').to_ascii_lowercase());
-        let domains = self.access.may_export(caller, domain)?;
-        Ok(self.managers.export(&v1::ExportRequest { domains, from, to }).await?)
+        let domains = self.access.exported_domains(caller, domain)?;
+        Ok(self.managers.export(&v1::ExportRequest { domains, ..request }).await?)
     }
 
     /// Begins to follow each presentity after its position. All are opened before this returns, so that an invalid
@@ -294,16 +286,11 @@ impl Service {
         presentity: &PresentityKey,
         request: v1::PublishRequest,
     ) -> Result<v1::PublishResponse, ApiError> {
-        let is_status = request.contacts.is_empty() && request.mailbox.is_none();
-        let operation = if is_status { Operation::of_source(&request.source) } else { Operation::Write };
-        let presentity = &self.admit(operation, caller, presentity).await?;
+        let request = v1::PublishRequest { presentity: presentity.uri(), ..request };
+        let request = self.admit::<op::Publish>(caller, request).await?;
         check_source(&request.source)?;
         check_publication(&request)?;
-        let request = v1::PublishRequest { presentity: presentity.uri(), ..request };
-        Ok(self
-            .managers
-            .write(&caller.actor(), async |manager| manager.presence().publish(request.clone()).await)
-            .await?)
+        Ok(self.managers.perform::<op::Publish>(caller, request).await?)
     }
 
     pub async fn remove(
@@ -312,14 +299,11 @@ impl Service {
         presentity: &PresentityKey,
         source: &str,
     ) -> Result<v1::PublishResponse, ApiError> {
-        let presentity = &self.admit(Operation::of_source(source), caller, presentity).await?;
-        check_source(source)?;
         let request =
             v1::RemoveRequest { presentity: presentity.uri(), source: source.to_owned(), credentials: None };
-        Ok(self
-            .managers
-            .write(&caller.actor(), async |manager| manager.presence().remove(request.clone()).await)
-            .await?)
+        let request = self.admit::<op::Remove>(caller, request).await?;
+        check_source(source)?;
+        Ok(self.managers.perform::<op::Remove>(caller, request).await?)
     }
 
     /// Returns a document about a presentity or a domain; see `Presence.GetDocument`.
@@ -329,18 +313,14 @@ impl Service {
         owner: &PresentityKey,
         fact: Fact,
     ) -> Result<v1::Document, ApiError> {
-        self.stored_document(&self.admit(Operation::ReadPrivate, caller, owner).await?, fact).await
+        let request = v1::GetDocumentRequest { presentity: address(owner), name: fact.name().to_owned() };
+        self.call::<op::GetDocument>(caller, request).await
     }
 
     /// Returns such a document to a caller whose rights were checked.
     pub async fn stored_document(&self, owner: &PresentityKey, fact: Fact) -> Result<v1::Document, ApiError> {
-        self.named_document(owner, fact.name()).await
-    }
-
-    /// As [`Self::stored_document`], for a name from a client. The managers decide which names exist.
-    pub async fn named_document(&self, owner: &PresentityKey, name: &str) -> Result<v1::Document, ApiError> {
-        let request = v1::GetDocumentRequest { presentity: address(owner), name: name.to_owned() };
-        Ok(self.managers.read(async |manager| manager.presence().get_document(request.clone()).await).await?)
+        let request = v1::GetDocumentRequest { presentity: address(owner), name: fact.name().to_owned() };
+        Ok(self.managers.read::<op::GetDocument>(request).await?)
     }
 
     /// Replaces such a document, unless it has changed since it was read.
@@ -350,8 +330,9 @@ impl Service {
         owner: &PresentityKey,
         request: v1::SetDocumentRequest,
     ) -> Result<v1::Document, ApiError> {
-        let owner = &self.admit(Operation::Write, caller, owner).await?;
-        Ok(self.store(caller, owner, request).await??)
+        let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
+        let request = self.admit::<op::SetDocument>(caller, request).await?;
+        Ok(self.store(caller, request).await??)
     }
 
     /// Changes such a document. `change` makes the new one from the present one, again if another change came between.
@@ -362,18 +343,28 @@ impl Service {
         fact: Fact,
         mut change: impl FnMut(&v1::Document) -> Result<Bytes, E>,
     ) -> Result<v1::Document, E> {
-        let owner = &self.admit(Operation::Write, caller, owner).await?;
+        let request = v1::SetDocumentRequest {
+            presentity: address(owner),
+            name: fact.name().to_owned(),
+            ..Default::default()
+        };
+        let admitted = self.admit::<op::SetDocument>(caller, request).await?;
+        let owner = &self.subject(&admitted.presentity)?;
         let mut present = self.stored_document(owner, fact).await?;
         for _ in 0..CHANGE_ATTEMPTS {
             let request = v1::SetDocumentRequest {
-                presentity: address(owner),
-                name: fact.name().to_owned(),
                 document: change(&present)?,
                 replaces: present.position.clone(),
+                ..admitted.clone()
             };
-            let refusal = match self.store(caller, owner, request).await? {
+            let refusal = match self.store(caller, request).await? {
                 Ok(document) => return Ok(document),
-                Err(status) if status.code() == Code::FailedPrecondition && cause(&status) != LEVEL => status,
+                Err(status)
+                    if status.code() == Code::FailedPrecondition
+                        && !RefusalCause::Level.is_cause_of(&status) =>
+                {
+                    status
+                }
                 Err(status) => return Err(ApiError::from(status).into()),
             };
             let replaced = std::mem::replace(&mut present, self.stored_document(owner, fact).await?);
@@ -385,15 +376,18 @@ impl Service {
         Err(ApiError::busy("the document is being changed by others", "send the change again").into())
     }
 
-    /// Replaces such a document, whatever it contains.
+    /// Replaces such a document if it meets the condition.
     pub async fn overwrite_document(
         &self,
         caller: &Caller,
         owner: &PresentityKey,
         fact: Fact,
         document: Bytes,
+        condition: &Precondition,
     ) -> Result<v1::Document, ApiError> {
-        self.change_document(caller, owner, fact, |_| Ok(document.clone())).await
+        let replace =
+            |present: &v1::Document| conditions::check(condition, present).map(|()| document.clone());
+        self.change_document(caller, owner, fact, replace).await
     }
 
     /// Explains why a watcher sees of a presentity what it sees.
@@ -404,19 +398,26 @@ impl Service {
         presentity: &PresentityKey,
         event: &str,
     ) -> Result<v1::Explanation, ApiError> {
-        let presentity = &self.admit(Operation::ReadPrivate, caller, presentity).await?;
-        let (watcher, event) = (watcher.uri(), event.to_owned());
-        let request = v1::ExplainRequest { watcher, presentity: presentity.uri(), event };
-        let ask = async |manager: ManagerClients| {
+        let request = v1::ExplainRequest {
+            watcher: watcher.uri(),
+            presentity: presentity.uri(),
+            event: event.to_owned(),
+        };
+        let request = self.admit::<op::Explain>(caller, request).await?;
+        let presentity = &self.subject(&request.presentity)?;
+        let with_reader = || {
             let mut request = tonic::Request::new(request.clone());
             // Only the presentity itself may read its location.
             if caller.own_address() == Some(presentity) || matches!(caller.rights, Some(Rights::User(_))) {
                 request.metadata_mut().insert("vedette-reader", MetadataValue::from_static("owner"));
             }
-            manager.presence().explain(request).await
+            request
         };
         // The result of the last NOTIFY is known to the owner of the subscription alone.
-        let (found, others) = tokio::join!(self.managers.read(ask), self.managers.each(ask));
+        let (found, others) = tokio::join!(
+            self.managers.read::<op::Explain>(with_reader()),
+            self.managers.each::<op::Explain>(with_reader())
+        );
         let mut found = found?;
         for subscription in &mut found.subscriptions {
             let of_owner = others.iter().flat_map(|other| &other.subscriptions);
@@ -435,10 +436,9 @@ impl Service {
         called: &PresentityKey,
         calling: String,
     ) -> Result<v1::CallDecision, ApiError> {
-        let calling = calling_party(calling, called.domain());
-        let called = &self.admit(Operation::ReadPrivate, caller, called).await?;
-        let request = v1::DecideRequest { called: called.uri(), caller: calling };
-        Ok(self.managers.read(async |manager| manager.call_policy().decide(request.clone()).await).await?)
+        let request =
+            v1::DecideRequest { called: called.uri(), caller: calling_party(calling, called.domain()) };
+        self.call::<op::Decide>(caller, request).await
     }
 
     /// Performs a feature code that `account` dialled.
@@ -448,13 +448,10 @@ impl Service {
         account: &PresentityKey,
         request: v1::DialRequest,
     ) -> Result<v1::DialResponse, ApiError> {
-        let account = &self.admit(Operation::Write, caller, account).await?;
-        check_note(&request.note)?;
         let request = v1::DialRequest { account: account.uri(), ..request };
-        Ok(self
-            .managers
-            .write(&caller.actor(), async |manager| manager.presence().dial(request.clone()).await)
-            .await?)
+        let request = self.admit::<op::Dial>(caller, request).await?;
+        check_note(&request.note)?;
+        Ok(self.managers.perform::<op::Dial>(caller, request).await?)
     }
 
     /// Performs a change of a client that has no token but the account's password, which a manager checks with
@@ -497,7 +494,7 @@ impl Service {
         // A wrong password counts for the account that it was tried for, whichever document was requested.
         let account = Credentials::parse(authorization.as_bytes())
             .and_then(|sent| PresentityKey::of_username(&sent.username, owner.domain(), None));
-        let ask = self.managers.authorize(async |manager| manager.presence().log_in(request.clone()).await);
+        let ask = self.managers.read::<op::LogIn>(request);
         self.change_by_password(peer, account.as_ref().unwrap_or(owner), ask).await
     }
 
@@ -505,17 +502,12 @@ impl Service {
     async fn store(
         &self,
         caller: &Caller,
-        owner: &PresentityKey,
         request: v1::SetDocumentRequest,
     ) -> Result<Result<v1::Document, Status>, ApiError> {
         if request.name == Fact::List.name() && !request.document.is_empty() {
-            self.check_no_account(caller, owner).await?;
+            self.check_no_account(caller, &self.subject(&request.presentity)?).await?;
         }
-        let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
-        Ok(self
-            .managers
-            .write(&caller.actor(), async |manager| manager.presence().set_document(request.clone()).await)
-            .await)
+        Ok(self.managers.perform::<op::SetDocument>(caller, request).await)
     }
 
     /// Counts a request for the limits of the caller.

@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt, stream};
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 use tonic::Streaming;
 
 use crate::caller::{Caller, outside};
 use crate::error::ApiError;
-use crate::managers::{ManagerClients, Managers};
+use crate::managers::Managers;
 use crate::readers::RECHECK;
 use crate::rights::Rights;
 use crate::service::Service;
@@ -103,9 +103,7 @@ impl ViewFollower {
     /// Waits until a view may have changed.
     async fn wait(&mut self) {
         if self.board.is_none() {
-            let request = &self.request;
-            let ask = async |manager: ManagerClients| manager.readers().follow_board(request.clone()).await;
-            self.board = self.managers.authorize(ask).await.ok();
+            self.board = self.managers.read::<op::FollowBoard>(self.request.clone()).await.ok();
         }
         let has_ended = match &mut self.board {
             Some(board) => matches!(timeout(RECHECK, board.message()).await, Ok(Ok(None) | Err(_))),
@@ -132,7 +130,7 @@ async fn views(
 ) -> Result<Vec<Option<v1::PresentityState>>, ApiError> {
     let v1::BoardReader { user, colleague_of } = board.reader.clone().unwrap_or_default();
     let request = v1::ViewRequest { watcher: user, colleague_of, presentities: board.presentities.clone() };
-    let found = managers.authorize(async |manager| manager.readers().view(request.clone()).await).await?;
+    let found = managers.read::<op::View>(request).await?;
     Ok(found
         .views
         .into_iter()

@@ -9,12 +9,12 @@ use std::time::Duration;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
-use proto::v1::{AuditEntry, NodeStatus};
+use proto::WriteMetadata;
+use proto::v1::NodeStatus;
 use tokio::time::Instant;
-use tonic::service::Interceptor;
-use tonic::{GrpcMethod, Status};
 
 use crate::api::REQUEST_TIME;
+use crate::caller::Caller;
 use crate::error::ApiError;
 
 /// The time until the deadline. A manager without a leader keeps a write for up to 3 s.
@@ -23,51 +23,18 @@ const WRITE_TIME: Duration = Duration::from_millis(3500);
 const MARGIN: Duration = Duration::from_millis(500);
 /// The time for sending an answer before its request times out.
 const ANSWER_TIME: Duration = Duration::from_millis(50);
-/// The methods that store nothing. Any other method, except those of `Admin`, is sent only with a [`Stamp`].
-const READS: &[&str] = &[
-    "Audit",
-    "BeginLogin",
-    "CheckPassword",
-    "CheckSession",
-    "Decide",
-    "Explain",
-    "Export",
-    "FindLists",
-    "FindName",
-    "FindPasses",
-    "FindPeople",
-    "FindTenants",
-    "FollowBoard",
-    "FollowDomains",
-    "Get",
-    "GetDocument",
-    "GetPerson",
-    "History",
-    "Identify",
-    "List",
-    "LogIn",
-    "Reach",
-    "Resolve",
-    "Sources",
-    "View",
-    "Watch",
-    "Watchers",
-];
+/// The time until the deadline of a series grows by a millisecond for so many bytes, which must reach the manager first.
+const BYTES_PER_MILLISECOND: usize = 1_000;
 
 tokio::task_local! {
     static REQUEST_BEGAN: Instant;
 }
 
 /// What all attempts of one write have in common.
-#[derive(Clone)]
 pub struct Stamp {
-    repeat_key: u128,
-    /// The deadline in log time, in milliseconds; `None` while the log time is unknown.
-    log_deadline: Option<u64>,
+    pub metadata: WriteMetadata,
     /// The deadline on the clock of this process.
     pub deadline: Instant,
-    /// Who makes the change.
-    actor: AuditEntry,
 }
 
 /// The log time of the system group, as a manager reported it. The time that the report travelled is missing, so
@@ -77,10 +44,6 @@ pub struct LogClock {
     log_time: u64,
     received: Instant,
 }
-
-/// Adds the stamp to a call, and refuses a write that has no stamp.
-#[derive(Clone)]
-pub struct Stamping(pub Option<Stamp>);
 
 /// Records when a request began, so that the deadlines of its writes pass before the request times out.
 pub async fn record_begin(request: Request, next: Next) -> Response {
@@ -99,14 +62,27 @@ pub fn answer_by() -> Instant {
 }
 
 impl Stamp {
-    pub fn new(clock: Option<LogClock>, actor: &AuditEntry) -> Stamp {
-        let deadline = (Instant::now() + WRITE_TIME).min(answer_by() - ANSWER_TIME - MARGIN);
-        Stamp {
-            repeat_key: rand::random(),
-            log_deadline: clock.map(|clock| clock.at(deadline)),
-            deadline,
-            actor: actor.clone(),
-        }
+    /// Returns the stamp of a write that is settled before the present request times out.
+    pub fn new(clock: Option<LogClock>, caller: &Caller) -> Stamp {
+        let latest = answer_by() - ANSWER_TIME - MARGIN;
+        Stamp::until(latest.min(Instant::now() + WRITE_TIME), clock, caller)
+    }
+
+    /// Returns the stamp of a series of writes, whose request has so many bytes.
+    pub fn of_series(bytes: usize, clock: Option<LogClock>, caller: &Caller) -> Stamp {
+        let transfer = Duration::from_millis((bytes / BYTES_PER_MILLISECOND) as u64);
+        Stamp::until(Instant::now() + WRITE_TIME + transfer, clock, caller)
+    }
+
+    fn until(deadline: Instant, clock: Option<LogClock>, caller: &Caller) -> Stamp {
+        let metadata = WriteMetadata {
+            idempotency_key: Some(rand::random()),
+            deadline: clock.map(|clock| clock.at(deadline)),
+            actor: Some(caller.actor()),
+            admitted_at: caller.admitted_at,
+            ..WriteMetadata::default()
+        };
+        Stamp { metadata, deadline }
     }
 
     /// Returns the moment from which the client may be told that the result is unknown.
@@ -128,26 +104,6 @@ impl LogClock {
     }
 }
 
-impl Interceptor for Stamping {
-    fn call(&mut self, mut request: tonic::Request<()>) -> Result<tonic::Request<()>, Status> {
-        let Some(Stamp { repeat_key, log_deadline, actor, .. }) = self.0.clone() else {
-            return match request.extensions().get::<GrpcMethod<'_>>() {
-                Some(call) if call.service() != "vedette.v1.Admin" && !READS.contains(&call.method()) => {
-                    Err(Status::internal(format!("{} is a write: call `Managers::write`", call.method())))
-                }
-                _ => Ok(request),
-            };
-        };
-        let repeat_key = format!("{repeat_key:032x}").parse().expect("hexadecimal digits are valid metadata");
-        request.metadata_mut().insert("vedette-repeat-key", repeat_key);
-        proto::set_actor(request.metadata_mut(), &actor);
-        if let Some(deadline) = log_deadline {
-            request.metadata_mut().insert("vedette-deadline", deadline.into());
-        }
-        Ok(request)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tokio::time::sleep;
@@ -160,13 +116,13 @@ mod tests {
         let clock = Some(LogClock { log_time: 1_000_000, received: began });
         let stamp_after = async |pause| {
             sleep(pause).await;
-            Stamp::new(clock, &AuditEntry::default())
+            Stamp::new(clock, &Caller::at(([127, 0, 0, 1], 1).into()))
         };
 
         let early = REQUEST_BEGAN.scope(began, stamp_after(Duration::from_millis(200))).await;
         let late = REQUEST_BEGAN.scope(began, stamp_after(Duration::from_secs(2))).await;
 
-        assert_eq!((early.log_deadline, late.log_deadline), (Some(1_003_700), Some(1_004_400)));
+        assert_eq!((early.metadata.deadline, late.metadata.deadline), (Some(1_003_700), Some(1_004_400)));
         assert!(late.settled() < began + REQUEST_TIME);
     }
 }

@@ -16,11 +16,12 @@ use axum::routing::any;
 use facts::{Fact, Owner};
 use futures_util::StreamExt;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{Precondition, UnmetCondition, v1};
 use sha2::{Digest, Sha256};
 use xcap::{Refusal, Stored, Target, Tree, Usage};
 
 use crate::caller::{Caller, Door};
+use crate::conditions::etag;
 use crate::error::ApiError;
 use crate::readers;
 use crate::service::Service;
@@ -56,8 +57,8 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
             (_, None) if !is_read => return Err(Refusal::ReadOnly("the document of xcap-caps").into()),
             (_, None) => {
                 let capabilities = xcap::capabilities();
-                let tag = format!("\"{}\"", sip::hex(&Sha256::digest(&capabilities)[..8]));
-                return respond(capabilities.as_bytes(), &tag, &target, &headers);
+                let revision = sip::hex(&Sha256::digest(&capabilities)[..8]);
+                return respond(capabilities.as_bytes(), revision, &target, &headers);
             }
         };
         let owner = service.user(user)?;
@@ -127,7 +128,7 @@ impl Exchange<'_> {
     async fn read(&self) -> Result<Response, Failure> {
         let stored = self.service.document(self.caller, self.owner, self.fact).await?;
         let document = Stored::parse(&stored.document).existing(self.target)?;
-        respond(document, &entity_tag(&stored), self.target, self.headers)
+        respond(document, stored.position, self.target, self.headers)
     }
 
     /// Performs a PUT of `body`, or a DELETE without one.
@@ -161,7 +162,7 @@ impl Exchange<'_> {
             let task = finish_own_lists(self.service.clone(), self.caller.clone(), user);
             tokio::spawn(task).await.map_err(|_| ApiError::timed_out())??;
         }
-        Ok(tagged(status.into_response(), &entity_tag(&stored)))
+        Ok((etag(Some(stored.position)), status).into_response())
     }
 
     /// Returns the next document, which is empty if it is removed, and the status of the response.
@@ -172,14 +173,18 @@ impl Exchange<'_> {
         } else {
             Some(stored.existing(self.target)?)
         };
-        let tag = document.map(|_| entity_tag(present));
-        let text = |name| text(self.headers, name);
-        xcap::check_entity_tag(tag.as_deref(), text(header::IF_MATCH), text(header::IF_NONE_MATCH))?;
+        // All nodes have the revision of their document. So `If-None-Match: *` allows a new document, but never a new element.
+        let revision = document.map(|_| &present.position);
+        Precondition::read(self.headers).check(revision).map_err(|_| Refusal::EntityTagMismatch)?;
         let Some(body) = body else {
             return Ok((xcap::remove(stored.document, self.target)?.unwrap_or_default(), StatusCode::OK));
         };
-        let written =
-            xcap::write(document, self.target, text(header::CONTENT_TYPE).unwrap_or_default(), body)?;
+        let written = xcap::write(
+            document,
+            self.target,
+            text(self.headers, header::CONTENT_TYPE).unwrap_or_default(),
+            body,
+        )?;
         Ok((written.document, if written.is_new { StatusCode::CREATED } else { StatusCode::OK }))
     }
 
@@ -236,9 +241,11 @@ async fn finish_own_lists(
 
 /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
 async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) -> Result<(), Failure> {
+    // The update may be repeated for a minute, which the admission of the request does not cover.
+    let caller = &service.identify_again(caller).await?;
     let owner = user.key;
     let store = async |document: String| {
-        service.overwrite_document(caller, owner, Fact::OwnLists, document.into()).await
+        service.overwrite_document(caller, owner, Fact::OwnLists, document.into(), Precondition::NONE).await
     };
     let mut used = lists(service, caller, owner).await?;
     loop {
@@ -263,28 +270,24 @@ async fn lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Res
     Ok([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document])
 }
 
-/// Answers a GET for a document with this entity-tag (RFC 9110 section 13.2.2).
-fn respond(document: &[u8], tag: &str, target: &Target, headers: &HeaderMap) -> Result<Response, Failure> {
+/// Answers a GET for a document with this revision (RFC 9110 section 13.2.2).
+fn respond(
+    document: &[u8],
+    revision: String,
+    target: &Target,
+    headers: &HeaderMap,
+) -> Result<Response, Failure> {
     let found = xcap::read(document, target)?;
-    xcap::check_entity_tag(Some(tag), text(headers, header::IF_MATCH), None)?;
-    let response = match xcap::check_entity_tag(Some(tag), None, text(headers, header::IF_NONE_MATCH)) {
+    let response = match Precondition::read(headers).check(Some(&revision)) {
         Ok(()) => ([(header::CONTENT_TYPE, found.content_type)], found.body).into_response(),
-        Err(_) => StatusCode::NOT_MODIFIED.into_response(),
+        Err(UnmetCondition::IfMatch) => return Err(Refusal::EntityTagMismatch.into()),
+        Err(UnmetCondition::IfNoneMatch) => StatusCode::NOT_MODIFIED.into_response(),
     };
-    Ok(tagged(response, tag))
+    Ok((etag(Some(revision)), response).into_response())
 }
 
 fn text(headers: &HeaderMap, name: header::HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
-}
-
-fn entity_tag(stored: &v1::Document) -> String {
-    format!("\"{}\"", stored.position)
-}
-
-fn tagged(mut response: Response, tag: &str) -> Response {
-    response.headers_mut().extend(HeaderValue::from_str(tag).ok().map(|tag| (header::ETAG, tag)));
-    response
 }
 
 impl IntoResponse for Failure {

@@ -27,6 +27,12 @@ pub enum Mutant {
     ErasureEndsEarly,
     /// A write is applied after its deadline.
     NoDeadline,
+    /// A change of the catalogue gets its deadline at the agent, however long ago its door sent it.
+    RosterDeadlineRenewed,
+    /// The condition of a change of a person is left to the door.
+    ConditionAtDoor,
+    /// A write that was admitted before an erasure is applied after it.
+    ErasureUnchecked,
     /// A command with an unknown outcome is handled as one that failed.
     LostIsFailed,
     /// Each attempt to deliver a kept message has another From tag.

@@ -39,7 +39,12 @@ impl Agent {
             ApiRequest::Glance(reader, watches) => ApiReply::Glanced(self.glance(&reader, &watches, now)),
             ApiRequest::Show(reader, watch) => self.show(&reader, &watch, now),
             ApiRequest::Belongings(key) => self.belongings(&key, now),
-            ApiRequest::Lists => ApiReply::Addresses(self.notifier.lists().stored_addresses()),
+            ApiRequest::AllLists if self.notifier.lists().unknown_groups().next().is_some() => {
+                ApiReply::Unavailable(Cause::NoLeader)
+            }
+            ApiRequest::Lists | ApiRequest::AllLists => {
+                ApiReply::Addresses(self.notifier.lists().stored_addresses())
+            }
             ApiRequest::StoredIn(domain) => ApiReply::Addresses(self.stored_in(&domain)),
             ApiRequest::DomainDocuments(known) => {
                 ApiReply::DomainDocuments(self.shard.domain_documents(known))

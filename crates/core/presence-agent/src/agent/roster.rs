@@ -11,15 +11,15 @@ use super::pending::Waiting;
 use super::{Agent, Now, Output, context};
 use crate::api::{ApiReply, ApiTicket, ChangeRoster, RosterState};
 use crate::auth::Invalidated;
-use crate::features::new_repeat_key;
 use crate::features::roster_copies::RosterMessage;
+use crate::mutants::{Mutant, broken};
 use crate::shard::Capability;
 
 impl Agent {
     pub(super) fn change_roster(
         &mut self,
         ticket: ApiTicket,
-        ChangeRoster { changes, audit }: ChangeRoster,
+        ChangeRoster { changes, audit, write }: ChangeRoster,
         now: Now,
     ) {
         if !self.admit_api(ticket) {
@@ -38,10 +38,11 @@ impl Agent {
             self.outbox.note_full(bound);
             return self.reply(ticket, ApiReply::Short(bound));
         }
+        let deadline = write.deadline.filter(|_| !broken(Mutant::RosterDeadlineRenewed));
         let command = v1::ChangeRoster {
             changes,
-            repeat_key: new_repeat_key(&mut context!(self, now)),
-            deadline: now.write_deadline().0,
+            repeat_key: self.repeat_key(&write),
+            deadline: deadline.unwrap_or(now.write_deadline()).0,
             audit: v1::AuditEntries { entries: audit }.encode_to_vec().into(),
         };
         self.outbox.propose(Waiting::Api(ticket), Kind::ChangeRoster(command));

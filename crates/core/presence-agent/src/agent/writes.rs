@@ -30,6 +30,7 @@ impl Agent {
             return;
         }
         change.write.deadline.get_or_insert(now.write_deadline());
+        change.write.admitted_at = self.admitted_at(&change.write);
         // State under an old name is being moved; the client finds the new key when it repeats the request.
         if self.shard.level().has(Capability::NameMigration) && change.presentity.renamed().is_some() {
             return self.reply(ticket, ApiReply::Unavailable(Cause::Moving));
@@ -140,7 +141,7 @@ impl Agent {
             repeat_key,
             event: event.to_owned(),
             audit: audit.unwrap_or_default(),
-            amends: false,
+            admitted_at: change.write.admitted_at,
             ..Default::default()
         };
         if ends_choice {
@@ -168,6 +169,7 @@ impl Agent {
             source: SOURCE.to_owned(),
             document: dial::dialled(&self.shard, user, Status::Available, None),
             repeat_key: Bytes::copy_from_slice(&repeat_key.0),
+            admitted_at: available.admitted_at,
             ..Default::default()
         };
         self.outbox.propose_write(Waiting::Nothing, Kind::SetSource(command), deadline, self.shard.level());
@@ -228,6 +230,7 @@ impl Agent {
             name: fact.name().to_owned(),
             document,
             replaces: replaces.0,
+            admitted_at: self.admitted_at(&write),
             audit: audit.unwrap_or_default(),
             ..v1::SetDocument::default()
         };
@@ -265,7 +268,15 @@ impl Agent {
         self.config.accounts.has_met_addresses() || self.shard.all_further_addresses().next().is_some()
     }
 
-    fn repeat_key(&mut self, write: &Write) -> Bytes {
+    /// Returns the version of the catalogue for a command. This agent refuses the people who are being erased in its own version, which
+    /// may be older than the version of the door.
+    fn admitted_at(&self, write: &Write) -> Option<u64> {
+        let own = self.config.served.roster.version();
+        let oldest = write.admitted_at.map_or(own, |earlier| earlier.min(own));
+        self.shard.level().has(Capability::Admissions).then_some(oldest)
+    }
+
+    pub(super) fn repeat_key(&mut self, write: &Write) -> Bytes {
         let key = write.repeat_key.unwrap_or_else(|| self.keys.tags.own_key(&self.outbox.next_branch()));
         Bytes::copy_from_slice(&key.0)
     }

@@ -149,7 +149,10 @@ fn refusal_status(refusal: &CommandRefusal) -> (u16, Option<&'static str>) {
         // Only programs change documents.
         CommandRefusal::DocumentChanged => (500, None),
         CommandRefusal::CallEnded => (481, Some("Call Has Ended")),
-        CommandRefusal::OutdatedId | CommandRefusal::Late | CommandRefusal::Moved => (503, None),
+        CommandRefusal::OutdatedId
+        | CommandRefusal::Late
+        | CommandRefusal::Moved
+        | CommandRefusal::Erased => (503, None),
         CommandRefusal::Malformed(_) | CommandRefusal::Roster(_) => (400, None),
     }
 }

@@ -74,6 +74,8 @@ pub enum CommandRefusal {
     DocumentChanged,
     #[error("the change reached the log after its deadline, and was not stored")]
     Late,
+    #[error("the user of the address was erased while the change was on its way, so it was not stored")]
+    Erased,
     #[error("the call has ended; another dispatcher has reported that")]
     CallEnded,
     /// Never a response: the request is identified again and proposed once more.

@@ -96,6 +96,9 @@ impl Shard {
         if !is_whole || moment.is_after(set.deadline) {
             return Applied::refused(CommandRefusal::Late);
         }
+        if self.has_erased_since(set.admitted_at, &key) {
+            return Applied::refused(CommandRefusal::Erased);
+        }
         let (is_removal, max) = (set.document.is_empty(), StoredDocuments::MAX_MESSAGE_BYTES);
         if fact == Some(Fact::Message)
             && !is_removal

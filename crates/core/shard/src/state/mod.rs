@@ -360,6 +360,9 @@ impl Shard {
         {
             return Applied::refused(CommandRefusal::Late);
         }
+        if self.has_erased_since(source.admitted_at, &key) {
+            return Applied::refused(CommandRefusal::Erased);
+        }
         // Several dispatchers may observe a call. The end has its own tombstone, as if it were a request.
         let call = RequestId::of_key(RepeatKey::from_bytes(&source.call));
         let (is_call, ends) = (!source.call.is_empty(), source.document.is_empty());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use facts::Fact;
+use mutants::{Mutant, broken};
 use people::{Roster, RosterNews, RosterRefusal};
 use placement::{PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
@@ -25,6 +26,17 @@ impl Shard {
     /// Returns the version of the roster up to which this group has done all erasures.
     pub fn erased(&self) -> u64 {
         self.erased
+    }
+
+    /// Returns whether this group may have erased the user of an address after a version of the catalogue.
+    ///
+    /// The group keeps no list of erased people, only the mark of each deleted history. So this is also true for an address with an older
+    /// mark while another person is erased. The write then succeeds when it is admitted again.
+    pub(super) fn has_erased_since(&self, version: Option<u64>, address: &PresentityKey) -> bool {
+        version.is_some_and(|version| version < self.erased)
+            && self.level.has(Capability::Admissions)
+            && self.document(address, Fact::HistoryDeleted).is_some()
+            && !broken(Mutant::ErasureUnchecked)
     }
 
     pub(super) fn change_roster(&mut self, command: v1::ChangeRoster, moment: Moment) -> Applied {

@@ -17,7 +17,7 @@ use tls::LogLimit;
 use tonic::{Code, Status};
 use tracing::warn;
 
-use crate::services::presence::{ATTEMPTS, ApiLink, WriteId, call, done};
+use crate::groups::api_link::{ATTEMPTS, ApiLink, call, done};
 
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
 
@@ -29,7 +29,7 @@ pub async fn spread(
     key: &PresentityKey,
     fact: Fact,
     document: &Bytes,
-    write: WriteId,
+    write: Write,
 ) -> Result<Option<Position>, Status> {
     let (api, original) = (link.api()?, group_of_original(link, written, key).await?);
     let mut position = None;
@@ -117,7 +117,7 @@ async fn copy(link: &ApiLink, group: GroupId, key: &PresentityKey, fact: Fact) -
         if stored == document {
             return Ok(());
         }
-        let change = SetDocument { key: key.clone(), fact, document, replaces, write: Write::default() };
+        let change = SetDocument { key: key.clone(), fact, document, replaces, write: Write::internal() };
         match link.call(group, ApiRequest::SetDocument(change)).await? {
             ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
             reply => return done(reply).map(drop),

@@ -22,9 +22,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::services::codec;
-use crate::services::presence::{ApiLink, call, failure};
-use crate::services::readers::state_name;
+use crate::groups::addresses;
+use crate::groups::api_link::{ApiLink, call, failure};
 
 pub const MAX_PLACES: usize = 2_000;
 /// Open questions about the people of all boards, so that billing has room for the requests of phones.
@@ -133,7 +132,7 @@ impl ApiLink {
         let (domains, mut places, mut addresses, mut tiles) =
             (api.domains()?, Vec::new(), Vec::new(), Vec::new());
         for (place, text) in (0..).zip(&request.presentities) {
-            match codec::presentity(text, &domains) {
+            match addresses::presentity(text, &domains) {
                 Ok(address) => {
                     places.push(place);
                     addresses.push(address);
@@ -381,4 +380,14 @@ impl Drop for Board {
     fn drop(&mut self) {
         self.unregister();
     }
+}
+
+pub(crate) fn state_name(granted: SubscriptionState) -> String {
+    match granted {
+        SubscriptionState::Active => "active",
+        SubscriptionState::Pending => "pending",
+        SubscriptionState::Rejected | SubscriptionState::Deactivated => "rejected",
+        SubscriptionState::Unspecified => "unavailable",
+    }
+    .to_owned()
 }

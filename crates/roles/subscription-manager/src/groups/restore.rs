@@ -11,7 +11,10 @@ use presence::time::Timestamp;
 use presence_agent::shard::{Effect, Founding, Shard};
 
 use crate::history::writer::change;
-use crate::services::admin::RECORD_GAPS;
+
+/// What a backup lacks if the record has gaps.
+pub const RECORD_GAPS: &str =
+    "its record of changes has gaps: the manager had not read some parts from the other managers";
 
 const DAMAGED: &str = "the journal of its record of changes is damaged, so recent changes are missing from histories; a backup may have them";
 

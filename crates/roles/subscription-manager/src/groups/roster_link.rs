@@ -5,21 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::{BadChange, BadChangeKind, Editor, RosterRefusal, Served};
+use people::{BadChange, BadChangeKind, Editor, PersonChange, RosterRefusal, Served};
 use placement::{GroupId, PresentityKey};
 use presence::format::resource_lists::MAX_ENTRIES;
-use presence_agent::api::{ApiReply, ApiRequest, Cause, ChangeRoster, RosterState};
+use presence_agent::api::{ApiReply, ApiRequest, Cause, ChangeRoster, RosterState, Write};
 use presence_agent::shard::CommandRefusal;
 use prost::Message as _;
+use proto::RefusalCause;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, ConnectorRights, Person, RosterChange};
 use ring::rand::{SecureRandom, SystemRandom};
 use tonic::{Code, Status};
 
-use crate::services::presence::{Api, ApiLink, call, failure};
-
-/// A record to store, with the names of the fields that change; none for a new person.
-pub type PersonChange = (Person, Vec<&'static str>);
+use crate::groups::api_link::{Api, ApiLink, call, failure};
 
 /// The bytes of the people and audit entries in one command, which has at most 60 KiB.
 const BATCH_BYTES: usize = 40 * 1024;
@@ -109,12 +107,17 @@ impl ApiLink {
     /// Returns the version with the changes, once this manager has it. ABORTED if a record has changed since it was read.
     pub(crate) async fn change_roster(
         &self,
+        write: Write,
         changes: Vec<RosterChange>,
         audit: Vec<AuditEntry>,
     ) -> Result<u64, Status> {
-        match self.call(self.api()?.home(), ApiRequest::ChangeRoster(ChangeRoster { changes, audit })).await?
-        {
-            ApiReply::RosterAt(version) => self.reach_roster(version).await.map(|()| version),
+        let request = ApiRequest::ChangeRoster(ChangeRoster { changes, audit, write });
+        match self.call(self.api()?.home(), request).await? {
+            ApiReply::RosterAt(version) => {
+                // The change is stored, so the answer must not say that nothing was changed.
+                self.reach_roster(version).await.map_err(|_| failure(ApiReply::Unknown))?;
+                Ok(version)
+            }
             ApiReply::Refused(CommandRefusal::Roster(changed @ RosterRefusal::Changed)) => {
                 Err(Status::aborted(format!("{changed}; retry")))
             }
@@ -125,12 +128,14 @@ impl ApiLink {
     /// Makes the change that `plan` derives from the newest roster, again if another change came between. Returns the version.
     pub(crate) async fn edit_roster(
         &self,
-        plan: impl Fn(&Served) -> Result<Option<(Kind, Option<AuditEntry>)>, Status>,
+        plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
     ) -> Result<u64, Status> {
         for _ in 0..ATTEMPTS {
             let served = self.served().await?;
-            let Some((kind, audit)) = plan(&served)? else { return Ok(served.roster.version()) };
-            match self.change_roster(vec![people::change(kind)], audit.into_iter().collect()).await {
+            let Some(ChangeRoster { changes, audit, write }) = plan(&served)? else {
+                return Ok(served.roster.version());
+            };
+            match self.change_roster(write, changes, audit).await {
                 Err(status) if status.code() == Code::Aborted => {}
                 result => return result,
             }
@@ -138,6 +143,12 @@ impl ApiLink {
         Err(Status::unavailable("other requests change this record at the same time; retry"))
     }
 
+    /// Returns the addresses of all stored lists. UNAVAILABLE if a group has not reported its lists since the start of this manager.
+    pub(crate) async fn all_lists(&self) -> Result<BTreeSet<PresentityKey>, Status> {
+        Ok(call!(self, self.api()?.home(), ApiRequest::AllLists, Addresses(lists)).into_iter().collect())
+    }
+
+    /// Returns the addresses of the lists that this manager knows, so that people can be changed while another group has no majority.
     pub(crate) async fn stored_lists(&self) -> Result<BTreeSet<PresentityKey>, Status> {
         Ok(call!(self, self.api()?.home(), ApiRequest::Lists, Addresses(lists)).into_iter().collect())
     }
@@ -189,11 +200,12 @@ impl ApiLink {
     pub(crate) async fn store_people(
         &self,
         people: Vec<PersonChange>,
-        actor: &AuditEntry,
+        write: &Write,
         mut progress: impl FnMut(usize, u64),
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<(), Status> {
-        let (actor, mut stored) = (actor.clone(), 0);
+        let actor = write.audit_entry();
+        let mut stored = 0;
         let batches = allocator::spawn_large(move || batches(people, &actor)).await;
         for batch in batches.map_err(|error| Status::internal(error.to_string()))? {
             let unreadable = |error: prost::DecodeError| Status::internal(error.to_string());
@@ -204,7 +216,9 @@ impl ApiLink {
             if !may_continue() {
                 return Err(Status::aborted("the managers paused for several seconds"));
             }
-            progress(stored, self.change_roster(changes, audit).await?);
+            // A series outlasts the deadline of its beginning, so each command gets a deadline of its own.
+            let part = Write { deadline: None, ..write.part(&stored.to_string()) };
+            progress(stored, self.change_roster(part, changes, audit).await?);
         }
         Ok(())
     }
@@ -233,7 +247,7 @@ fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
     while people.peek().is_some() {
         let (mut changes, mut entries, mut bytes) = (Vec::new(), Vec::new(), 0);
         while let Some(change) = people.next_if(|_| bytes < BATCH_BYTES) {
-            let entry = of_person(actor, &change);
+            let entry = people::audit_entry(actor, &change);
             bytes += change.0.encoded_len() + entry.encoded_len() + 8;
             changes.push(people::change(Kind::SetPerson(change.0)));
             entries.push(entry);
@@ -255,37 +269,15 @@ pub fn refuse_lists(served: &Served, lists: &BTreeSet<PresentityKey>, person: &P
     }
 }
 
-/// Returns the audit entry for the change of a person. It has the names of fields, and of their values only the role.
-pub fn of_person(actor: &AuditEntry, (person, fields): &PersonChange) -> AuditEntry {
-    let what = match (person.erasure, person.revision) {
-        (1.., _) => "person erased",
-        (0, 0) => "person added",
-        (0, _) if person.is_missing => "person hidden",
-        (0, _) => "person changed",
-    };
-    let role = format!("role {}", people::role_name(person.role()));
-    let has_new_role = person.revision == 0 && person.role != 0;
-    let fields = fields
-        .iter()
-        .map(|field| if *field == "role" { &role } else { *field })
-        .chain(has_new_role.then_some(&*role));
-    AuditEntry {
-        what: what.to_owned(),
-        whom: person.address.clone(),
-        detail: fields.collect::<Vec<_>>().join(", "),
-        domain: people::domain_of(&person.address).to_owned(),
-        ..actor.clone()
-    }
-}
-
 pub fn refusal(BadChange { kind, fault, remedy }: BadChange) -> Status {
     let code = match kind {
         BadChangeKind::Invalid => Code::InvalidArgument,
         BadChangeKind::Forbidden => Code::PermissionDenied,
         BadChangeKind::Missing => Code::NotFound,
-        BadChangeKind::Conflict => Code::FailedPrecondition,
+        BadChangeKind::Conflict | BadChangeKind::ConditionUnmet => Code::FailedPrecondition,
     };
-    Status::with_details(code, fault, remedy.into())
+    let status = Status::with_details(code, fault, remedy.into());
+    if kind == BadChangeKind::ConditionUnmet { RefusalCause::Condition.mark(status) } else { status }
 }
 
 /// Counts and refuses a request at the limit with this key.

@@ -12,9 +12,9 @@ use proto::v1::{SplitGroupRequest, SplitInProgress};
 use tonic::Status;
 use tracing::{debug, info};
 
+use crate::groups::api_link::{ApiLink, call};
 use crate::groups::relay::holder;
 use crate::metrics::FULL;
-use crate::services::presence::{ApiLink, call};
 
 /// Also the least time between two splits that no operator has asked for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);

@@ -13,13 +13,10 @@ use futures_util::future::join_all;
 use placement::{Directory, NodeId};
 use prost::Message;
 use proto::v1::backup_health_client::BackupHealthClient;
-use proto::v1::{Health, Work, backup_health_server};
+use proto::v1::{Health, Work};
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tonic::{Request, Response, Status};
 use tracing::warn;
-
-use crate::services::presence::ApiLink;
 
 /// Interval of the exchanges while nothing changes, for managers that were not reachable.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -83,7 +80,11 @@ impl BackupHealth {
         }
     }
 
-    fn merge(&self, other: Health) {
+    pub fn known(&self) -> Health {
+        self.health.borrow().clone()
+    }
+
+    pub fn merge(&self, other: Health) {
         self.health.send_if_modified(|health| {
             let merged = Work::merged([health.clone(), other].map(|part| as_work(self.without_future(part))))
                 .pop()
@@ -115,15 +116,6 @@ impl BackupHealth {
         });
         let saved = saved.await.map_err(io::Error::other).flatten();
         saved.inspect_err(|error| warn!(%error, "Cannot save the time of the last backup")).is_ok()
-    }
-}
-
-#[tonic::async_trait]
-impl backup_health_server::BackupHealth for ApiLink {
-    async fn exchange(&self, request: Request<Health>) -> Result<Response<Health>, Status> {
-        let backups = &self.api()?.backup_health;
-        backups.merge(request.into_inner());
-        Ok(Response::new(backups.health.borrow().clone()))
     }
 }
 

@@ -17,9 +17,9 @@ use proto::v1::{NodeEvent, NodeVitals, VitalsSample, Work};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::groups::api_link::{Api, ApiLink};
 use crate::health::work::now;
 use crate::metrics::Tally;
-use crate::services::presence::{Api, ApiLink};
 
 const SAMPLE_SECONDS: u64 = 10;
 const MAX_SAMPLES: usize = 360;
@@ -77,11 +77,13 @@ impl Vitals {
 /// Records the vitals of a member. Never returns while the manager is a member.
 pub async fn record(
     link: ApiLink,
+    vitals: Vitals,
     data: PathBuf,
     dispatchers: Dispatchers,
     shortage: watch::Receiver<Option<Bound>>,
 ) {
-    let (Ok(api), Vitals { tally, recent }) = (link.api(), &link.vitals) else { return };
+    let Ok(api) = link.api() else { return };
+    let Vitals { tally, recent } = &vitals;
     recent.lock().add_event(now(), format!("Manager {} started with version {VERSION}", api.name), false);
     let locally = async {
         let mut known = Conditions::new();

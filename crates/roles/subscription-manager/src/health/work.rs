@@ -8,10 +8,11 @@ use metrics::gauge;
 use proto::v1::{Health, Work};
 use tokio::sync::watch;
 
+use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::driver::Input;
+use crate::health::backups::BackupHealth;
 use crate::health::clocks::ClockHealth;
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
-use crate::services::presence::{Api, ApiLink};
 
 /// This manager's part of the gauges, by kind and name: the number of failing things, and the last success.
 #[derive(Default)]
@@ -24,6 +25,7 @@ const OF_TENANTS: &str = "(tenants)";
 /// Never returns while the manager is a member.
 pub async fn collect(
     link: ApiLink,
+    backups: BackupHealth,
     supply: watch::Receiver<Option<Health>>,
     collected: watch::Sender<Vec<Work>>,
 ) {
@@ -42,7 +44,7 @@ pub async fn collect(
         all.extend(supply.borrow().clone().map(|health| work("people", "", health)));
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
-        all.extend(api.backup_health.work());
+        all.extend(backups.work());
         all.extend(calendars(&link, api).await);
         let all = Work::merged(all);
         gauges.show(&all, time);

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use history::Recorder;
 use placement::GroupId;
-use presence_agent::shard::{History, ShardSnapshot};
+use presence_agent::shard::ShardSnapshot;
 use tokio::sync::watch;
 use tonic::Status;
 use tracing::warn;
 
+use crate::groups::api_link::ApiLink;
 use crate::groups::driver::Input;
 use crate::history::reader::RecordReader;
 use crate::history::writer::change;
-use crate::services::presence::ApiLink;
 
 /// Pause while a group does not serve.
 const CATCH_UP_AFTER: Duration = Duration::from_millis(100);

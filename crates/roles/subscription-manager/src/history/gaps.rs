@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 use tracing::{debug, info, warn};
 
-use crate::services::codec;
+use crate::history::codec;
 
 /// Pause after a manager that may have a gap did not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use proto::v1::RecordPart;
 use proto::v1::from_holder::Kind;
 
 use crate::groups::relay::holder::RelaySender;
-use crate::services::codec;
+use crate::history::codec;
 
 /// Changes that are handed over at once.
 const MANY: usize = 1_024;

@@ -8,16 +8,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use people::Editor;
+use presence_agent::api::Write;
 use presence_agent::shard::{Capability, Level};
 use proto::v1::{AuditEntry, ConnectorRights, Health, ListedAccount};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
+use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::roster_link::new_id;
 use crate::health::work::now;
 use crate::links::billing::AuthLink;
-use crate::services::presence::{Api, ApiLink};
 
 const STEP: Duration = Duration::from_millis(250);
 const EVERY: Duration = Duration::from_secs(600);
@@ -133,7 +134,8 @@ async fn supply(
     supply.problems.splice(..0, supply.doubts);
     let actor =
         AuditEntry { who: "accounts".to_owned(), door: "accounts".to_owned(), ..AuditEntry::default() };
-    link.store_people(supply.changes, &actor, |_, _| {}, || true).await.map(|()| supply.problems)
+    let write = Write { actor: Some(actor.into()), ..Write::internal() };
+    link.store_people(supply.changes, &write, |_, _| {}, || true).await.map(|()| supply.problems)
 }
 
 fn has_level(api: &Api) -> bool {

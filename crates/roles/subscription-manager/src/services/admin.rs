@@ -1,9 +1,9 @@
 //! The gRPC service for operators: status, vitals, members, splits, the time, upgrades, backups and promotion.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use cluster::{BackupOrder, NotChanged, NotRaised};
+use cluster::{BackupOrder, Backups, NotChanged, NotRaised, Upgrade};
 use futures_util::StreamExt;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::BoxStream;
@@ -12,31 +12,53 @@ use presence_agent::api::Counts;
 use proto::v1::admin_server::Admin;
 use proto::v1::{
     BackupPiece, BackupRequest, ChangeMemberRequest, ConfirmTimeRequest, Diverged, FinishUpgradeRequest,
-    GroupStatus, MembersRequest, MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted,
+    GroupStatus, Health, MembersRequest, MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted,
     SplitGroupRequest, SplitInProgress, StatusRequest, TimeConfirmed, UpgradeRequest, UpgradeStatus,
-    VitalsRequest,
+    VitalsRequest, backup_health_server,
 };
+use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use tracing::info;
 
+use crate::groups::api_link::{ApiLink, OnceJoined};
 use crate::groups::driver::Input;
+use crate::groups::restore::RECORD_GAPS;
+use crate::health::backups::BackupHealth;
+use crate::health::vitals::Vitals;
 use crate::services::codec;
-use crate::services::presence::ApiLink;
+use crate::services::history::HistoryService;
 
 /// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
 const LEADER_WAIT: Duration = Duration::from_millis(2_500);
 const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// What a backup lacks if the record has gaps.
-pub const RECORD_GAPS: &str =
-    "its record of changes has gaps: the manager had not read some parts from the other managers";
 
-impl ApiLink {
+#[derive(Clone)]
+pub struct AdminService {
+    pub(super) link: ApiLink,
+    pub(super) controls: OnceJoined<ClusterControls>,
+    pub(super) history: HistoryService,
+    pub(super) started: Instant,
+    pub vitals: Vitals,
+    /// Cancelled when this standby must found the next cluster.
+    pub promoted: CancellationToken,
+}
+
+/// The parts of a member that only operators use.
+pub(super) struct ClusterControls {
+    pub upgrade: Upgrade,
+    pub backups: Backups,
+    pub backup_health: BackupHealth,
+    pub steps_left: watch::Receiver<usize>,
+}
+
+impl AdminService {
     /// Reads in the log of each group, so that this manager has applied every acknowledged change. Returns the entries of the reads,
     /// or `None` if there is no majority.
     async fn reach_all(&self) -> Result<Option<BTreeMap<GroupId, u64>>, Status> {
-        let demux = &self.api()?.demux;
-        let reach = async |group| Ok::<_, Status>((group, self.catch_up(group).await?.entry()));
+        let demux = &self.link.api()?.demux;
+        let reach = async |group| Ok::<_, Status>((group, self.link.catch_up(group).await?.entry()));
         let deadline = tokio::time::Instant::now() + LEADER_WAIT;
         let has_leaders =
             || demux.reaches_holders() && demux.groups().iter().all(|group| group.status().leader.is_some());
@@ -67,30 +89,35 @@ impl ApiLink {
     /// Brings the record up to date with the groups at other managers, as far as they answer.
     async fn report_relayed_changes(&self) {
         let relayed =
-            self.api().map(|api| Vec::from_iter(api.demux.routes().borrow().relays.keys().copied()));
-        let report = async |group| self.catch_up(group).await.and(self.ask(group, Input::ReportRecord).await);
+            self.link.api().map(|api| Vec::from_iter(api.demux.routes().borrow().relays.keys().copied()));
+        let report = async |group| {
+            self.link.catch_up(group).await.and(self.link.ask(group, Input::ReportRecord).await)
+        };
         join_all(relayed.unwrap_or_default().into_iter().map(report)).await;
     }
 }
 
 #[tonic::async_trait]
-impl Admin for ApiLink {
+impl Admin for AdminService {
     type BackupStream = BoxStream<'static, Result<BackupPiece, Status>>;
 
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
-        let api = self.api()?;
-        let (health, record) = (api.backup_health.clone(), api.record.clone());
+        let controls = self.controls.get()?;
+        let health = controls.backup_health.clone();
+        let record = self.history.reader.get()?.clone();
         let reached =
             self.reach_all().await.inspect_err(|status| health.record(Err(status.message().to_owned())))?;
         let lack = match &record {
             Some(record) => record.has_gaps().then_some(RECORD_GAPS),
-            None => api
-                .keeps_record
+            None => self
+                .history
+                .is_kept
                 .then_some("it has no record of changes, because the manager cannot open its record"),
         };
-        let (link, runtime) = (self.clone(), tokio::runtime::Handle::current());
+        let service = self.clone();
+        let runtime = tokio::runtime::Handle::current();
         let open_record = move || {
-            runtime.block_on(link.report_relayed_changes());
+            runtime.block_on(service.report_relayed_changes());
             record.map_or(Ok(Vec::new()), |record| record.open_files())
         };
         let order = BackupOrder {
@@ -99,16 +126,16 @@ impl Admin for ApiLink {
             lacks: lack.into_iter().map(str::to_owned).collect(),
             open_record: Box::new(open_record),
         };
-        let pieces = api.backups.begin(order, move |outcome| health.record(outcome));
+        let pieces = controls.backups.begin(order, move |outcome| health.record(outcome));
         let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;
         let pieces = ReceiverStream::new(pieces).map(|data| Ok(BackupPiece { data }));
         Ok(Response::new(Box::pin(pieces)))
     }
 
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
-        let api = self.api()?;
+        let api = self.link.api()?;
         let (mut groups, slots) = (vec![codec::group(&api.system, Counts::default())], api.demux.slots());
-        for (group, counts) in self.counts().await? {
+        for (group, counts) in self.link.counts().await? {
             let slots = slots.slots_of(group.id()).count() as u32;
             groups.push(GroupStatus { slots, ..codec::group(&group, counts) });
         }
@@ -130,7 +157,7 @@ impl Admin for ApiLink {
                 .map(|split| SplitInProgress { group: split.parent.0, child: split.child.0 }),
             copies: directory.copies as u32,
             holders: cluster::holders(&directory),
-            steps_left: *api.steps_left.borrow() as u32,
+            steps_left: *self.controls.get()?.steps_left.borrow() as u32,
             uptime: self.started.elapsed().as_secs(),
             groups,
             members: members.collect(),
@@ -138,28 +165,28 @@ impl Admin for ApiLink {
             level: directory.level,
             directory: directory.version,
             work: api.work.borrow().clone(),
-            issuers: self.api()?.roster().map_or(0, |state| {
+            issuers: self.link.api()?.roster().map_or(0, |state| {
                 state.served.roster.tenants().values().filter(|tenant| tenant.issuer.is_some()).count() as u32
             }),
             agreed_founder: api.members.agreed_founder().map_or(0, |founder| founder.0),
-            backs_up_record: api.record.as_ref().is_some_and(|record| !record.has_gaps()),
+            backs_up_record: self.history.reader.get()?.as_ref().is_some_and(|record| !record.has_gaps()),
             diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
         }))
     }
 
     async fn vitals(&self, _: Request<VitalsRequest>) -> Result<Response<NodeVitals>, Status> {
-        Ok(Response::new(self.vitals.report(&self.api()?.name)))
+        Ok(Response::new(self.vitals.report(&self.link.api()?.name)))
     }
 
     async fn members(&self, _: Request<MembersRequest>) -> Result<Response<MembersStatus>, Status> {
-        Ok(Response::new(codec::members(self.api()?.members.status().await)))
+        Ok(Response::new(codec::members(self.link.api()?.members.status().await)))
     }
 
     async fn change_member(
         &self,
         request: Request<ChangeMemberRequest>,
     ) -> Result<Response<MembersStatus>, Status> {
-        let members = &self.api()?.members;
+        let members = &self.link.api()?.members;
         let action = codec::member_action(request.get_ref().change())
             .ok_or_else(|| Status::invalid_argument("the action for the member is missing or unknown"))?;
         members.change(&request.get_ref().name, action).await.map_err(|reason| match reason {
@@ -171,7 +198,7 @@ impl Admin for ApiLink {
     }
 
     async fn promote(&self, request: Request<PromoteRequest>) -> Result<Response<Promoted>, Status> {
-        let (members, PromoteRequest { founder, begins }) = (&self.api()?.members, request.into_inner());
+        let (members, PromoteRequest { founder, begins }) = (&self.link.api()?.members, request.into_inner());
         match begins {
             true if members.is_agreed_founder() => self.promoted.cancel(),
             true => {
@@ -189,14 +216,14 @@ impl Admin for ApiLink {
         &self,
         request: Request<SplitGroupRequest>,
     ) -> Result<Response<SplitInProgress>, Status> {
-        self.split(request.into_inner()).await.map(Response::new)
+        self.link.split(request.into_inner()).await.map(Response::new)
     }
 
     async fn confirm_time(
         &self,
         request: Request<ConfirmTimeRequest>,
     ) -> Result<Response<TimeConfirmed>, Status> {
-        let api = self.api()?;
+        let api = self.link.api()?;
         let confirmed = api.clocks.confirm(request.get_ref().time).await;
         let groups = confirmed.map_err(|reason| Status::failed_precondition(reason.to_string()))?;
         info!("An operator has confirmed the time");
@@ -206,18 +233,27 @@ impl Admin for ApiLink {
     }
 
     async fn upgrade(&self, _: Request<UpgradeRequest>) -> Result<Response<UpgradeStatus>, Status> {
-        Ok(Response::new(codec::upgrade(self.api()?.upgrade.status().await)))
+        Ok(Response::new(codec::upgrade(self.controls.get()?.upgrade.status().await)))
     }
 
     async fn finish_upgrade(
         &self,
         _: Request<FinishUpgradeRequest>,
     ) -> Result<Response<UpgradeStatus>, Status> {
-        let upgrade = &self.api()?.upgrade;
+        let upgrade = &self.controls.get()?.upgrade;
         upgrade.finish().await.map_err(|reason| match reason {
             NotRaised::Prevented { .. } => Status::failed_precondition(reason.to_string()),
             NotRaised::Overtaken | NotRaised::NotCommitted => Status::unavailable(reason.to_string()),
         })?;
         Ok(Response::new(codec::upgrade(upgrade.status().await)))
+    }
+}
+
+#[tonic::async_trait]
+impl backup_health_server::BackupHealth for AdminService {
+    async fn exchange(&self, request: Request<Health>) -> Result<Response<Health>, Status> {
+        let backups = &self.controls.get()?.backup_health;
+        backups.merge(request.into_inner());
+        Ok(Response::new(backups.known()))
     }
 }

@@ -1,11 +1,10 @@
 //! Conversion between the values of the agent and the messages of the gRPC API.
 
-use bytes::Bytes;
 use call_rules::Decision;
 use cluster::{
     Group, MemberAction, MemberState, MemberStatus, MemberSupport, MembersStatus, Role, UpgradeStatus,
 };
-use history::{Applied, Change, ChangeKind, Gap, Query, Span};
+use history::{Change, ChangeKind, Span};
 use placement::directory::Member;
 use placement::{Directory, NodeId, PresentityKey};
 use presence::compositor::Origin;
@@ -23,45 +22,15 @@ use presence_agent::feature_code::{FeatureCode, SOURCE};
 use prost::Message as _;
 use proto::v1;
 
+use crate::groups::addresses::presentity;
+
 /// The longest address of a following program, in bytes.
 const MAX_PROGRAM: usize = 128;
 /// The longest field of credentials, in bytes.
 const MAX_CREDENTIAL: usize = 512;
 
-/// Refuses a call. `hint`: the remedy.
-pub fn refused(code: tonic::Code, error: String, hint: &'static str) -> tonic::Status {
-    tonic::Status::with_details(code, error, Bytes::from_static(hint.as_bytes()))
-}
-
 /// The reason why a request is invalid, and what would be valid.
 pub type Invalid = String;
-
-/// The errors name no served domain, because those belong to other customers too.
-pub fn presentity(text: &str, domains: &[String]) -> Result<PresentityKey, Invalid> {
-    let example = if let [only] = domains { only } else { "example.com" };
-    let key = PresentityKey::read(text).map_err(|bad| bad.in_domain(example).to_string())?;
-    if domains.iter().any(|domain| domain == key.domain()) {
-        Ok(key)
-    } else {
-        Err(not_served(key.domain(), domains))
-    }
-}
-
-fn not_served(domain: &str, domains: &[String]) -> Invalid {
-    match domains {
-        [only] => format!("the domain {domain:?} is not served here; use {only}"),
-        _ => format!("the domain {domain:?} is not served here; check its spelling, or add it to `domains`"),
-    }
-}
-
-/// Parses the address of a presentity, or a domain as `@example.com`.
-pub fn owner(text: &str, domains: &[String]) -> Result<PresentityKey, Invalid> {
-    let Some(domain) = text.strip_prefix('@') else { return presentity(text, domains) };
-    match domains.iter().find(|served| served.eq_ignore_ascii_case(domain)) {
-        Some(served) => Ok(PresentityKey::of_domain(served)),
-        None => Err(not_served(domain, domains)),
-    }
-}
 
 /// `domain` is that of the called user.
 pub fn call_decision(decision: Decision, domain: &str) -> v1::CallDecision {
@@ -107,7 +76,11 @@ pub fn explanation(explained: Explanation, directory: &Directory) -> v1::Explana
     }
 }
 
-pub fn set_source(request: v1::PublishRequest, domains: &[String]) -> Result<SetSource, Invalid> {
+pub fn set_source(
+    request: v1::PublishRequest,
+    write: Write,
+    domains: &[String],
+) -> Result<SetSource, Invalid> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
     let contacts = request.contacts.iter().map(|contact| (contact.uri.as_str(), contact.priority));
@@ -128,7 +101,7 @@ pub fn set_source(request: v1::PublishRequest, domains: &[String]) -> Result<Set
     let note = Some(request.note).filter(|note| !note.is_empty());
     let voice_messages = request.mailbox.map(|v1::Mailbox { new, old }| (new, old));
     let state = Some(SourceState { status, note, contacts, expires: request.expires, voice_messages });
-    Ok(SetSource { presentity, source: source(request.source)?, state, credentials, write: Write::default() })
+    Ok(SetSource { presentity, source: source(request.source)?, state, credentials, write })
 }
 
 fn status(name: &str) -> Result<Status, Invalid> {
@@ -141,6 +114,7 @@ fn status(name: &str) -> Result<Status, Invalid> {
 /// Returns the dialled status and the change that sets it.
 pub fn dial(
     request: v1::DialRequest,
+    write: Write,
     feature_code: &str,
     domains: &[String],
 ) -> Result<(Status, SetSource), Invalid> {
@@ -157,15 +131,19 @@ pub fn dial(
     }
     let state = Some(SourceState { status: Some(status), note, ..SourceState::default() });
     let source = SOURCE.to_owned();
-    Ok((status, SetSource { presentity, source, state, credentials: None, write: Write::default() }))
+    Ok((status, SetSource { presentity, source, state, credentials: None, write }))
 }
 
-pub fn remove_source(request: v1::RemoveRequest, domains: &[String]) -> Result<SetSource, Invalid> {
+pub fn remove_source(
+    request: v1::RemoveRequest,
+    write: Write,
+    domains: &[String],
+) -> Result<SetSource, Invalid> {
     let presentity = presentity(&request.presentity, domains)?;
     let credentials = credentials(request.credentials)?;
     // The publications of a phone can be removed too.
     let source = if is_listed_name(&request.source) { request.source } else { source(request.source)? };
-    Ok(SetSource { presentity, source, state: None, credentials, write: Write::default() })
+    Ok(SetSource { presentity, source, state: None, credentials, write })
 }
 
 fn credentials(credentials: Option<v1::Credentials>) -> Result<Option<ProgramCredentials>, Invalid> {
@@ -309,71 +287,6 @@ pub fn export_piece(changes: Vec<Change>) -> v1::ExportPiece {
     v1::ExportPiece { changes: changes.into_iter().map(change).collect(), incomplete: false }
 }
 
-pub fn gap(gap: v1::RecordGap) -> Gap {
-    let v1::RecordGap { group, after, upto, day } = gap;
-    Gap { group, after, upto, day }
-}
-
-pub fn record_gap(gap: Gap) -> v1::RecordGap {
-    let Gap { group, after, upto, day } = gap;
-    v1::RecordGap { group, after, upto, day }
-}
-
-/// Returns changes for another manager.
-pub fn fill_piece(changes: Vec<Change>) -> v1::FillPiece {
-    let change = |change: Change| {
-        let (kind, summary) = match change.kind {
-            ChangeKind::Published(summary) => (v1::ActionKind::Set, summary.into_vec()),
-            ChangeKind::Removed => (v1::ActionKind::Removed, Vec::new()),
-            ChangeKind::Expired => (v1::ActionKind::Expired, Vec::new()),
-        };
-        let action =
-            v1::ActionRecord { source: change.source.into(), kind: kind.into(), summary: summary.into() };
-        let (presentity, at, position) = (change.presentity.into(), change.at, change.position);
-        v1::RecordedChange { presentity, at, position, action: Some(action) }
-    };
-    v1::FillPiece { changes: changes.into_iter().map(change).collect(), missing: Vec::new() }
-}
-
-/// Returns the changes of another manager that belong to this gap.
-pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<Change> {
-    let change = |change: v1::RecordedChange| {
-        let action = change.action.unwrap_or_default();
-        let kind = match action.kind() {
-            v1::ActionKind::Set => ChangeKind::Published((&*action.summary).into()),
-            v1::ActionKind::Removed => ChangeKind::Removed,
-            v1::ActionKind::Expired => ChangeKind::Expired,
-        };
-        let (presentity, source) = (change.presentity.into(), action.source.into());
-        Change { presentity, at: change.at, group: gap.group, position: change.position, source, kind }
-    };
-    let query = Query::of_gap(gap);
-    piece.changes.into_iter().map(change).filter(|change| query.admits(change)).collect()
-}
-
-pub fn record_part(Applied { group, after, upto, changes, deleted }: Applied) -> v1::RecordPart {
-    v1::RecordPart {
-        span: Some(record_gap(Gap { group, after, upto, day: 0 })),
-        changes: Some(fill_piece(changes)),
-        deleted: deleted.into_iter().map(|(presentity, position)| (presentity.into(), position)).collect(),
-    }
-}
-
-pub fn applied(part: v1::RecordPart) -> Applied {
-    let span = gap(part.span.unwrap_or_default());
-    Applied {
-        group: span.group,
-        after: span.after,
-        upto: span.upto,
-        changes: filled_changes(part.changes.unwrap_or_default(), span),
-        deleted: part
-            .deleted
-            .into_iter()
-            .map(|(presentity, position)| (presentity.into(), position))
-            .collect(),
-    }
-}
-
 pub fn member(node: NodeId, member: &Member, is_standby: bool) -> v1::Member {
     let Member { name, grpc, sip, advertise, site, zone, .. } = member.clone();
     v1::Member { node: node.0, name, grpc, sip, advertise, site, zone, is_standby }
@@ -487,7 +400,8 @@ mod tests {
             contacts: contacts.iter().map(contact).collect(),
             ..v1::PublishRequest::default()
         };
-        set_source(request, &["lab.test".to_owned()]).map(|change| change.state.expect("it says something"))
+        set_source(request, Write::internal(), &["lab.test".to_owned()])
+            .map(|change| change.state.expect("it says something"))
     }
 
     #[test]
@@ -534,7 +448,7 @@ mod tests {
             ..v1::PublishRequest::default()
         };
 
-        let refused = set_source(request, &["lab.test".to_owned()]).unwrap_err();
+        let refused = set_source(request, Write::internal(), &["lab.test".to_owned()]).unwrap_err();
 
         assert!(refused.contains("`expires` is 1798135200 seconds"), "{refused}");
     }
@@ -546,7 +460,7 @@ mod tests {
             digit: digit.into(),
             note: String::new(),
         };
-        dial(request, "*48", &["lab.test".to_owned()])
+        dial(request, Write::internal(), "*48", &["lab.test".to_owned()])
     }
 
     #[test]

@@ -10,6 +10,7 @@ use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
 use presence::position::Position;
+use presence_agent::api::Write;
 use presence_agent::shard::Level;
 use proto::v1::connectors_server::Connectors;
 use proto::v1::{
@@ -19,11 +20,11 @@ use proto::v1::{
 use tonic::{Code, Request, Response, Status};
 
 use crate::compat::known_connectors::{Known, KnownConnectors};
+use crate::groups::api_link::{ApiLink, refused};
 use crate::groups::driver::Input;
 use crate::links::jobs::Delivered;
 use crate::metrics::FULL;
-use crate::services::codec::refused;
-use crate::services::presence::{ApiLink, WriteId};
+use crate::services::writes::{for_tenant, write_of};
 
 /// How long a listing waits for the changes that other managers have acknowledged.
 const CATCH_UP: Duration = Duration::from_millis(500);
@@ -47,7 +48,7 @@ impl Connectors for ApiLink {
     }
 
     async fn set(&self, request: Request<SetConnectorRequest>) -> Result<Response<Connector>, Status> {
-        let write = WriteId::of(&request).for_tenant(request.get_ref().rights.as_ref());
+        let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
         let SetConnectorRequest { rights, name, settings } = request.into_inner();
         let (api, rights) = (self.api()?, rights.unwrap_or_default());
         if api.connectors.is_in_file(&name) {
@@ -74,7 +75,7 @@ impl Connectors for ApiLink {
         &self,
         request: Request<RemoveConnectorRequest>,
     ) -> Result<Response<ConnectorRemoved>, Status> {
-        let write = WriteId::of(&request).for_tenant(request.get_ref().rights.as_ref());
+        let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
         let RemoveConnectorRequest { rights, name } = request.into_inner();
         let (api, rights) = (self.api()?, rights.unwrap_or_default());
         self.change_connector(&name, write, |stored, _| {
@@ -100,7 +101,7 @@ impl ApiLink {
     async fn change_connector(
         &self,
         name: &str,
-        write: WriteId,
+        write: Write,
         change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
     ) -> Result<Bytes, Status> {
         let key = facts::connector_key(name);
@@ -116,7 +117,7 @@ fn checked(
     settings: &[u8],
     before: Option<&StoredConnector>,
     rights: &ConnectorRights,
-    api: &crate::services::presence::Api,
+    api: &crate::groups::api_link::Api,
 ) -> Result<StoredConnector, Status> {
     let author = if rights.is_operator { Author::Operator } else { Author::Tenant(&rights.domains) };
     let stored = StoredConnector::new(name, settings, before, author).map_err(bad_request)?;

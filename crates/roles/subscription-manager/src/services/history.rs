@@ -16,21 +16,31 @@ use proto::v1::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
+use crate::groups::api_link::{ApiLink, OnceJoined, call, refused};
 use crate::groups::driver::Input;
+use crate::history::codec::{fill_piece, gap, record_gap};
 use crate::history::reader::{MAX_CHANGES, RecordReader};
 use crate::history::writer::change;
-use crate::services::codec::{self, refused};
-use crate::services::presence::{ApiLink, WriteId, call};
+use crate::services::codec;
+use crate::services::writes::write_of;
 
 /// The changes of an answer without a limit.
 const LATEST: usize = 32;
 
 type Pieces<T> = BoxStream<'static, Result<T, Status>>;
 
-impl ApiLink {
+#[derive(Clone)]
+pub struct HistoryService {
+    pub(super) link: ApiLink,
+    /// `None` if no history is kept, or if it could not be opened.
+    pub(super) reader: OnceJoined<Option<RecordReader>>,
+    /// Whether `history.keep_days` is not 0.
+    pub(super) is_kept: bool,
+}
+
+impl HistoryService {
     pub(crate) fn record(&self) -> Result<&RecordReader, Status> {
-        let api = self.api()?;
-        api.record.as_ref().ok_or_else(|| match api.keeps_record {
+        self.reader.get()?.as_ref().ok_or_else(|| match self.is_kept {
             true => Status::unavailable("this manager cannot open its record; its log has the reason"),
             false => {
                 let error = "this manager keeps no record: `history.keep_days` is 0".to_owned();
@@ -40,26 +50,28 @@ impl ApiLink {
     }
 
     /// Returns the latest changes of a presentity, from memory and from the record.
-    pub(crate) async fn read_history(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
+    pub(crate) async fn read(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
         let after = codec::position(&request.after).map_err(Status::invalid_argument)?.unwrap_or_default();
         let limit = if request.limit == 0 { LATEST } else { MAX_CHANGES.min(request.limit as usize) };
-        let (key, group) = self.key(&request.presentity).await?;
-        let span =
-            codec::span(request.from.max(self.api()?.known_roster().owned_since(key.domain())), request.to);
+        let (key, group) = self.link.key(&request.presentity).await?;
+        let span = codec::span(
+            request.from.max(self.link.api()?.known_roster().owned_since(key.domain())),
+            request.to,
+        );
         // It may just have been deleted at another manager.
-        self.catch_up(group).await?;
+        self.link.catch_up(group).await?;
 
-        let in_memory = call!(self, group, ApiRequest::History(key.clone()), History(entries));
+        let in_memory = call!(self.link, group, ApiRequest::History(key.clone()), History(entries));
         let has_all = in_memory.len() >= limit && request.to == 0
             || in_memory.first().is_some_and(|first| first.position <= after || first.at.0 < span.from);
         let mut changes: Vec<_> = in_memory.iter().map(|entry| change(&key, entry, group.0)).collect();
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
-        let [past, future] = span.past_and_future(self.api()?.roster_time());
-        if let Some(record) = self.api()?.record.as_ref().filter(|_| !has_all) {
+        let [past, future] = span.past_and_future(self.link.api()?.roster_time());
+        if let Some(record) = self.reader.get()?.as_ref().filter(|_| !has_all) {
             // The changes of a group at other managers arrive once a second.
-            self.ask(group, Input::ReportRecord).await?;
-            let (_, deleted) = self.document(group, key.clone(), Fact::HistoryDeleted).await?;
+            self.link.ask(group, Input::ReportRecord).await?;
+            let (_, deleted) = self.link.document(group, key.clone(), Fact::HistoryDeleted).await?;
             let mut recorded = record.latest(key.as_str(), past, limit).await?;
             recorded.extend(record.latest(key.as_str(), future, limit).await?);
             changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
@@ -82,7 +94,7 @@ impl ApiLink {
 }
 
 #[tonic::async_trait]
-impl Record for ApiLink {
+impl Record for HistoryService {
     type ExportStream = Pieces<ExportPiece>;
     type FillStream = Pieces<FillPiece>;
 
@@ -91,11 +103,11 @@ impl Record for ApiLink {
         let record = self.record()?;
         let place = record.reserve()?;
         let is_adopted = record.is_adopted().await;
-        let (groups, is_complete) = self.api()?.all_groups().await;
-        let reports = groups.into_iter().map(|group| self.ask(group, Input::ReportRecord));
+        let (groups, is_complete) = self.link.api()?.all_groups().await;
+        let reports = groups.into_iter().map(|group| self.link.ask(group, Input::ReportRecord));
         let has_all_groups = join_all(reports).await.iter().all(Result::is_ok)
             && is_complete
-            && !self.api()?.demux.has_lost_group();
+            && !self.link.api()?.demux.has_lost_group();
         let incomplete = record.with(|recorder| {
             recorder.sync();
             !recorder.store().gaps().is_empty()
@@ -104,7 +116,7 @@ impl Record for ApiLink {
             incomplete: incomplete.await? || !is_adopted || !has_all_groups,
             changes: Vec::new(),
         };
-        let served = if domains.is_empty() { Served::default() } else { self.api()?.known_roster() };
+        let served = if domains.is_empty() { Served::default() } else { self.link.api()?.known_roster() };
         let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
         let query = Query::new(who, codec::span(from, to));
         let audit = people::audit_key();
@@ -121,18 +133,19 @@ impl Record for ApiLink {
         &self,
         request: Request<DeleteHistoryRequest>,
     ) -> Result<Response<DeleteHistoryResponse>, Status> {
-        let (key, group) = self.key(&request.get_ref().presentity).await?;
+        let (key, group) = self.link.key(&request.get_ref().presentity).await?;
         // An equal document would be taken for a repeated command.
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
-        let write = WriteId::of(&request);
+        let write = write_of(&request);
         // A further address has a history if it was the main address earlier.
-        let further = self.resolve(key.clone()).await?.addresses;
+        let further = self.link.resolve(key.clone()).await?.addresses;
         let (position, _) =
-            self.change_document(group, &key, Fact::HistoryDeleted, write.clone(), document).await?;
+            self.link.change_document(group, &key, Fact::HistoryDeleted, write.clone(), document).await?;
         for address in further.iter().filter(|address| **address != key) {
-            let group = self.api()?.demux.group_of(address);
+            let group = self.link.api()?.demux.group_of(address);
             let deleted = self
-                .change_document(group, address, Fact::HistoryDeleted, write.part(address), document)
+                .link
+                .change_document(group, address, Fact::HistoryDeleted, write.part(address.as_str()), document)
                 .await;
             deleted.map_err(|_| {
                 Status::deadline_exceeded("the history is partly deleted; send the request again")
@@ -142,10 +155,10 @@ impl Record for ApiLink {
     }
 
     async fn fill(&self, request: Request<RecordGap>) -> Result<Response<Self::FillStream>, Status> {
-        let gap = codec::gap(request.into_inner());
+        let gap = gap(request.into_inner());
         let record = self.record()?;
         let place = record.reserve()?;
-        self.ask(GroupId(gap.group), Input::ReportRecord).await?;
+        self.link.ask(GroupId(gap.group), Input::ReportRecord).await?;
         let known = record.with(move |recorder| {
             recorder.sync();
             let store = recorder.store();
@@ -157,9 +170,8 @@ impl Record for ApiLink {
         }
         // The caller asks for the other parts one by one.
         let query = if missing.is_empty() { Query::of_gap(gap) } else { Query::of_nothing() };
-        let first =
-            FillPiece { missing: missing.into_iter().map(codec::record_gap).collect(), changes: Vec::new() };
-        let pieces = record.stream(place, query, first, codec::fill_piece);
+        let first = FillPiece { missing: missing.into_iter().map(record_gap).collect(), changes: Vec::new() };
+        let pieces = record.stream(place, query, first, fill_piece);
         Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
     }
 }

@@ -7,8 +7,8 @@ use connectors::guard::Client;
 use logins::{LoginRefusal, Providers, Workers};
 use people::{Maker, Served, domain_of};
 use placement::PresentityKey;
+use presence_agent::api::Write;
 use prost::Message as _;
-use proto::actor_of;
 use proto::v1::logins_server::Logins;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, Holder, LoginState, Person};
@@ -16,8 +16,9 @@ use sip::Secret;
 use tonic::{Code, Request, Response, Status};
 use tracing::warn;
 
-use crate::services::presence::{Api, ApiLink};
+use crate::groups::api_link::ApiLink;
 use crate::services::readers::{seal, unseal};
+use crate::services::writes::write_of;
 
 /// The time that a user has at the provider, in milliseconds.
 const LOGIN_TIME: u64 = 10 * 60 * 1_000;
@@ -28,60 +29,68 @@ static PROVIDERS: LazyLock<Providers> = LazyLock::new(Providers::default);
 
 type Answer<T> = Result<Response<T>, Status>;
 
+#[derive(Clone)]
+pub struct LoginsService {
+    pub(super) link: ApiLink,
+    /// The client for OpenID providers; `None` if this system trusts no CA.
+    pub(super) issuers: Option<Client>,
+    /// Encrypts the state of a log-in. It differs from the key of sessions, so that the proof of a session never opens as such a state.
+    pub(super) state_key: Secret,
+}
+
 #[tonic::async_trait]
-impl Logins for ApiLink {
+impl Logins for LoginsService {
     async fn check_password(&self, request: Request<v1::CheckPasswordRequest>) -> Answer<Holder> {
-        let served = self.served().await?;
+        let served = self.link.served().await?;
         let person = proven(&served, request.into_inner()).await?;
         self.admitted(&served, &person).await.map(Response::new)
     }
 
     async fn set_password(&self, request: Request<v1::SetPasswordRequest>) -> Answer<Holder> {
-        let (served, client) = (self.served().await?, actor_of(&request).unwrap_or_default().client);
+        let write = write_of(&request);
+        let served = self.link.served().await?;
         let v1::SetPasswordRequest { invitation, present, password } = request.into_inner();
         let person = match present.filter(|_| invitation.is_empty()) {
             Some(present) => proven(&served, present).await?,
-            None => logins::invited(&served, &invitation, self.api()?.roster_time()).map_err(status)?,
+            None => logins::invited(&served, &invitation, self.link.api()?.roster_time()).map_err(status)?,
         };
         let holder = self.admitted(&served, &person).await?;
         logins::check_new_password(&password, &person).map_err(status)?;
         let password_hash =
             WORKERS.run(move || Ok(logins::hash_password(&password))).await.map_err(status)?;
         let version =
-            self.store_login(Person { password_hash, ..person }, invitation, "password set", client).await?;
+            self.store_login(Person { password_hash, ..person }, invitation, "password set", write).await?;
         Ok(Response::new(Holder { version, ..holder }))
     }
 
     async fn begin_login(&self, request: Request<v1::BeginLoginRequest>) -> Answer<v1::LoginBegun> {
-        let (api, served) = (self.api()?, self.served().await?);
+        let (api, served) = (self.link.api()?, self.link.served().await?);
         let v1::BeginLoginRequest { of, redirect_uri, invitation, asks_again } = request.into_inner();
         let of = match invitation.is_empty() {
             true => of,
             false => logins::invited(&served, &invitation, api.roster_time()).map_err(status)?.address,
         };
         let (tenant, issuer) = WORKERS.run(move || logins::tenant_for(&served, &of)).await.map_err(status)?;
-        let begun = PROVIDERS.begin(issuers(api)?, &issuer, &redirect_uri).await;
+        let begun = PROVIDERS.begin(self.issuers()?, &issuer, &redirect_uri).await;
         let (url, state) = begun.map_err(|refusal| logged(&tenant, refusal))?;
         // OpenID Connect Core section 15.1: a provider must support this prompt. Without it an invitation binds the account of the
         // browser's session at the provider.
         let url = if asks_again || !invitation.is_empty() { format!("{url}&prompt=login") } else { url };
         let state = LoginState { tenant, invitation, ends: api.roster_time() + LOGIN_TIME, ..state };
-        Ok(Response::new(v1::LoginBegun {
-            url,
-            sealed: seal(&state_key(&api.session_key), state.encode_to_vec()),
-        }))
+        Ok(Response::new(v1::LoginBegun { url, sealed: seal(&self.state_key, state.encode_to_vec()) }))
     }
 
     async fn finish_login(&self, request: Request<v1::FinishLoginRequest>) -> Answer<Holder> {
-        let (api, served, client) =
-            (self.api()?, self.served().await?, actor_of(&request).unwrap_or_default().client);
+        let write = write_of(&request);
+        let api = self.link.api()?;
+        let served = self.link.served().await?;
         let (answer, now) = (request.into_inner(), api.roster_time());
-        let state = unseal(&state_key(&api.session_key), &answer.sealed);
+        let state = unseal(&self.state_key, &answer.sealed);
         let state = state.and_then(|plain| LoginState::decode(&*plain).ok()).filter(|state| now < state.ends);
         let state = state.ok_or_else(|| status(LoginRefusal::StateUnmatched))?;
         let issuer = served.roster.tenants().get(&state.tenant).and_then(|tenant| tenant.issuer.as_ref());
         let issuer = issuer.ok_or_else(|| status(LoginRefusal::NoIssuer))?;
-        let user = PROVIDERS.finish(issuers(api)?, issuer, &state, &answer).await;
+        let user = PROVIDERS.finish(self.issuers()?, issuer, &state, &answer).await;
         let user = user.map_err(|refusal| logged(&state.tenant, refusal))?;
 
         let (LoginState { tenant, invitation, .. }, identity) = (state, Some(user.identity.clone()));
@@ -92,27 +101,22 @@ impl Logins for ApiLink {
         let mut holder = self.admitted(&served, &person).await?;
         if person.identity != identity || !invitation.is_empty() {
             holder.version =
-                self.store_login(Person { identity, ..person }, invitation, "identity bound", client).await?;
+                self.store_login(Person { identity, ..person }, invitation, "identity bound", write).await?;
         }
         Ok(Response::new(holder))
     }
 }
 
-impl ApiLink {
+impl LoginsService {
     /// Returns the rights of a person, unless the roster or billing blocks the account.
     async fn admitted(&self, served: &Served, person: &Person) -> Result<Holder, Status> {
-        let is_blocked = self.is_blocked(person).await?;
+        let is_blocked = is_blocked(&self.link, person).await?;
         served.holder_of(person).filter(|_| !is_blocked).ok_or_else(|| status(LoginRefusal::Blocked))
     }
 
-    /// The pages of a user need an account; reception and administrators who have never had one do not.
-    pub(crate) async fn is_blocked(&self, person: &Person) -> Result<bool, Status> {
-        let owner = self.resolve(PresentityKey::restored(&person.address)).await?;
-        Ok(owner.is_denied
-            && (owner.is_account
-                || person.is_supplied
-                || person.login_needs_account
-                || person.role() == v1::Role::User))
+    fn issuers(&self) -> Result<&Client, Status> {
+        let reason = "this manager cannot connect to other servers; its log has the reason";
+        self.issuers.as_ref().ok_or_else(|| status(LoginRefusal::Provider(reason.to_owned())))
     }
 
     /// Stores a person and removes the invitation in one command, so that of two uses of an invitation one is refused.
@@ -121,15 +125,15 @@ impl ApiLink {
         mut person: Person,
         invitation: Bytes,
         what: &str,
-        client: String,
+        write: Write,
     ) -> Result<u64, Status> {
         self.check_maker(&invitation).await?;
-        let owner = self.resolve(PresentityKey::restored(&person.address)).await?;
-        person.login_needs_account |= owner.is_account && !self.api()?.has_accounts;
+        let owner = self.link.resolve(PresentityKey::restored(&person.address)).await?;
+        person.login_needs_account |= owner.is_account && !self.link.api()?.has_accounts;
         let entry = AuditEntry {
             who: person.address.clone(),
             door: "page".to_owned(),
-            client,
+            client: write.audit_entry().client,
             what: what.to_owned(),
             whom: person.address.clone(),
             detail: if invitation.is_empty() { String::new() } else { "by an invitation".to_owned() },
@@ -137,7 +141,7 @@ impl ApiLink {
         };
         let used = (!invitation.is_empty()).then_some(Kind::RemovePass(invitation));
         let changes = used.into_iter().chain([Kind::SetPerson(person)]);
-        match self.change_roster(changes.map(people::change).collect(), vec![entry]).await {
+        match self.link.change_roster(write, changes.map(people::change).collect(), vec![entry]).await {
             // After ABORTED the HTTP role would ask the next manager, with a code that is used up.
             Err(refusal) if refusal.code() == Code::Aborted => {
                 let reason = "the account or its invitation was changed at the same time";
@@ -149,15 +153,25 @@ impl ApiLink {
 
     /// Refuses an invitation whose maker billing blocks. The roster does not have such a block.
     async fn check_maker(&self, invitation: &[u8]) -> Result<(), Status> {
-        let roster = self.api()?.roster()?.served.roster;
+        let roster = self.link.api()?.roster()?.served.roster;
         if let Some(Maker::Person(address)) = roster.pass(invitation, 0).and_then(Maker::of)
             && let Some(maker) = roster.person(address)
-            && self.is_blocked(&maker).await?
+            && is_blocked(&self.link, &maker).await?
         {
             return Err(status(LoginRefusal::InvitationGone));
         }
         Ok(())
     }
+}
+
+/// The pages of a user need an account; reception and administrators who have never had one do not.
+pub(crate) async fn is_blocked(link: &ApiLink, person: &Person) -> Result<bool, Status> {
+    let owner = link.resolve(PresentityKey::restored(&person.address)).await?;
+    Ok(owner.is_denied
+        && (owner.is_account
+            || person.is_supplied
+            || person.login_needs_account
+            || person.role() == v1::Role::User))
 }
 
 /// Returns the person whose password a request has.
@@ -174,16 +188,6 @@ async fn proven(served: &Served, request: v1::CheckPasswordRequest) -> Result<Pe
             .ok_or(LoginRefusal::WrongPassword)
     };
     WORKERS.run(check).await.map_err(status)
-}
-
-/// A key of its own, so that the proof of a session never opens as the state of a log-in.
-fn state_key(session_key: &Secret) -> Secret {
-    session_key.derive("login")
-}
-
-fn issuers(api: &Api) -> Result<&Client, Status> {
-    let reason = "this manager cannot connect to other servers; its log has the reason";
-    api.issuers.as_ref().ok_or_else(|| status(LoginRefusal::Provider(reason.to_owned())))
 }
 
 /// Logs a fault of a provider, at most once in a while for each tenant.

@@ -8,7 +8,7 @@ use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
 use pbx::{BadPbx, CallOrder, PbxAuthor, PbxSettings, StoredPbx};
-use presence_agent::api::ApiReply;
+use presence_agent::api::{ApiReply, Write};
 use presence_agent::shard::{Capability, Level};
 use proto::v1::pbxs_server::Pbxs;
 use proto::v1::{
@@ -20,11 +20,12 @@ use tokio::time::{Instant, timeout};
 use tonic::{Code, Request, Response, Status};
 
 use crate::compat::known_pbxs::KnownPbx;
+use crate::groups::addresses;
+use crate::groups::api_link::{Api, ApiLink, failure, refused};
 use crate::groups::driver::Input;
 use crate::links::pbxs::{PbxHealth, names_in};
 use crate::metrics::FULL;
-use crate::services::codec::{self, refused};
-use crate::services::presence::{Api, ApiLink, WriteId, failure};
+use crate::services::writes::{time_left, write_of};
 
 /// How long a listing waits for the changes that other managers have acknowledged.
 const CATCH_UP: Duration = Duration::from_millis(500);
@@ -55,7 +56,7 @@ impl Pbxs for ApiLink {
     }
 
     async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {
-        let write = WriteId::of(&request);
+        let write = write_of(&request);
         let SetPbxRequest { rights, domain, settings } = request.into_inner();
         let (api, rights) = (self.api()?, rights.unwrap_or_default());
         let domain = opened(&rights, &domain)?;
@@ -96,7 +97,7 @@ impl Pbxs for ApiLink {
     }
 
     async fn remove(&self, request: Request<RemovePbxRequest>) -> Result<Response<PbxRemoved>, Status> {
-        let write = WriteId::of(&request);
+        let write = write_of(&request);
         let RemovePbxRequest { rights, domain } = request.into_inner();
         let rights = rights.unwrap_or_default();
         let (api, domain) = (self.api()?, opened(&rights, &domain)?);
@@ -125,17 +126,17 @@ impl Pbxs for ApiLink {
 
     async fn start_call(&self, request: Request<StartCallRequest>) -> Result<Response<CallStarted>, Status> {
         let api = self.api()?;
-        let deadline = Instant::now() + WriteId::of(&request).time_left(api);
+        let deadline = Instant::now() + time_left(&write_of(&request), api).unwrap_or_default();
         let StartCallRequest { user, number, is_pickup } = request.into_inner();
         let owner = self
-            .resolve(codec::presentity(&user, &api.domains()?).map_err(Status::invalid_argument)?)
+            .resolve(addresses::presentity(&user, &api.domains()?).map_err(Status::invalid_argument)?)
             .await?;
         if owner.is_denied {
             let error = format!("billing refuses {}, or has no such account", owner.main.uri());
             return Err(refused(Code::PermissionDenied, error, "only the users of accounts start calls"));
         }
         let (group, domain) = (api.demux.group_of(&owner.main), owner.main.domain().to_owned());
-        let picked = codec::presentity(&format!("sip:{}@{domain}", number.trim()), &api.domains()?)
+        let picked = addresses::presentity(&format!("sip:{}@{domain}", number.trim()), &api.domains()?)
             .ok()
             .filter(|_| is_pickup);
         if let Some(picked) = picked
@@ -166,7 +167,7 @@ impl ApiLink {
     async fn change_pbx(
         &self,
         domain: &str,
-        write: WriteId,
+        write: Write,
         change: impl Fn(&Bytes) -> Result<Bytes, Status>,
     ) -> Result<Bytes, Status> {
         let key = facts::pbx_key(domain);

@@ -6,17 +6,22 @@ mod passes;
 mod persons;
 mod tenants;
 
+use std::sync::Arc;
+
+use connectors::guard::Client;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use people::Served;
-use proto::actor_of;
 use proto::v1::people_server::People;
 use proto::v1::{self, AuditEntry, ConnectorRights, RosterChanged};
+use tokio::sync::Semaphore;
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 
+use crate::groups::api_link::ApiLink;
 use crate::groups::roster_link::refusal;
-use crate::services::presence::ApiLink;
+use crate::services::history::HistoryService;
+use crate::services::writes::write_of;
 
 /// The largest request, in bytes: the rows of an import.
 pub const MAX_REQUEST: usize = 128 << 20;
@@ -24,23 +29,34 @@ pub const MAX_REQUEST: usize = 128 << 20;
 type Answer<T> = Result<Response<T>, Status>;
 type Pieces<T> = BoxStream<'static, Result<T, Status>>;
 
+#[derive(Clone)]
+pub struct PeopleService {
+    pub(super) link: ApiLink,
+    /// Has the audit log.
+    pub(super) history: HistoryService,
+    /// The client for OpenID providers; `None` if this system trusts no CA.
+    pub(super) issuers: Option<Client>,
+    /// Limits the imports at a time.
+    pub(super) imports: Arc<Semaphore>,
+}
+
 #[tonic::async_trait]
-impl People for ApiLink {
+impl People for PeopleService {
     type ImportStream = Pieces<v1::ImportPiece>;
     type FollowDomainsStream = Pieces<v1::AddedDomains>;
     type AuditStream = Pieces<v1::AuditPiece>;
 
     async fn find_people(&self, request: Request<v1::FindPeopleRequest>) -> Answer<v1::FoundPeople> {
-        persons::find(self, request.into_inner()).await.map(Response::new)
+        persons::find(&self.link, request.into_inner()).await.map(Response::new)
     }
 
     async fn find_name(&self, request: Request<v1::FindNameRequest>) -> Answer<v1::FoundName> {
         let (served, v1::FindNameRequest { rights, name }) =
-            (self.api()?.roster()?.served, request.into_inner());
+            (self.link.api()?.roster()?.served, request.into_inner());
         let address = served.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
         if let Ok(typed) = placement::PresentityKey::read(&format!("{}@{}", name.trim(), address.domain())) {
             // While billing does not answer, the directory decides.
-            match self.refuse_moved(&served, &typed).await {
+            match self.link.refuse_moved(&served, &typed).await {
                 Err(status) if status.code() != tonic::Code::Unavailable => return Err(status),
                 _ => {}
             }
@@ -49,29 +65,29 @@ impl People for ApiLink {
     }
 
     async fn get_person(&self, request: Request<v1::GetPersonRequest>) -> Answer<v1::PersonDetails> {
-        persons::details(self, request.into_inner()).await.map(Response::new)
+        persons::details(&self.link, request.into_inner()).await.map(Response::new)
     }
 
     async fn set_person(&self, request: Request<v1::SetPersonRequest>) -> Answer<v1::PersonChanged> {
-        persons::set(self, &actor(&request), request.into_inner()).await.map(Response::new)
+        persons::set(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn erase_person(&self, request: Request<v1::GetPersonRequest>) -> Answer<v1::PersonErased> {
-        persons::erase(self, &actor(&request), request.into_inner()).await.map(Response::new)
+        persons::erase(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn import(&self, request: Request<v1::ImportRequest>) -> Answer<Self::ImportStream> {
-        imports::import(self, actor(&request), request.into_inner()).await.map(Response::new)
+        imports::import(self, write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn find_tenants(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundTenants> {
         Ok(Response::new(v1::FoundTenants {
-            tenants: self.api()?.roster()?.served.shown_tenants(request.get_ref()),
+            tenants: self.link.api()?.roster()?.served.shown_tenants(request.get_ref()),
         }))
     }
 
     async fn set_tenant(&self, request: Request<v1::SetTenantRequest>) -> Answer<RosterChanged> {
-        let version = tenants::set(self, &actor(&request), request.get_ref()).await?;
+        let version = tenants::set(self, &write_of(&request), request.get_ref()).await?;
         Ok(Response::new(RosterChanged { version }))
     }
 
@@ -80,7 +96,7 @@ impl People for ApiLink {
         _: Request<v1::FollowDomainsRequest>,
     ) -> Answer<Self::FollowDomainsStream> {
         let mut sent = None;
-        let changes = WatchStream::new(self.api()?.roster.clone()).filter_map(move |state| {
+        let changes = WatchStream::new(self.link.api()?.roster.clone()).filter_map(move |state| {
             let served = state
                 .map(|state| state.served)
                 .filter(|served| sent.replace(served.domains().clone()).as_ref() != Some(served.domains()));
@@ -93,42 +109,45 @@ impl People for ApiLink {
     }
 
     async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> Answer<v1::FoundPasses> {
-        let api = self.api()?;
+        let api = self.link.api()?;
         Ok(Response::new(v1::FoundPasses {
             passes: passes::find(api, &api.roster()?.served, request.get_ref())?,
         }))
     }
 
     async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
-        passes::add(self, &actor(&request), request.into_inner()).await.map(Response::new)
+        passes::add(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
-        passes::remove(self, &actor(&request), request.into_inner()).await.map(Response::new)
+        passes::remove(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn identify(&self, request: Request<v1::IdentifyRequest>) -> Answer<v1::Holder> {
-        let (api, request) = (self.api()?, request.get_ref());
-        let holder = api.roster()?.served.holder(request.kind(), &request.key, api.roster_time());
-        holder
-            .map(Response::new)
-            .ok_or_else(|| Status::unauthenticated("it is unknown, was revoked, or has ended"))
+        let (api, request) = (self.link.api()?, request.get_ref());
+        let served = api.roster()?.served;
+        let holder = served.holder(request.kind(), &request.key, api.roster_time());
+        let holder =
+            holder.ok_or_else(|| Status::unauthenticated("it is unknown, was revoked, or has ended"))?;
+        Ok(Response::new(v1::Holder { version: served.roster.version(), ..holder }))
     }
 
     async fn find_lists(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundLists> {
-        let lists = self.stored_lists().await?;
+        let lists = self.link.all_lists().await?;
         let covered = lists.iter().filter(|list| people::covers(request.get_ref(), list.domain()));
         Ok(Response::new(v1::FoundLists { addresses: covered.map(ToString::to_string).collect() }))
     }
 
     async fn reach(&self, request: Request<RosterChanged>) -> Answer<RosterChanged> {
-        self.reach_roster(request.get_ref().version).await.map(|()| Response::new(request.into_inner()))
+        self.link.reach_roster(request.get_ref().version).await.map(|()| Response::new(request.into_inner()))
     }
 
     async fn note(&self, request: Request<AuditEntry>) -> Answer<RosterChanged> {
-        let state = self.api()?.roster()?;
+        let state = self.link.api()?.roster()?;
         let version = match state.is_audited {
-            true => self.change_roster(Vec::new(), vec![request.into_inner()]).await?,
+            true => {
+                self.link.change_roster(write_of(&request), Vec::new(), vec![request.into_inner()]).await?
+            }
             false => state.served.roster.version(),
         };
         Ok(Response::new(RosterChanged { version }))
@@ -137,8 +156,4 @@ impl People for ApiLink {
     async fn audit(&self, request: Request<v1::AuditRequest>) -> Answer<Self::AuditStream> {
         audit_log::read(self, request.into_inner()).await.map(Response::new)
     }
-}
-
-fn actor<T>(request: &Request<T>) -> AuditEntry {
-    actor_of(request).unwrap_or_default()
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::{PresentityKey, Slot};
-use presence_agent::api::{ApiReply, ApiRequest, BoardReader, Cause, LogIn};
+use presence_agent::api::{ApiReply, ApiRequest, BoardReader, Cause, LogIn, Write};
 use prost::Message as _;
 use proto::v1::readers_server::Readers;
 use proto::v1::{self, SubscriptionState};
@@ -19,9 +19,13 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundK
 use sip::Secret;
 use tonic::{Request, Response, Status};
 
+use crate::groups::addresses;
+use crate::groups::api_link::{ApiLink, call, failure};
+use crate::groups::boards::state_name;
 use crate::groups::roster_link::roster_slot;
 use crate::services::codec;
-use crate::services::presence::{ApiLink, WriteId, call, failure};
+use crate::services::logins::is_blocked;
+use crate::services::writes::write_of;
 
 /// The most presentities of one `View`, and how many of them wait for billing at a time.
 const MAX_VIEWS: usize = 2_000;
@@ -31,14 +35,21 @@ const MAX_ENDED: usize = 1_000;
 
 type Answer<T> = Result<Response<T>, Status>;
 
-impl ApiLink {
+#[derive(Clone)]
+pub struct ReadersService {
+    pub(super) link: ApiLink,
+    /// Encrypts the credentials that the cookie of a session carries.
+    pub(super) session_key: Secret,
+}
+
+impl ReadersService {
     pub(crate) async fn begin_session(&self, request: v1::LogInRequest) -> Result<v1::LogInResponse, Status> {
         let mut response = v1::LogInResponse::default();
         match self.check_credentials(request.clone(), false).await? {
             ApiReply::Challenge(challenges) => response.challenges = challenges,
             ApiReply::LoggedIn(account) => {
                 (response.account, response.proof) =
-                    (account.uri(), seal(&self.api()?.session_key, request.encode_to_vec()));
+                    (account.uri(), seal(&self.session_key, request.encode_to_vec()));
             }
             reply => return Err(failure(reply)),
         }
@@ -50,19 +61,19 @@ impl ApiLink {
         request: v1::LogInRequest,
         is_of_session: bool,
     ) -> Result<ApiReply, Status> {
-        let (api, v1::LogInRequest { authorization, method, realm, source }) = (self.api()?, request);
+        let (api, v1::LogInRequest { authorization, method, realm, source }) = (self.link.api()?, request);
         if !api.domains()?.contains(&realm) {
             return Err(Status::invalid_argument(format!("the domain {realm:?} is not served here")));
         }
         let request = LogIn { authorization, method, realm, source, is_of_session };
-        self.call(api.home(), ApiRequest::LogIn(request)).await
+        self.link.call(api.home(), ApiRequest::LogIn(request)).await
     }
 
     /// Asks billing again about the digest with which a session began.
     async fn account_of(&self, proof: &[u8], stored: Option<&v1::Pass>) -> Result<PresentityKey, Status> {
-        let (api, domains) = (self.api()?, self.api()?.domains()?);
+        let domains = self.link.api()?.domains()?;
         let credentials =
-            unseal(&api.session_key, proof).and_then(|plain| v1::LogInRequest::decode(&*plain).ok());
+            unseal(&self.session_key, proof).and_then(|plain| v1::LogInRequest::decode(&*plain).ok());
         let credentials =
             credentials.filter(|credentials| domains.contains(&credentials.realm)).ok_or_else(has_ended)?;
         match self.check_credentials(credentials, true).await? {
@@ -81,17 +92,19 @@ impl ApiLink {
     /// Removes a session whose account has another password, so that the former password does not revive it. The session of an account that
     /// is blocked or missing stays.
     async fn remove_outdated(&self, session: &v1::Pass) -> Result<(), Status> {
-        let owner = ApiLink::resolve(self, PresentityKey::restored(&session.address)).await?;
+        let owner = self.link.resolve(PresentityKey::restored(&session.address)).await?;
         if owner.is_account && !owner.is_denied {
             let removal = v1::roster_change::Kind::RemovePass(session.key.clone());
-            self.change_roster(vec![people::change(removal)], Vec::new()).await?;
+            self.link.change_roster(Write::internal(), vec![people::change(removal)], Vec::new()).await?;
         }
         Ok(())
     }
+}
 
+impl ApiLink {
     async fn view_of_colleague(&self, domains: &[String], presentity: String) -> Result<v1::View, Status> {
         let (api, reader) = (self.api()?, BoardReader::Colleague(domains.into()));
-        let address = codec::presentity(&presentity, &api.domains()?).ok();
+        let address = addresses::presentity(&presentity, &api.domains()?).ok();
         let Some(watch) = self.admissions(&reader, address.as_slice()).await?.pop() else {
             return Ok(view(SubscriptionState::Rejected, None));
         };
@@ -112,7 +125,7 @@ impl ApiLink {
         watcher: &PresentityKey,
         presentity: String,
     ) -> Result<v1::View, Status> {
-        let Ok(key) = codec::presentity(&presentity, &self.api()?.domains()?) else {
+        let Ok(key) = addresses::presentity(&presentity, &self.api()?.domains()?) else {
             return Ok(view(SubscriptionState::Rejected, None));
         };
         let ((presentity, group), watcher) = (self.kept(key).await?, watcher.clone());
@@ -123,25 +136,26 @@ impl ApiLink {
 }
 
 #[tonic::async_trait]
-impl Readers for ApiLink {
+impl Readers for ReadersService {
     type FollowBoardStream = stream::BoxStream<'static, Result<v1::BoardChanges, Status>>;
 
     async fn follow_board(
         &self,
         request: Request<v1::FollowBoardRequest>,
     ) -> Answer<Self::FollowBoardStream> {
-        self.open_board(request.into_inner()).await.map(Response::new)
+        self.link.open_board(request.into_inner()).await.map(Response::new)
     }
 
     async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ResolveResponse> {
-        let address = codec::presentity(&request.get_ref().address, &self.api()?.domains()?);
-        let owner = ApiLink::resolve(self, address.map_err(Status::invalid_argument)?).await?;
+        let address = addresses::presentity(&request.get_ref().address, &self.link.api()?.domains()?);
+        let owner = self.link.resolve(address.map_err(Status::invalid_argument)?).await?;
         Ok(Response::new(v1::ResolveResponse {
             main: owner.main.uri(),
             is_account: owner.is_account,
             is_denied: owner.is_denied,
             addresses: owner.addresses.iter().map(PresentityKey::uri).collect(),
             email: self
+                .link
                 .api()?
                 .roster()
                 .ok()
@@ -158,12 +172,12 @@ impl Readers for ApiLink {
                 presentities.len()
             )));
         }
-        let watcher = &if colleague_of.is_empty() { Some(self.key(&watcher).await?.0) } else { None };
-        let (api, domains, is_one) = (self.api()?, &colleague_of, presentities.len() == 1);
+        let watcher = &if colleague_of.is_empty() { Some(self.link.key(&watcher).await?.0) } else { None };
+        let (api, domains, is_one) = (self.link.api()?, &colleague_of, presentities.len() == 1);
         let views = stream::iter(presentities).map(|presentity| async move {
             let viewed = match watcher {
-                Some(watcher) => self.view_of(watcher, presentity).await,
-                None => self.view_of_colleague(domains, presentity).await,
+                Some(watcher) => self.link.view_of(watcher, presentity).await,
+                None => self.link.view_of_colleague(domains, presentity).await,
             };
             match viewed {
                 Err(error) if !is_one && api.demux.is_of_lost_group(&error) => {
@@ -179,16 +193,16 @@ impl Readers for ApiLink {
         &self,
         request: Request<v1::CheckSessionRequest>,
     ) -> Answer<v1::CheckSessionResponse> {
-        let (api, request) = (self.api()?, request.into_inner());
+        let (api, request) = (self.link.api()?, request.into_inner());
         let id = session_id(&request.id)?;
-        let (ended, _) = self.document(api.home(), sessions_key(id), Fact::EndedSessions).await?;
+        let (ended, _) = self.link.document(api.home(), sessions_key(id), Fact::EndedSessions).await?;
         if ended_sessions(&ended).contains_key(&id) {
             return Err(has_ended());
         }
         let (mut served, now) = (api.roster()?.served, api.roster_time());
         if request.is_stored && served.roster.pass(&request.id, now).is_none() {
             // The session may just have begun at another manager.
-            served = self.served().await?;
+            served = self.link.served().await?;
             served.roster.pass(&request.id, now).ok_or_else(has_ended)?;
         }
         let (account, holder) = match (request.proof.is_empty(), request.is_stored) {
@@ -197,7 +211,7 @@ impl Readers for ApiLink {
                 let holder = served.holder(v1::PassKind::Session, &request.id, now).ok_or_else(has_ended)?;
                 let account = PresentityKey::restored(&holder.address);
                 if let Some(person) = served.roster.person(&holder.address)
-                    && self.is_blocked(&person).await?
+                    && is_blocked(&self.link, &person).await?
                 {
                     return Err(has_ended());
                 }
@@ -211,11 +225,12 @@ impl Readers for ApiLink {
                 (account, holder)
             }
         };
+        let holder = holder.map(|holder| v1::Holder { version: served.roster.version(), ..holder });
         Ok(Response::new(v1::CheckSessionResponse { account: account.uri(), holder }))
     }
 
     async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
-        let (api, id) = (self.api()?, session_id(&request.get_ref().id)?);
+        let (api, id) = (self.link.api()?, session_id(&request.get_ref().id)?);
         let key = sessions_key(id);
         let now = api.roster_stamp().deletion_time() / 1_000;
         let add = |stored: &Bytes, _| {
@@ -231,23 +246,13 @@ impl Readers for ApiLink {
                 .map(|(id, expires)| v1::EndSessionRequest { id: id.to_be_bytes().to_vec().into(), expires });
             Ok(v1::EndedSessions { sessions: sessions.collect() }.encode_to_vec().into())
         };
-        self.change_document(api.home(), &key, Fact::EndedSessions, WriteId::of(&request), add).await?;
+        self.link.change_document(api.home(), &key, Fact::EndedSessions, write_of(&request), add).await?;
         Ok(Response::new(v1::EndSessionResponse {}))
     }
 }
 
 fn view(granted: SubscriptionState, state: Option<v1::PresentityState>) -> v1::View {
     v1::View { subscription_state: state_name(granted), state }
-}
-
-pub(crate) fn state_name(granted: SubscriptionState) -> String {
-    match granted {
-        SubscriptionState::Active => "active",
-        SubscriptionState::Pending => "pending",
-        SubscriptionState::Rejected | SubscriptionState::Deactivated => "rejected",
-        SubscriptionState::Unspecified => "unavailable",
-    }
-    .to_owned()
 }
 
 fn has_ended() -> Status {

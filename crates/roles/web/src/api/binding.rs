@@ -9,6 +9,7 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use http_api::{HttpMethod, HttpRoute, RouteDescription};
 
+use crate::conditions::Tagged;
 use crate::error::ApiError;
 use crate::service::Service;
 
@@ -39,6 +40,7 @@ pub trait Serves<Arguments, Reply> {}
 pub trait Carries<Reply> {}
 
 impl<Reply> Carries<Reply> for Json<Reply> {}
+impl<Reply> Carries<Reply> for Tagged<Reply> {}
 impl Carries<()> for StatusCode {}
 impl<Reply, Head, Body: Carries<Reply>> Carries<Reply> for (Head, Body) {}
 impl<Reply, Success: Carries<Reply>> Carries<Reply> for Result<Success, ApiError> {}

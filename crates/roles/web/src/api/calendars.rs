@@ -1,24 +1,28 @@
 //! The calendar of a user, from which the status follows during meetings.
 
+use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, StatusCode, Uri};
-use axum::{Extension, Json};
 use calendar::UserCalendar;
 use facts::Fact;
 use http_api::query::CalendarQuery;
 use notation::quoted;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use proto::{Precondition, Right};
 use serde_json::{Map, Value};
 
 use super::calendar_uploads::CalendarUploads;
-use super::input::{Parameters, Presentity, Reply, Shared, accounts, body, parameters};
+use super::input::{Parameters, Presentity, Shared, accounts, body, parameters};
 use crate::caller::Caller;
 use crate::clock;
+use crate::conditions::{Conditional, Tagged, TaggedReply, revision};
 use crate::error::ApiError;
-use crate::gate::Operation;
 use crate::json::ShownCalendar;
 use crate::throttle::RequestKind;
 use crate::writes::in_own_time;
+
+/// The first level at which a stored calendar has `last_read`.
+const CALENDAR_HEALTH: u32 = 3;
 
 const HINT: &str = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
 /// What a path or a query cannot contain, beside all that is not ASCII.
@@ -30,7 +34,7 @@ pub async fn calendar(
     service: Shared,
     caller: Caller,
     Presentity(owner): Presentity,
-) -> Reply<ShownCalendar> {
+) -> TaggedReply<ShownCalendar> {
     let stored = service.document(&caller, &owner, Fact::Calendar).await?;
     if stored.document.is_empty() {
         let error = format!("{} has no calendar", owner.uri());
@@ -40,7 +44,7 @@ pub async fn calendar(
         let error = format!("the stored calendar cannot be read: {error}");
         ApiError::new(StatusCode::BAD_GATEWAY, error, "send it again")
     })?;
-    Ok(Json(ShownCalendar::new(calendar, clock::now())))
+    Ok(Tagged(ShownCalendar::new(calendar, clock::now()), revision(&stored)))
 }
 
 /// Takes an iCalendar file, or JSON with a URL.
@@ -52,10 +56,10 @@ pub async fn set_calendar(
     query: Parameters<CalendarQuery>,
     headers: HeaderMap,
     sent: Body,
-) -> Reply<ShownCalendar> {
+) -> TaggedReply<ShownCalendar> {
     let options = parameters(query, "the parameters are owner, time_zone, do_not_disturb and shows_titles")?;
     // Before the body, so that only a client with the right to write makes this process hold one.
-    in_own_time(service.authorize(Operation::Write, &caller, &owner)).await?;
+    in_own_time(service.authorize(Right::Change, &caller, &owner)).await?;
     let upload = uploads.files.receive(&headers, sent).await?;
     let (calendar, mut passed_over) = if is_json(&upload.bytes) {
         with_url(&options, upload.bytes)?
@@ -69,25 +73,29 @@ pub async fn set_calendar(
         let passed_over = calendar.last_read.iter().flat_map(|read| read.passed_over.clone()).collect();
         (calendar, passed_over)
     };
-    let keeps_health = calendar.last_read.is_some() && service.managers.confirms_level_3().await;
+    let keeps_health = calendar.last_read.is_some() && service.managers.confirms_level(CALENDAR_HEALTH).await;
     let last_read = calendar.last_read.clone().filter(|_| keeps_health);
     if last_read.is_none() && calendar.last_read.is_some() {
         passed_over.push("the health is not kept; send the file again when the upgrade is finished".into());
     }
     let document = UserCalendar { last_read, ..calendar.clone() }.document();
-    in_own_time(service.overwrite_document(&caller, &owner, Fact::Calendar, document.into())).await?;
+    let condition = Precondition::read(&headers);
+    let stored =
+        in_own_time(service.overwrite_document(&caller, &owner, Fact::Calendar, document.into(), &condition))
+            .await?;
     let mut shown = ShownCalendar::new(calendar, clock::now());
     shown.passed_over = passed_over;
     shown.warning = accounts::warning(&service, owner.domain(), vec![owner.clone()]).await;
-    Ok(Json(shown))
+    Ok(Tagged(shown, revision(&stored)))
 }
 
 pub async fn remove_calendar(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Presentity(owner): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &owner, Fact::Calendar, Bytes::new()).await?;
+    service.overwrite_document(&caller, &owner, Fact::Calendar, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -15,14 +15,13 @@ use http_api::query::CallStateQuery;
 use notation::TimeUnit;
 use placement::PresentityKey;
 use presence::status::MAX_NOTE;
-use proto::v1;
+use proto::{op, v1};
 use tonic::Status;
 
 use super::input::{Parameters, Shared};
 use crate::caller::{Caller, Door};
 use crate::checks::with_plus;
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::server::Peer;
 use crate::service::Service;
 
@@ -92,17 +91,12 @@ impl CallState {
             ApiError::bad_request("domain, user or expires is missing or not understood", hint)
         })?;
         let (ends, user) = (call.number.is_none(), call.user.clone());
-        let actor = Caller::user(peer.0, user.clone()).through(Door::Api).actor();
+        let caller = Caller::user(peer.0, user.clone()).through(Door::Api);
         let change = async {
             let done = if ends {
-                let request = removal(call);
-                let remove = async |manager: ManagerClients| manager.presence().remove(request.clone()).await;
-                service.managers.write(&actor, remove).await
+                service.managers.perform::<op::Remove>(&caller, removal(call)).await
             } else {
-                let request = self.publication(call);
-                let publish =
-                    async |manager: ManagerClients| manager.presence().publish(request.clone()).await;
-                service.managers.write(&actor, publish).await
+                service.managers.perform::<op::Publish>(&caller, self.publication(call)).await
             };
             done.map(drop).map_err(in_own_words)
         };

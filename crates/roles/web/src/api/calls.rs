@@ -12,10 +12,10 @@ use placement::PresentityKey;
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
 use crate::caller::Caller;
 use crate::checks::with_plus;
-use crate::clock;
+use crate::conditions::{Conditional, Tagged, TaggedReply, etag, revision};
 use crate::error::ApiError;
-use crate::json;
 use crate::service::Service;
+use crate::{clock, json};
 
 pub async fn decide(
     service: Shared,
@@ -34,26 +34,30 @@ pub async fn rules(
     caller: Caller,
     Presentity(owner): Presentity,
 ) -> Result<Response, ApiError> {
-    let stored = service.document(&caller, &owner, Fact::CallRules).await?.document;
+    let stored = service.document(&caller, &owner, Fact::CallRules).await?;
     let mut reasons = Vec::new();
-    if let Ok(rules) = CallRules::parse(&stored) {
+    if let Ok(rules) = CallRules::parse(&stored.document) {
         reasons.extend(rules.forbidden_part(&service.target_limits(&owner).await));
         reasons.extend(service.suspended_forwards(&owner, &rules).await);
     }
-    Ok((super::warning(&reasons.join("; ")), written(&stored)?).into_response())
+    Ok((super::warning(&reasons.join("; ")), etag(revision(&stored)), written(&stored.document)?)
+        .into_response())
 }
 
 pub async fn set_rules(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Presentity(owner): Presentity,
     sent: Sent,
-) -> Reply<json::CallRulesDocument> {
+) -> TaggedReply<json::CallRulesDocument> {
     let rules = checked(&utf_8(sent)?, &owner)?;
-    let stored = service.overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into()).await?;
+    let stored = service
+        .overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into(), &condition)
+        .await?;
     let Json(mut shown) = written(&stored.document)?;
     shown.warning = warning(&service, &owner, &rules).await;
-    Ok(Json(shown))
+    Ok(Tagged(shown, revision(&stored)))
 }
 
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
@@ -74,9 +78,10 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules
 pub async fn remove_rules(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Presentity(owner): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &owner, Fact::CallRules, Bytes::new()).await?;
+    service.overwrite_document(&caller, &owner, Fact::CallRules, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use notation::DayEdge;
 use placement::ClusterId;
+use proto::op;
 use proto::v1::MemberChange;
 
 use super::input::{Reply, Segments, Sent, Shared, body, time};
@@ -52,7 +53,7 @@ pub async fn split_group(
     caller: Caller,
     sent: Sent,
 ) -> Result<(StatusCode, Json<json::GroupSplit>), ApiError> {
-    service.access.may_manage(&caller)?;
+    service.access.check::<op::SplitGroup>(&caller)?;
     let new = body::<json::NewGroup>(sent, r#"send {} or {"split_from": 1}"#)?;
     Ok((StatusCode::ACCEPTED, Json(service.split_group(&caller, new.split_from).await?.into())))
 }
@@ -66,7 +67,7 @@ pub async fn finish_upgrade(service: Shared, caller: Caller) -> Reply<json::Upgr
 }
 
 pub async fn confirm_time(service: Shared, caller: Caller, sent: Sent) -> Result<StatusCode, ApiError> {
-    service.access.may_manage(&caller)?;
+    service.access.check::<op::ConfirmTime>(&caller)?;
     let confirmed =
         body::<json::ConfirmTime>(sent, r#"send the present time, as in {"time": "2027-01-15T09:30:00Z"}"#)?;
     service.confirm_time(&caller, time("time", &confirmed.time, DayEdge::Begin)?).await?;
@@ -80,7 +81,7 @@ pub async fn promote(
     sent: Sent,
 ) -> Result<(StatusCode, Json<json::Promotion>), ApiError> {
     const HINT: &str = r#"stop the managers of the first site, and send {"first_site_is_stopped": true}"#;
-    service.access.may_manage(&caller)?;
+    service.access.check::<op::Promote>(&caller)?;
     if !body::<json::Promote>(sent, HINT)?.first_site_is_stopped {
         return Err(ApiError::bad_request("both sites would serve", HINT));
     }

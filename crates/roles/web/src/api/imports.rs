@@ -11,7 +11,7 @@ use futures_util::{StreamExt, stream};
 use http_api::names::NDJSON;
 use http_api::query::{ImportOrigin, ImportQuery};
 use people::RowAction;
-use proto::v1;
+use proto::{op, v1};
 
 use super::history::{domain_of, lines};
 use super::input::{Parameters, Shared, parameters, prefers};
@@ -37,7 +37,7 @@ pub async fn import(
     sent: Body,
 ) -> Result<Response, ApiError> {
     // Before the body, so that only an administrator makes this process hold one.
-    service.access.rights_to("imports", &caller)?;
+    service.access.check::<op::Import>(&caller)?;
     let ImportQuery { source, preview, domain } =
         parameters(query, "there are `preview=true`, `domain` and `source=accounts` or `pbx`")?;
     let domain = domain.as_deref().map(domain_of).transpose()?;

@@ -10,7 +10,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use http_api::names::JSON;
 use http_api::query::AuditQuery;
 use notation::DayEdge;
-use proto::v1;
+use proto::{op, v1};
 
 use super::history::range;
 use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, time, wants_table, whole};
@@ -36,7 +36,7 @@ pub async fn tokens(service: Shared, caller: Caller) -> Reply<json::StoredTokens
 }
 
 pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<json::StoredToken> {
-    service.access.rights_to("tokens", &caller)?;
+    service.access.check::<op::AddPass>(&caller)?;
     let new: json::NewToken =
         body(sent, r#"send {"name": "lobby", "role": "screen", "scope": "acme", "expires": "90d"}"#)?;
     let role = people::role_of(new.role.as_str()).ok_or_else(|| {

@@ -8,12 +8,13 @@ use futures_util::{StreamExt, stream};
 use http_api::query::PeopleSearch;
 use people::PERSON_TEXTS;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{Operation as _, Precondition, op, v1};
 
 use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, wants_table, whole};
 use super::{csv, warning};
 use crate::caller::Caller;
-use crate::checks::{needs_level_3, with_plus};
+use crate::checks::with_plus;
+use crate::conditions::{Conditional, Tagged, TaggedReply};
 use crate::error::ApiError;
 use crate::json;
 use crate::people::MAX_PAGE;
@@ -45,7 +46,8 @@ pub async fn people(
     };
     let found = service.find_people(&caller, request.clone()).await?;
     if found.count == 0 {
-        check_level(&service).await?;
+        // Before an upgrade is finished the directory is empty, which is no true answer.
+        service.managers.check_level(op::SetPerson::INFO.level).await?;
     }
     let warning = warning(&found.warning);
     if is_table {
@@ -65,57 +67,62 @@ pub async fn person(
     service: Shared,
     caller: Caller,
     Segments(address): Segments<String>,
-) -> Reply<json::Person> {
+) -> TaggedReply<json::Person> {
     let address = service.person_address(&caller, &address)?;
     let details = service.person(&caller, &address).await?;
     let warning = service.denial_by_billing(&details).await.unwrap_or_default();
     let v1::PersonDetails { person, phones, tenant, .. } = details;
     let person = person.ok_or_else(|| no_person(&address))?;
-    Ok(Json(json::Person {
-        tenant,
-        warning,
-        phones: phones.into_iter().map(Into::into).collect(),
-        ..person.into()
-    }))
+    let phones = phones.into_iter().map(Into::into).collect();
+    let Tagged(person, revision) = tagged(person);
+    Ok(Tagged(json::Person { tenant, warning, phones, ..person }, revision))
 }
 
-pub async fn add_person(service: Shared, caller: Caller, sent: Sent) -> Reply<json::Person> {
-    service.access.rights_to("changes of people", &caller)?;
+pub async fn add_person(service: Shared, caller: Caller, sent: Sent) -> TaggedReply<json::Person> {
+    service.access.check::<op::SetPerson>(&caller)?;
     let set: json::SetPerson = body(sent, PERSON_HINT)?;
     if set.address.trim().is_empty() {
         return Err(ApiError::bad_request("a new person needs an `address`", PERSON_HINT));
     }
     let address = service.new_address(&caller, &set.address)?.to_string();
-    Ok(changed(service.set_person(&caller, v1::PersonFields { address, ..set.into() }, true).await?))
+    Ok(changed(
+        service
+            .set_person(&caller, v1::PersonFields { address, ..set.into() }, true, Precondition::NONE)
+            .await?,
+    ))
 }
 
 pub async fn change_person(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments(address): Segments<String>,
     sent: Sent,
-) -> Reply<json::Person> {
-    service.access.rights_to("changes of people", &caller)?;
+) -> TaggedReply<json::Person> {
+    service.access.check::<op::SetPerson>(&caller)?;
     let (address, set) =
         (service.person_address(&caller, &address)?, body::<json::SetPerson>(sent, PERSON_HINT)?);
-    // A misspelt address must not add a person.
+    // The path may have an alias.
     let details = service.person(&caller, &address).await?;
     let address = crate::people::record(&details).ok_or_else(|| no_person(&address))?.address.clone();
     if !set.address.is_empty() && service.person_address(&caller, &set.address)?.as_str() != address {
         let hint = "add a further address with `addresses`, or erase the person and add a new one";
         return Err(ApiError::bad_request(format!("the main address {address} cannot be changed"), hint));
     }
-    Ok(changed(service.set_person(&caller, v1::PersonFields { address, ..set.into() }, false).await?))
+    Ok(changed(
+        service.set_person(&caller, v1::PersonFields { address, ..set.into() }, false, &condition).await?,
+    ))
 }
 
 pub async fn erase_person(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments(address): Segments<String>,
 ) -> Result<(StatusCode, Json<json::Erased>), ApiError> {
     let address = service.person_address(&caller, &address)?;
     let is_unknown_address = service.is_unknown_address(&caller, &address).await;
-    let erasure = service.erase_person(&caller, &address).await?;
+    let erasure = service.erase_person(&caller, &address, &condition).await?;
     let warning = match erasure.has_account {
         true => format!(
             "{} has an account in the accounts file or at billing, so the person will return; remove the account there",
@@ -153,7 +160,7 @@ pub async fn set_tenant(
     Segments(name): Segments<String>,
     sent: Sent,
 ) -> Reply<json::Tenant> {
-    service.access.rights_to("tenants", &caller)?;
+    service.access.check::<op::SetTenant>(&caller)?;
     let set: json::SetTenant =
         body(sent, r#"send {"domains": ["acme.example"], "forbidden_targets": ["00*"]}"#)?;
     service.set_tenant(&caller, v1::SetTenantRequest { name: name.clone(), ..set.into() }).await?;
@@ -176,14 +183,6 @@ pub async fn remove_tenant(
         .set_tenant(&caller, v1::SetTenantRequest { name, is_removal: true, ..Default::default() })
         .await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// Before an upgrade is finished the directory is empty, which is no true answer.
-async fn check_level(service: &Shared) -> Result<(), ApiError> {
-    match service.managers.confirms_level_3().await || !service.managers.any_serving() {
-        true => Ok(()),
-        false => Err(needs_level_3("the directory of people needs")),
-    }
 }
 
 /// Streams the people from the first page on, up to the limit of the request.
@@ -249,8 +248,14 @@ fn department(typed: &str) -> Result<String, ApiError> {
     }
 }
 
-fn changed(changed: v1::PersonChanged) -> Json<json::Person> {
-    Json(json::Person { warning: changed.warning, ..changed.person.unwrap_or_default().into() })
+fn changed(changed: v1::PersonChanged) -> Tagged<json::Person> {
+    let Tagged(person, revision) = tagged(changed.person.unwrap_or_default());
+    Tagged(json::Person { warning: changed.warning, ..person }, revision)
+}
+
+fn tagged(shown: v1::ShownPerson) -> Tagged<json::Person> {
+    let revision = shown.person.as_ref().map(|person| person.revision.to_string());
+    Tagged(shown.into(), revision)
 }
 
 fn no_person(address: &PresentityKey) -> ApiError {

@@ -59,7 +59,12 @@ impl Service {
                 "the state at that address is no longer this person's",
             ));
         }
-        let passes = |kind| self.passes(among(of_domain(main.domain()), kind, main.as_str()));
+        let passes = |kind| {
+            self.passes(v1::FindPassesRequest {
+                rights: Some(of_domain(main.domain())),
+                ..among(kind, main.as_str())
+            })
+        };
         let documents = Fact::all()
             .filter(|fact| fact.is_public())
             .map(|fact| self.exported_document(caller, &main, fact));

@@ -10,12 +10,13 @@ use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
+use proto::Right;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, parameters};
 use crate::caller::Caller;
 use crate::checks::with_plus;
+use crate::conditions::{Conditional, Tagged, TaggedReply, revision};
 use crate::error::ApiError;
-use crate::gate::Operation;
 use crate::json;
 
 pub async fn explain(
@@ -48,7 +49,7 @@ pub async fn list(
     caller: Caller,
     Presentity(address): Presentity,
     query: Parameters<ListQuery>,
-) -> Reply<json::List> {
+) -> TaggedReply<json::List> {
     let ListQuery { names } = parameters(query, "there is `names=true`")?;
     let found = service.document(&caller, &address, Fact::List).await?;
     if found.document.is_empty() {
@@ -57,16 +58,18 @@ pub async fn list(
     }
     let list = written(&address, &found.document)?;
     // Older clients refuse a field that they do not know.
-    Ok(Json(if names { list } else { json::List { names: BTreeMap::new(), ..list } }))
+    let list = if names { list } else { json::List { names: BTreeMap::new(), ..list } };
+    Ok(Tagged(list, revision(&found)))
 }
 
 pub async fn set_list(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Presentity(address): Presentity,
     query: Parameters<SetListQuery>,
     sent: Sent,
-) -> Reply<json::List> {
+) -> TaggedReply<json::List> {
     let SetListQuery { warning } = parameters(query, "there is `warning=true`")?;
     let hint = r#"send {"entries": ["alice@vedette.test", "bob@vedette.test"], "names": {"bob@vedette.test": "Bob"}}"#;
     let json::List { entries, names, .. } = body(sent, hint)?;
@@ -94,24 +97,26 @@ pub async fn set_list(
         return Err(ApiError::bad_request(format!("{uri} has a name and is not in `entries`"), hint));
     }
     if !doubts.is_empty() {
-        service.authorize(Operation::Write, &caller, &address).await?;
+        service.authorize(Right::Change, &caller, &address).await?;
         accounts::settle_entries(&service, address.domain(), doubts).await?;
     }
     let document = facts::lists::list(&entries, address.domain());
-    let stored = service.overwrite_document(&caller, &address, Fact::List, document.into()).await?;
+    let stored =
+        service.overwrite_document(&caller, &address, Fact::List, document.into(), &condition).await?;
     let list = written(&address, &stored.document)?;
     // Older clients refuse a field that they do not know.
     let checked = list.entries.iter().filter(|_| warning).filter_map(|uri| PresentityKey::read(uri).ok());
     let warning = accounts::entries_warning(&service, address.domain(), checked.collect()).await;
-    Ok(Json(json::List { warning, ..list }))
+    Ok(Tagged(json::List { warning, ..list }, revision(&stored)))
 }
 
 pub async fn remove_list(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Presentity(address): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &address, Fact::List, Bytes::new()).await?;
+    service.overwrite_document(&caller, &address, Fact::List, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

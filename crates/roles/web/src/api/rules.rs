@@ -4,7 +4,6 @@ mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
@@ -17,12 +16,13 @@ use presence::policy::{
     Rule, Ruleset, Watchers,
 };
 use presence::time::Timestamp;
+use proto::{Precondition, Right};
 use xcap::Stored;
 
-use super::input::{Reply, Segments, Sent, Shared, accounts, body, time};
+use super::input::{Segments, Sent, Shared, accounts, body, time};
 use crate::caller::Caller;
+use crate::conditions::{self, Conditional, Tagged, TaggedReply, revision};
 use crate::error::ApiError;
-use crate::gate::Operation;
 use crate::json;
 use crate::service::{self, Service};
 
@@ -36,18 +36,23 @@ const MAX_NAMED: usize = 20_000;
 /// The other addresses of users, by the URI of one.
 type FurtherAddresses = BTreeMap<String, Vec<PresentityKey>>;
 
-pub async fn rules(service: Shared, caller: Caller, Segments(owner): Segments<String>) -> Reply<json::Rules> {
+pub async fn rules(
+    service: Shared,
+    caller: Caller,
+    Segments(owner): Segments<String>,
+) -> TaggedReply<json::Rules> {
     let owner = service.owner(&owner)?;
     let stored = service.document(&caller, &owner, Fact::Rules).await?;
-    Ok(Json(listed(&owner, &parsed(&stored.document)?)))
+    Ok(Tagged(listed(&owner, &parsed(&stored.document)?), revision(&stored)))
 }
 
 pub async fn set_rule(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments((owner, id)): Segments<(String, String)>,
     sent: Sent,
-) -> Reply<json::Rules> {
+) -> TaggedReply<json::Rules> {
     let owner = service.owner(&owner)?;
     let hint =
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
@@ -56,7 +61,7 @@ pub async fn set_rule(
     let further = further_addresses(&service, &caller, &owner, &sent.except).await?;
     let rule = rule(sent, owner.domain(), &further, &mut doubts)?;
     if !doubts.is_empty() {
-        service.authorize(Operation::Write, &caller, &owner).await?;
+        service.authorize(Right::Change, &caller, &owner).await?;
         accounts::settle(&service, owner.domain(), doubts).await?;
     }
     let set = |present: &Ruleset| {
@@ -67,16 +72,17 @@ pub async fn set_rule(
         }
         present.with_rules(rules).map_err(refused)
     };
-    let rules = change(&service, &caller, &owner, set).await?;
+    let Tagged(rules, revision) = change(&service, &caller, &owner, &condition, set).await?;
     let warning = review::warning(&service, &owner, &rule, &rules).await;
-    Ok(Json(json::Rules { warning, ..listed(&owner, &rules) }))
+    Ok(Tagged(json::Rules { warning, ..listed(&owner, &rules) }, revision))
 }
 
 pub async fn remove_rule(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments((owner, id)): Segments<(String, String)>,
-) -> Reply<json::Rules> {
+) -> TaggedReply<json::Rules> {
     let owner = service.owner(&owner)?;
     let remove = |present: &Ruleset| {
         let rules: Vec<_> = present.rules().iter().filter(|rule| rule.id != id).cloned().collect();
@@ -86,7 +92,8 @@ pub async fn remove_rule(
         }
         present.with_rules(rules).map_err(refused)
     };
-    Ok(Json(listed(&owner, &change(&service, &caller, &owner, remove).await?)))
+    let Tagged(rules, revision) = change(&service, &caller, &owner, &condition, remove).await?;
+    Ok(Tagged(listed(&owner, &rules), revision))
 }
 
 /// Stores the rules that `edit` makes of the present ones, and returns them.
@@ -94,10 +101,12 @@ pub async fn change(
     service: &Service,
     caller: &Caller,
     owner: &PresentityKey,
+    condition: &Precondition,
     edit: impl Fn(&Ruleset) -> Result<Ruleset, ApiError>,
-) -> Result<Ruleset, ApiError> {
+) -> TaggedReply<Ruleset> {
     let mut rules = Ruleset::default();
     let change = |present: &proto::v1::Document| {
+        conditions::check(condition, present)?;
         rules = edit(&parsed(&present.document)?)?;
         // The document of a client stays without rules too: without it every watcher would see everything.
         let is_needed = rules.is_from_client() || !rules.rules().is_empty();
@@ -105,8 +114,8 @@ pub async fn change(
         let stored = Stored { document: document.as_bytes(), ..Stored::parse(&present.document) };
         Ok::<_, ApiError>(Bytes::from(stored.to_bytes()))
     };
-    service.change_document(caller, owner, Fact::Rules, change).await?;
-    Ok(rules)
+    let stored = service.change_document(caller, owner, Fact::Rules, change).await?;
+    Ok(Tagged(rules, revision(&stored)))
 }
 
 pub fn parsed(document: &[u8]) -> Result<Ruleset, ApiError> {
@@ -156,7 +165,7 @@ async fn further_addresses(
         });
     let users: Vec<_> = users.take(service.limits.name_lookups).collect();
     if !users.is_empty() {
-        service.authorize(Operation::Write, caller, owner).await?;
+        service.authorize(Right::Change, caller, owner).await?;
     }
     let ask = async |user: PresentityKey| (user.uri(), accounts::further_addresses(service, &user).await);
     Ok(join_all(users.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().collect())

@@ -10,19 +10,18 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use placement::ClusterId;
 use proto::v1::{Member, NodeStatus, StatusRequest};
+use proto::{Operation, RefusalCause, op};
 use tokio::time::{MissedTickBehavior, interval, timeout};
-use tonic::{Response, Status};
+use tonic::{Request, Status};
 use tracing::{info, warn};
 
-use super::{Manager, Managers, PROBE_TIMEOUT, READ_TIMEOUT, timed_out};
+use super::{Manager, Managers, PROBE_TIMEOUT, READ_TIMEOUT, send, timed_out};
 use crate::address_selection::{ObservedAddress, select, select_cluster};
 use crate::outages::{HealthChange, ProbeResult};
 use crate::writes::LogClock;
 
 /// The interval of status requests to every manager.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The first level with repeat keys and deadlines of writes.
-const LEVEL_3: u32 = 3;
 
 impl Managers {
     /// Returns the status of every member, the configured managers first, in their order. While the members are
@@ -93,16 +92,29 @@ impl Managers {
         self.cluster.load(Ordering::Relaxed)
     }
 
-    pub fn has_level_3(&self) -> bool {
-        self.level.load(Ordering::Relaxed) >= LEVEL_3
+    /// Returns whether the cluster had the level of an operation at the last probe.
+    pub fn supports<O: Operation>(&self) -> bool {
+        self.has_level(O::INFO.level)
     }
 
-    /// The same, also in the second after a start or an upgrade: asks the managers unless level 3 is known.
-    pub async fn confirms_level_3(&self) -> bool {
-        if !self.has_level_3() {
+    pub fn has_level(&self, level: u32) -> bool {
+        self.level.load(Ordering::Relaxed) >= level
+    }
+
+    /// Returns whether the cluster has a level, also in the second after a start or an upgrade.
+    pub async fn confirms_level(&self, level: u32) -> bool {
+        if !self.has_level(level) {
             self.probe_all().await;
         }
-        self.has_level_3()
+        self.has_level(level)
+    }
+
+    /// Refuses a request that needs a higher level. While no manager serves, the call that follows reports that.
+    pub async fn check_level(&self, level: u32) -> Result<(), Status> {
+        if level > 1 && !self.confirms_level(level).await && self.any_serving() {
+            return Err(RefusalCause::needs_level(level));
+        }
+        Ok(())
     }
 
     async fn probe_all(&self) {
@@ -194,8 +206,9 @@ impl Managers {
 
 impl Manager {
     async fn status(&self, limit: Duration) -> Result<NodeStatus, Status> {
-        let answer = timeout(limit, self.clients(None).admin().status(StatusRequest {})).await;
-        answer.unwrap_or_else(|_| Err(timed_out())).map(Response::into_inner)
+        let request = Request::new(StatusRequest {});
+        let answer = timeout(limit, send::<op::Status>(self.channel.clone(), &request)).await;
+        answer.unwrap_or_else(|_| Err(timed_out()))
     }
 
     /// Returns the answer to a probe with its result. A manager that reports that it serves, but failed a call, counts as

@@ -130,7 +130,7 @@ async fn only_an_unavailable_manager_leads_to_the_next() {
     let asked = AtomicUsize::new(0);
 
     let refused: Result<(), _> = managers
-        .write(&AuditEntry::default(), async |_| {
+        .write(Write, &Stamp::new(None, &guest()), async |_| {
             asked.fetch_add(1, Ordering::Relaxed);
             Err(Status::invalid_argument("no such status"))
         })
@@ -138,7 +138,7 @@ async fn only_an_unavailable_manager_leads_to_the_next() {
     assert_eq!((refused.unwrap_err().code(), asked.swap(0, Ordering::Relaxed)), (Code::InvalidArgument, 1));
 
     let unavailable: Result<(), _> = managers
-        .write(&AuditEntry::default(), async |_| {
+        .write(Write, &Stamp::new(None, &guest()), async |_| {
             asked.fetch_add(1, Ordering::Relaxed);
             Err(Status::unavailable("no leader"))
         })
@@ -156,10 +156,10 @@ async fn a_manager_that_does_not_support_a_call_is_skipped_and_still_serves() {
     let known_by = async |last: usize| {
         asked.store(0, Ordering::Relaxed);
         let call = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
-            place if place == last => Ok(Response::new(())),
+            place if place == last => Ok(()),
             _ => Err(Status::unimplemented("an older build")),
         };
-        managers.read(call).await.map_err(|status| status.code())
+        managers.ask(managers.in_turn(), Read, call).await.map_err(|status| status.code())
     };
 
     assert_eq!(known_by(1).await, Ok(()));
@@ -173,12 +173,12 @@ async fn only_a_read_is_repeated_after_a_timeout() {
     let asked = AtomicUsize::new(0);
     let slow_once = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
         0 => std::future::pending().await,
-        _ => Ok(Response::new(())),
+        _ => Ok(()),
     };
 
-    assert!(managers.read(slow_once).await.is_ok());
+    assert!(managers.ask(managers.in_turn(), Read, slow_once).await.is_ok());
     asked.store(0, Ordering::Relaxed);
-    let unknown = managers.write(&AuditEntry::default(), slow_once).await.unwrap_err();
+    let unknown = managers.write(Write, &Stamp::new(None, &guest()), slow_once).await.unwrap_err();
 
     assert_eq!((unknown.code(), asked.into_inner()), (Code::DeadlineExceeded, 1));
 }
@@ -196,11 +196,11 @@ async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_dea
             for second in [Code::Unavailable, Code::FailedPrecondition, Code::Unimplemented] {
                 let (asked, began) = (AtomicUsize::new(0), Instant::now());
                 let call = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
-                    0 => Err::<Response<()>, _>(first()),
+                    0 => Err::<(), _>(first()),
                     _ => Err(Status::new(second, "")),
                 };
 
-                let code = managers.write(&AuditEntry::default(), call).await.unwrap_err().code();
+                let code = managers.write(Write, &Stamp::new(None, &guest()), call).await.unwrap_err().code();
 
                 assert_eq!((code, began.elapsed().as_secs()), (Code::DeadlineExceeded, 4), "{second:?}");
                 let is_repeated = level == 3 || first().source().is_some();
@@ -214,16 +214,12 @@ async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_dea
 async fn a_write_that_reached_no_manager_is_certainly_not_stored() {
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let managers = managers(&[&closed]).unwrap();
-    let publish = async |manager: ManagerClients| {
-        manager.presence().publish(proto::v1::PublishRequest::default()).await
-    };
 
-    let refused = managers.write(&AuditEntry::default(), publish).await.unwrap_err();
-    let unstamped = managers.read(publish).await.unwrap_err();
+    let refused =
+        managers.perform::<op::Publish>(&guest(), proto::v1::PublishRequest::default()).await.unwrap_err();
 
     assert_eq!(refused.code(), Code::Unavailable);
     assert!(refused.message().starts_with(NO_ANSWER), "{refused}");
-    assert!(unstamped.message().contains("Publish is a write"), "{unstamped}");
 }
 
 #[tokio::test]
@@ -231,9 +227,16 @@ async fn the_reason_of_a_manager_is_returned_in_its_own_words() {
     let managers = managers(&["127.0.0.1:1", "127.0.0.1:2"]).unwrap();
     let asked = AtomicUsize::new(0);
     let call = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
-        0 => Err::<Response<()>, _>(Status::unavailable("billing does not answer")),
+        0 => Err::<(), _>(Status::unavailable("billing does not answer")),
         _ => Err(broken_connection()),
     };
 
-    assert_eq!(managers.read(call).await.unwrap_err().message(), "billing does not answer");
+    assert_eq!(
+        managers.ask(managers.in_turn(), Read, call).await.unwrap_err().message(),
+        "billing does not answer"
+    );
+}
+
+fn guest() -> Caller {
+    Caller::at(([127, 0, 0, 1], 1).into())
 }

@@ -6,6 +6,7 @@ use facts::Fact;
 use placement::PresentityKey;
 pub use presence::policy::Approval;
 use presence::policy::{Handling, Ruleset, Watcher};
+use proto::Precondition;
 
 use crate::api::rules::{change, parsed, refused};
 use crate::caller::Caller;
@@ -46,5 +47,5 @@ pub async fn set(
         user.all_addresses().filter(|other| *other != watcher).map(PresentityKey::as_str).collect();
     let watcher = Watcher { address: watcher.as_str(), further_addresses: &others, sphere: None, now };
     let edit = |rules: &Ruleset| rules.with_approval(&watcher, approval, &defaults).map_err(refused);
-    change(service, caller, owner, edit).await.map(drop)
+    change(service, caller, owner, Precondition::NONE, edit).await.map(drop)
 }

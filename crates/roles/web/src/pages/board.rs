@@ -14,7 +14,7 @@ use axum::http::header;
 use axum::response::IntoResponse;
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
-use proto::v1;
+use proto::{Right, v1};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -25,7 +25,6 @@ use super::view::Shown;
 use super::visitor::{Answer, Fields, Visitor, lasts};
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::gate::Operation;
 use crate::readers::RECHECK;
 use crate::rights::Rights;
 use crate::throttle::RequestKind;
@@ -74,7 +73,7 @@ impl Board {
             (None, None) => Sight::Open,
         };
         if let (Sight::Open, Some(person)) = (&sight, people.first()) {
-            pages.service.authorize(Operation::Read, caller, person).await?;
+            pages.service.authorize(Right::ReadState, caller, person).await?;
         }
         let feed = pages.hub.follow(reader, people.clone());
         let (mut tiles, deadline) = (Tiles::new(), Instant::now() + PATIENCE);

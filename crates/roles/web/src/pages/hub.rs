@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
@@ -19,7 +19,6 @@ use tonic::{Code, Status, Streaming};
 use tracing::debug;
 
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::service::Service;
 
 /// Live pages of one process. Beyond it the answer is 503.
@@ -93,12 +92,9 @@ impl Hub {
     }
 
     async fn open(&self, request: &Request) -> Result<Streaming<v1::BoardChanges>, Status> {
-        let ask = async |manager: ManagerClients| {
-            let presentities = request.people.iter().map(PresentityKey::uri).collect();
-            let request = v1::FollowBoardRequest { reader: request.reader.clone(), presentities };
-            manager.readers().follow_board(request).await
-        };
-        self.service.managers.authorize(ask).await
+        let presentities = request.people.iter().map(PresentityKey::uri).collect();
+        let request = v1::FollowBoardRequest { reader: request.reader.clone(), presentities };
+        self.service.managers.read::<op::FollowBoard>(request).await
     }
 }
 

@@ -191,9 +191,15 @@ async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
     service.count(RequestKind::Write, caller)?;
     let Some(address) = caller.own_address().filter(|_| session.is_stored) else {
         // A copy of the cookie may have been renewed just now, by an instance whose clock is ahead.
-        return Ok(service.readers.end_session(session.id, unix_now() + LIFETIME + CLOCK_SKEW).await?);
+        return Ok(service
+            .readers
+            .end_session(caller, session.id, unix_now() + LIFETIME + CLOCK_SKEW)
+            .await?);
     };
-    let own = among(of_domain(address.domain()), PassKind::Session, address.as_str());
+    let own = v1::FindPassesRequest {
+        rights: Some(of_domain(address.domain())),
+        ..among(PassKind::Session, address.as_str())
+    };
     let removed = service.remove_pass(caller, own, &people::pass_id(&session.pass())).await;
     service.readers.forget_session(session.id);
     match removed {

@@ -20,7 +20,7 @@ use http_api::json::SubscriptionStatus;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, Entry};
 use presence::status::Status;
-use proto::v1;
+use proto::{Right, v1};
 use tracing::info;
 
 use super::person::{Choice, Duration, StatusChange, choices, durations};
@@ -33,9 +33,10 @@ use crate::api::input::accounts;
 use crate::api::policy::read_entries;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::gate::Operation;
 use crate::throttle::RequestKind;
 
+/// The first level at which a stored list has display names.
+const NAMED_LISTS: u32 = 3;
 /// The list that the table shows if no other one is chosen.
 const EXTENSIONS: &str = "extensions";
 /// People whose status one form sets.
@@ -185,9 +186,9 @@ async fn typed_entries(pages: &Pages, caller: &Caller, fields: &Fields) -> Resul
     let (mut entries, mut doubts) = read_entries(&texts, own.domain())?;
     // A user may get an account later. `Bob Miller` is the name of a person.
     doubts.retain(|doubt| doubt.is_likely || doubt.user.user().starts_with(char::is_uppercase));
-    service.authorize(Operation::Write, caller, &list).await?;
+    service.authorize(Right::Change, caller, &list).await?;
     accounts::settle(service, list.domain(), doubts).await?;
-    if !service.managers.has_level_3() {
+    if !service.managers.has_level(NAMED_LISTS) {
         entries.iter_mut().for_each(|entry| entry.name.clear());
     }
     Ok(entries)

@@ -18,7 +18,7 @@ use presence::compositor::Origin;
 use presence::policy::Handling;
 use presence::position::Position;
 use presence::status::Status;
-use proto::v1;
+use proto::{Right, op, v1};
 
 use super::approval::{self, Approval};
 use super::forwarding::{self, CallFields};
@@ -31,8 +31,7 @@ use super::wall::events_path;
 use super::{Pages, Shared, session};
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::gate::Operation;
-use crate::managers::ManagerClients;
+use crate::throttle::RequestKind;
 
 /// The source that holds what was chosen here.
 const SOURCE: &str = "portal";
@@ -484,10 +483,10 @@ impl StatusChange {
     pub async fn apply(&self, pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(), ApiError> {
         let is_plain = self.status == Status::Available && self.note.is_empty();
         // Reception may not read the sources, and is shown nothing of them.
-        let presentity = pages.service.admit(Operation::SetStatus, caller, who).await?.uri();
+        pages.service.count(RequestKind::Write, caller)?;
+        let presentity = pages.service.authorize(Right::SetStatus, caller, who).await?.uri();
         let request = v1::SourcesRequest { presentity };
-        let read = async |manager: ManagerClients| manager.presence().sources(request.clone()).await;
-        let sources = pages.service.managers.read(read).await?.sources;
+        let sources = pages.service.managers.read::<op::Sources>(request).await?.sources;
         let of = |origin| {
             sources.iter().map(|source| &*source.source).filter(move |name| Origin::of_source(name) == origin)
         };

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::IntoResponse;
 use placement::PresentityKey;
 use presence::status::Status;
-use proto::v1;
+use proto::{Right, op, v1};
 
 use super::board::Board;
 use super::person::{Choice, Duration, StatusChange, choices, durations};
@@ -24,7 +24,6 @@ use super::{Pages, Shared};
 use crate::BasePath;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::gate::Operation;
 use crate::throttle::RequestKind;
 
 /// People of one page, beside the favourites.
@@ -89,7 +88,7 @@ pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fi
     let end = search.offset.saturating_add(PAGE);
     let page = ReceptionPage {
         frame: Frame { events: format!("/reception/events?{}", search.query()), ..visitor.frame() },
-        has_directory: pages.service.managers.has_level_3(),
+        has_directory: pages.service.managers.supports::<op::SetPerson>(),
         groups: found.groups(),
         statuses: Status::names()
             .filter_map(Status::parse)
@@ -262,7 +261,7 @@ impl DetailsPage {
             let own = caller.own_address().filter(|own| *own != who && own.domain() == who.domain())?;
             service.person(caller, own).await.ok()
         };
-        let may_set_status = service.authorize(Operation::SetStatus, caller, who);
+        let may_set_status = service.authorize(Right::SetStatus, caller, who);
         let (found, pbx, may_set_status) = tokio::join!(one(pages, caller, who), own_pbx, may_set_status);
         let ((person, shown), pbx) = (found?, pbx.unwrap_or_default());
         Ok(DetailsPage {

@@ -12,7 +12,7 @@ use futures_util::{StreamExt, stream};
 use notation::{BadInput, Doubt, ListedParty, Party};
 use placement::PresentityKey;
 use presence::format::resource_lists::{Entry, parse_own, parse_stored};
-use proto::v1;
+use proto::{op, v1};
 
 use super::Pages;
 use super::board::Board;
@@ -242,8 +242,7 @@ impl Pages {
             is_operator: false,
             domains: domains.into_iter().map(str::to_owned).collect(),
         };
-        let found =
-            self.service.managers.read(async |manager| manager.people().find_lists(rights.clone()).await);
+        let found = self.service.managers.read::<op::FindLists>(rights);
         Some(found.await.ok()?.addresses.into_iter().collect())
     }
 

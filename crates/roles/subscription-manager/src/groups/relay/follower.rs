@@ -29,9 +29,9 @@ use crate::config::LinkLimits;
 use crate::groups::demux::{DriverHandle, Routes};
 use crate::groups::driver::{Input, Neighbours};
 use crate::groups::followers::{Followers, TooMany};
+use crate::history::codec;
 use crate::links::dispatchers::LIMITS;
 use crate::metrics::{FULL, HOLDER_REACHED, RELAYED};
-use crate::services::codec;
 
 /// A holder sends four messages a second.
 const SILENCE: Duration = Duration::from_secs(1);

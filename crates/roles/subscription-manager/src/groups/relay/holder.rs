@@ -27,11 +27,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{decode, encode};
+use crate::groups::api_link::{Api, ApiLink, done, failure};
 use crate::groups::demux::DriverHandle;
 use crate::groups::driver::Input;
 use crate::links::dispatchers::LIMITS;
 use crate::metrics::FULL;
-use crate::services::presence::{Api, ApiLink, done, failure};
 
 /// Relays have numbers that no group has.
 const FIRST_NUMBER: u32 = 1 << 31;

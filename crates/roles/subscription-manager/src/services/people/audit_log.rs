@@ -12,17 +12,18 @@ use proto::v1::{AuditEntries, AuditEntry, AuditLine, AuditPiece, AuditRequest};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::Pieces;
+use super::{PeopleService, Pieces};
 use crate::groups::driver::Input;
 use crate::services::codec;
-use crate::services::presence::ApiLink;
 
 /// The lines of one piece.
 const PIECE: usize = 1_000;
 const INCOMPLETE: &str = "some presence servers do not answer, so the latest entries may be missing";
 
-pub async fn read(link: &ApiLink, request: AuditRequest) -> Result<Pieces<AuditPiece>, Status> {
-    let (api, record) = (link.api()?, link.record()?);
+pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<Pieces<AuditPiece>, Status> {
+    let link = &service.link;
+    let api = link.api()?;
+    let record = service.history.record()?;
     let place = record.reserve()?;
     let (groups, mut is_complete) = api.all_groups().await;
     for group in groups {

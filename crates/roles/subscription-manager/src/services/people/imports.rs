@@ -7,32 +7,40 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use people::{BadChangeKind, ImportPlan, Served};
 use placement::PresentityKey;
-use proto::v1::{self, AuditEntry, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
+use presence_agent::api::{ApiReply, Write};
+use presence_agent::shard::CommandRefusal;
+use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Status};
 
-use super::Pieces;
+use super::{PeopleService, Pieces};
 use crate::config::LinkLimits;
+use crate::groups::api_link::{Api, ApiLink, failure, refused};
 use crate::groups::roster_link::{new_id, refusal, refuse_lists};
-use crate::services::presence::{Api, ApiLink};
+use crate::services::writes::time_left;
 
 /// After 4 s without a sign of this manager the HTTP role reports an interruption. An import that went on then could undo later changes,
 /// such as an erasure.
 const MAX_SILENCE: Duration = Duration::from_millis(3_500);
 
 pub async fn import(
-    link: &ApiLink,
-    actor: AuditEntry,
+    service: &PeopleService,
+    write: Write,
     request: v1::ImportRequest,
 ) -> Result<Pieces<ImportPiece>, Status> {
+    let link = &service.link;
     let (api, source, rights) = (link.api()?, request.source(), request.rights.unwrap_or_default());
-    let turn = api.imports.clone().try_acquire_owned();
+    let turn = service.imports.clone().try_acquire_owned();
     let turn = turn.map_err(|_| {
         Status::resource_exhausted("this manager is busy with other imports; retry in a minute")
     })?;
     let (served, mut warnings) = (link.served().await?, Vec::new());
+    // Every planned record names its revision in this catalogue. If that was read before the deadline, the import replaces no later write.
+    if time_left(&write, api).is_some_and(|left| left.is_zero()) {
+        return Err(failure(ApiReply::Refused(CommandRefusal::Late)));
+    }
     let mut rows = match source {
         ImportSource::Rows => request.rows,
         ImportSource::Accounts => of_accounts(api, &served, &rights).await?,
@@ -106,17 +114,17 @@ pub async fn import(
                     && checked_at.replace(Instant::now()).is_none_or(|at| at.elapsed() < MAX_SILENCE)
             };
             let store = async {
-                link.store_people(plan.changes, &actor, &mut progress, &mut is_awaited).await?;
+                link.store_people(plan.changes, &write, &mut progress, &mut is_awaited).await?;
                 if plan.moves.is_empty() {
                     return Ok(());
                 }
                 let moves = link.served().await?.roster.with_addresses(plan.moves);
-                link.store_people(moves, &actor, |_, version| progress(all, version), is_awaited).await
+                link.store_people(moves, &write, |_, version| progress(all, version), is_awaited).await
             };
             if let Err(status) = store.await {
                 let done = done.min(all - moved);
                 let error = format!("the import stopped after {done} of {all} people: {}", status.message());
-                let _ = sender.send(Err(crate::services::codec::refused(
+                let _ = sender.send(Err(refused(
                     Code::FailedPrecondition,
                     error,
                     "import the same file again; stored rows stay as they are",

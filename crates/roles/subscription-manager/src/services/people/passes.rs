@@ -1,12 +1,13 @@
 //! Lists, adds and removes tokens, invitations and sessions.
 
 use people::{BadChangeKind, Served};
+use presence_agent::api::{ChangeRoster, Write};
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, Pass, PassKind};
 use tonic::Status;
 
+use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::roster_link::{full, refusal};
-use crate::services::presence::{Api, ApiLink};
 
 pub fn find(api: &Api, served: &Served, request: &v1::FindPassesRequest) -> Result<Vec<Pass>, Status> {
     let rights = request.rights.clone().unwrap_or_default();
@@ -19,7 +20,7 @@ pub fn find(api: &Api, served: &Served, request: &v1::FindPassesRequest) -> Resu
 
 pub async fn add(
     link: &ApiLink,
-    actor: &AuditEntry,
+    write: &Write,
     request: v1::AddPassRequest,
 ) -> Result<v1::PassAdded, Status> {
     let (api, rights, mut typed) =
@@ -50,17 +51,17 @@ pub async fn add(
         {
             return Err(full("tokens", api.limits.tokens));
         }
-        let entry = entry(actor, served, &pass, ["token made", "person invited", "logged in"]);
+        let entry = entry(&write.audit_entry(), served, &pass, ["token made", "person invited", "logged in"]);
         let is_audited = pass.kind() != PassKind::Session || api.roster()?.is_audited;
-        Ok(Some((Kind::AddPass(pass), is_audited.then_some(entry))))
+        Ok(Some(ChangeRoster::one(write, Kind::AddPass(pass), is_audited.then_some(entry))))
     };
     let version = link.edit_roster(plan).await?;
-    Ok(v1::PassAdded { version, pass: api.roster()?.served.roster.pass(&typed.key, 0).cloned() })
+    Ok(v1::PassAdded { version, pass: api.known_roster().roster.pass(&typed.key, 0).cloned() })
 }
 
 pub async fn remove(
     link: &ApiLink,
-    actor: &AuditEntry,
+    write: &Write,
     request: v1::RemovePassRequest,
 ) -> Result<v1::PassRemoved, Status> {
     let (among, id, served) = (request.among.unwrap_or_default(), request.id.trim(), link.served().await?);
@@ -82,10 +83,12 @@ pub async fn remove(
             ));
         }
     };
-    let entry = entry(actor, &served, &pass, ["token revoked", "invitation revoked", "session ended"]);
+    let entry =
+        entry(&write.audit_entry(), &served, &pass, ["token revoked", "invitation revoked", "session ended"]);
     let is_audited = among.kind() != PassKind::Session || link.api()?.roster()?.is_audited;
     let version = link
         .change_roster(
+            write.clone(),
             vec![people::change(Kind::RemovePass(pass.key.clone()))],
             is_audited.then_some(entry).into_iter().collect(),
         )

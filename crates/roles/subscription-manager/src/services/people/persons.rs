@@ -3,14 +3,16 @@
 use people::{BadChangeKind, Maker, PeopleQuery, Served};
 use placement::PresentityKey;
 use presence::status::Status as PresenceStatus;
-use presence_agent::api::{Admission, ApiRequest, BoardReader, Glance};
+use presence_agent::api::{
+    Admission, ApiReply, ApiRequest, BoardReader, ChangeRoster, Glance, PersonEdit, Write, check_condition,
+};
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, Person, SubscriptionState};
 use tonic::Status;
 
+use crate::groups::api_link::{ApiLink, call, failure};
 use crate::groups::boards::MAX_PLACES;
-use crate::groups::roster_link::{new_id, of_person, refusal, refuse_lists};
-use crate::services::presence::{ApiLink, call};
+use crate::groups::roster_link::{new_id, refusal, refuse_lists};
 
 /// The people of an answer without a limit.
 const PAGE: usize = 100;
@@ -131,11 +133,12 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
 
 pub async fn set(
     link: &ApiLink,
-    actor: &AuditEntry,
+    write: &Write,
     request: v1::SetPersonRequest,
 ) -> Result<v1::PersonChanged, Status> {
-    let (api, rights, mut fields) =
-        (link.api()?, request.rights.unwrap_or_default(), request.fields.unwrap_or_default());
+    let api = link.api()?;
+    let rights = request.rights.unwrap_or_default();
+    let mut fields = request.fields.ok_or_else(|| Status::invalid_argument("the request lacks `fields`"))?;
     let before = link.served().await?;
     let typed = api.editor(&before, &rights).address(&fields.address).map_err(refusal)?;
     let address = match before.roster.person(typed.as_str()) {
@@ -151,33 +154,33 @@ pub async fn set(
     }
     fields.address = address.uri();
     let lists = link.stored_lists().await?;
+    let edit = PersonEdit {
+        fields: &fields,
+        is_new: request.is_new,
+        new_id: new_id(),
+        needs_account: owner.is_account && !api.has_accounts,
+    };
     let plan = |served: &Served| {
-        let stored = served.roster.person(address.as_str());
-        if request.is_new
-            && stored.as_ref().is_some_and(|person| person.address == address.as_str() && person.erasure == 0)
-        {
-            return Err(refusal(BadChangeKind::Conflict.because(
-                format!("a person has the address {address} already"),
-                "change that person, or erase the person first",
-            )));
+        let planned = edit.plan(api.editor(served, &rights), write).map_err(refusal)?;
+        for change in planned.iter().flat_map(|planned| &planned.changes) {
+            if let Some(Kind::SetPerson(person)) = &change.kind {
+                api.check_room(served, usize::from(person.revision == 0))?;
+                refuse_lists(served, &lists, person)?;
+            }
         }
-        api.check_room(served, stored.is_none().into())?;
-        let mut change = api.editor(served, &rights).change(&fields, new_id()).map_err(refusal)?;
-        change
-            .iter_mut()
-            .for_each(|(person, _)| person.login_needs_account |= owner.is_account && !api.has_accounts);
-        change.iter().try_for_each(|(person, _)| refuse_lists(served, &lists, person))?;
-        Ok(change.map(|change| (Kind::SetPerson(change.0.clone()), Some(of_person(actor, &change)))))
+        Ok(planned)
     };
     let mut version = link.edit_roster(plan).await?;
     if fields.resets_login {
-        version = end_logins(link, &address).await?;
+        let ended = end_logins(link, write.part("logins"), &address).await;
+        // The person is stored, so the answer must not say that nothing was changed.
+        version = ended.map_err(|_| failure(ApiReply::Unknown))?;
     }
-    let person = api.roster()?.served.roster.person(address.as_str()).unwrap_or_default();
+    let person = api.known_roster().roster.person(address.as_str()).unwrap_or_default();
     let has_other_addresses =
         person.addresses.iter().any(|address| !owner.addresses.iter().any(|known| known.as_str() == address));
     let texts = |person: &Person| [person.name.clone(), person.department.clone(), person.email.clone()];
-    let is_replaced = api.roster()?.is_supplied
+    let is_replaced = api.roster().is_ok_and(|state| state.is_supplied)
         && before
             .roster
             .present(address.as_str())
@@ -201,7 +204,7 @@ pub async fn set(
 
 /// Ends the invitation and the sessions of a person, also those that began with the SIP password, and the invitations that the
 /// person made. Returns the version.
-async fn end_logins(link: &ApiLink, address: &PresentityKey) -> Result<u64, Status> {
+async fn end_logins(link: &ApiLink, write: Write, address: &PresentityKey) -> Result<u64, Status> {
     let roster = link.served().await?.roster;
     let now = link.api()?.roster_time();
     let open = roster.passes(now).filter(|pass| {
@@ -214,14 +217,14 @@ async fn end_logins(link: &ApiLink, address: &PresentityKey) -> Result<u64, Stat
     });
     match open.map(|pass| people::change(Kind::RemovePass(pass.key.clone()))).collect::<Vec<_>>() {
         none if none.is_empty() => Ok(roster.version()),
-        removals => link.change_roster(removals, Vec::new()).await,
+        removals => link.change_roster(write, removals, Vec::new()).await,
     }
 }
 
 /// Also erases the holder of an address that the roster does not have.
 pub async fn erase(
     link: &ApiLink,
-    actor: &AuditEntry,
+    write: &Write,
     request: v1::GetPersonRequest,
 ) -> Result<v1::PersonErased, Status> {
     let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
@@ -249,6 +252,7 @@ pub async fn erase(
     let own =
         link.addresses_to_erase(&before, &before.roster.person(main.as_str()).unwrap_or_default()).await?;
     let plan = |served: &Served| {
+        check_condition(write, &served.roster, &main).map_err(refusal)?;
         let unlisted = || Person { id: new_id(), address: main.to_string(), ..Person::default() };
         let mut person = served.roster.person(main.as_str()).unwrap_or_else(unlisted);
         person.addresses.clone_from(&own);
@@ -260,11 +264,13 @@ pub async fn erase(
         };
         person.addresses.extend(owner.addresses.iter().filter(is_free).map(ToString::to_string));
         let change = (person.erasure == 0).then(|| (Person { erasure: 1, ..person }, Vec::new()));
-        let entry = |change| match of_person(actor, change) {
+        let entry = |change| match people::audit_entry(&write.audit_entry(), change) {
             entry if known.is_some() || owner.is_account => entry,
             entry => AuditEntry { what: "address without a person erased".to_owned(), ..entry },
         };
-        Ok(change.as_ref().map(|change| (Kind::SetPerson(change.0.clone()), Some(entry(change)))))
+        Ok(change
+            .as_ref()
+            .map(|change| ChangeRoster::one(write, Kind::SetPerson(change.0.clone()), Some(entry(change)))))
     };
     let version = link.edit_roster(plan).await?;
     Ok(v1::PersonErased {

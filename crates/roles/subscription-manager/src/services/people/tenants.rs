@@ -1,17 +1,24 @@
 //! Adds, changes and removes tenants.
 
 use people::{BadChangeKind, Served};
-use presence_agent::api::ApiRequest;
+use presence_agent::api::{ApiRequest, ChangeRoster, Write};
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry};
 use tonic::Status;
 
+use super::PeopleService;
+use crate::groups::api_link::{ApiLink, call};
 use crate::groups::roster_link::{full, refusal};
-use crate::services::presence::{Api, ApiLink, call};
 
 /// Returns the version of the roster with the change.
-pub async fn set(link: &ApiLink, actor: &AuditEntry, request: &v1::SetTenantRequest) -> Result<u64, Status> {
-    let (api, served) = (link.api()?, link.served().await?);
+pub async fn set(
+    service: &PeopleService,
+    write: &Write,
+    request: &v1::SetTenantRequest,
+) -> Result<u64, Status> {
+    let link = &service.link;
+    let api = link.api()?;
+    let served = link.served().await?;
     for domain in served.released_by(&served.change_tenant(request).map_err(refusal)?) {
         check_empty(link, &domain).await?;
     }
@@ -22,11 +29,11 @@ pub async fn set(link: &ApiLink, actor: &AuditEntry, request: &v1::SetTenantRequ
                 return Err(full("tenants", api.limits.tenants));
             }
             if let Some(issuer) = tenant.issuer.as_ref().filter(|_| request.issuer.is_some()) {
-                check_issuer(api, issuer)?;
+                check_issuer(service, issuer)?;
             }
         }
-        let entry = of_tenant(actor, served, request, &change);
-        Ok(Some((change, Some(entry))))
+        let entry = of_tenant(&write.audit_entry(), served, request, &change);
+        Ok(Some(ChangeRoster::one(write, change, Some(entry))))
     };
     link.edit_roster(plan).await
 }
@@ -72,8 +79,8 @@ async fn check_empty(link: &ApiLink, domain: &str) -> Result<(), Status> {
     )))
 }
 
-fn check_issuer(api: &Api, issuer: &v1::Issuer) -> Result<(), Status> {
-    let Some(client) = &api.issuers else { return Ok(()) };
+fn check_issuer(service: &PeopleService, issuer: &v1::Issuer) -> Result<(), Status> {
+    let Some(client) = &service.issuers else { return Ok(()) };
     client.guard().check_url(&issuer.url).map(drop).map_err(|bad| {
         refusal(BadChangeKind::Invalid.because(
             format!("the issuer cannot be used: {bad}"),

@@ -5,13 +5,15 @@ use axum::extract::Query;
 use axum::http::Uri;
 use facts::Fact;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
+use presence::format::resource_lists::MAX_ENTRIES;
+use presence::format::resource_lists::{self, Entry};
 use proto::v1;
 
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, missing, taken, texts};
 use crate::api::input::Presentity;
 use crate::api::policy;
+use crate::conditions::Conditional;
 use crate::error::ApiError;
 use crate::json;
 use crate::pages::view::short;
@@ -93,7 +95,8 @@ impl Editor for ListsEditor {
         let list = address(visit, if edited.is_empty() { fields.get("address") } else { edited })?;
         let domain = ("domain", list.domain());
         if fields.get("do") == "remove" {
-            policy::remove_list(visit.api(), caller, Presentity(list.clone())).await?;
+            policy::remove_list(visit.api(), caller, Conditional::default(), Presentity(list.clone()))
+                .await?;
             visit.pages.lists.forget(&list);
             return Ok(Outcome::done(Done::Removed, PATH, &[domain]));
         }
@@ -108,8 +111,17 @@ impl Editor for ListsEditor {
         }
         let sent = Ok(serde_json::json!(json::List { entries, ..json::List::default() }).to_string().into());
         let query = Query::try_from_uri(&Uri::from_static("/?warning=true"));
-        let warning =
-            policy::set_list(visit.api(), caller, Presentity(list.clone()), query, sent).await?.0.warning;
+        let warning = policy::set_list(
+            visit.api(),
+            caller,
+            Conditional::default(),
+            Presentity(list.clone()),
+            query,
+            sent,
+        )
+        .await?
+        .0
+        .warning;
         visit.pages.lists.forget(&list);
         Ok(Outcome::saved(&warning, PATH, &[domain, ("list", list.as_str())]))
     }

@@ -38,6 +38,7 @@ use facts::Fact;
 use form::{Form, Outcome};
 use jiff::civil::Date;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
+use proto::Right;
 
 use super::Pages;
 use super::visitor::{Answer, Fields, Refusal, Visitor, see_other};
@@ -109,7 +110,7 @@ impl FromRequestParts<Arc<Pages>> for Visit {
 
     async fn from_request_parts(parts: &mut Parts, pages: &Arc<Pages>) -> Result<Visit, Refusal> {
         let visitor = Visitor::from_request_parts(parts, pages).await?;
-        pages.service.access.rights_to("these pages", visitor.logged_in()?)?;
+        pages.service.access.scope(Right::Administer("these pages"), visitor.logged_in()?)?;
         let query = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
         Ok(Visit { pages: pages.clone(), visitor, query })
     }

@@ -4,7 +4,7 @@ use askama::Template;
 use axum::http::StatusCode;
 use people::PersonTextKind;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{Precondition, v1};
 
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit, missing, texts};
@@ -112,14 +112,14 @@ impl Editor for PersonEditor {
                     resets_login: true,
                     ..Default::default()
                 };
-                let warning = service.set_person(caller, fields, false).await?.warning;
+                let warning = service.set_person(caller, fields, false, Precondition::NONE).await?.warning;
                 if !warning.is_empty() {
                     return Ok(Outcome::saved(&warning, PATH, &page));
                 }
                 Ok(Outcome::done(Done::Reset, PATH, &page))
             }
             "erase" => {
-                let erasure = service.erase_person(caller, &address).await?;
+                let erasure = service.erase_person(caller, &address, Precondition::NONE).await?;
                 let done = match erasure.is_finished {
                     _ if erasure.has_account => Done::Returning,
                     _ if erasure.is_unchecked => Done::Unchecked,
@@ -180,6 +180,7 @@ async fn save(
             fields.sip_password = Some(String::new());
         }
     }
-    let warning = visit.service().set_person(visit.caller(), fields, is_new).await?.warning;
+    let warning =
+        visit.service().set_person(visit.caller(), fields, is_new, Precondition::NONE).await?.warning;
     Ok(Outcome::saved(&warning, PATH, &[("of", address.as_str())]))
 }

@@ -6,6 +6,7 @@ use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, taken, texts};
 use crate::api::input::Segments;
 use crate::api::rules;
+use crate::conditions::Conditional;
 use crate::error::ApiError;
 use crate::json;
 use crate::pages::view::short;
@@ -60,7 +61,7 @@ impl Editor for RulesEditor {
         let id = fields.all("id").next().unwrap_or(visit.query.get("rule"));
         let path = Segments((format!("@{domain}"), id.to_owned()));
         if fields.get("do") == "remove" {
-            drop(rules::remove_rule(visit.api(), caller, path).await?);
+            drop(rules::remove_rule(visit.api(), caller, Conditional::default(), path).await?);
             return Ok(Outcome::done(Done::Removed, PATH, &[("domain", &domain)]));
         }
         if id != visit.query.get("rule") && stored(visit).await?.iter().any(|rule| rule.id == id) {
@@ -83,7 +84,8 @@ impl Editor for RulesEditor {
             ..json::Rule::default()
         };
         let sent = Ok(serde_json::json!(rule).to_string().into());
-        let warning = rules::set_rule(visit.api(), caller, path, sent).await?.0.warning;
+        let warning =
+            rules::set_rule(visit.api(), caller, Conditional::default(), path, sent).await?.0.warning;
         Ok(Outcome::saved(&warning, PATH, &[("domain", &domain)]))
     }
 }

@@ -5,7 +5,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 
 use super::{begin_session, invitation, problem};
 use crate::error::ApiError;
@@ -102,7 +102,7 @@ async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, R
         frame: visitor.frame(),
         address: address.to_string(),
         role: people::role_name(record.map_or(v1::Role::User, v1::Person::role)),
-        person: service.managers.has_level_3().then_some(person),
+        person: service.managers.supports::<op::SetPerson>().then_some(person),
         sessions: sessions.into_iter().rev().map(row).collect(),
         notice: "",
         problem: String::new(),

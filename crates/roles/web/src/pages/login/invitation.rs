@@ -7,11 +7,10 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 
 use super::{begin_session, guest_cookie, new_password, password, problem, session_form};
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::pages::session::User;
 use crate::pages::visitor::{Answer, Fields, Frame, Visitor, refusal_page, rendered};
 use crate::pages::{Pages, Shared};
@@ -54,11 +53,15 @@ pub async fn store_password(
     fields: &Fields,
     proof: v1::SetPasswordRequest,
 ) -> Result<(), ApiError> {
-    let (managers, actor) = (&pages.service.managers, visitor.caller.actor());
+    let managers = &pages.service.managers;
     let request = v1::SetPasswordRequest { password: new_password(fields)?, ..proof };
-    let ask = async |manager: ManagerClients| manager.logins().set_password(request.clone()).await;
-    let holder =
-        password::attempt(&pages.service, &visitor.caller, address, managers.once(&actor, ask)).await??;
+    let holder = password::attempt(
+        &pages.service,
+        &visitor.caller,
+        address,
+        managers.perform::<op::SetPassword>(&visitor.caller, request),
+    )
+    .await??;
     managers.reach(holder.version).await;
     Ok(())
 }

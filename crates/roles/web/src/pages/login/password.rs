@@ -5,13 +5,12 @@
 
 use axum::http::StatusCode;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 use sip::digest::{self, Credentials};
 use tonic::{Code, Status};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::pages::session::User;
 use crate::service::Service;
 use crate::throttle::{RequestKind, refused};
@@ -35,12 +34,12 @@ pub async fn check(
     let (owner, has_domain) = (service.user_for(guest, account)?, account.contains('@'));
     let account = if has_domain { account.to_owned() } else { owner.to_string() };
     let request = v1::CheckPasswordRequest { account, password: password.to_owned() };
-    let ask = async |manager: ManagerClients| manager.logins().check_password(request.clone()).await;
-    let refusal = match attempt(service, guest, &owner, service.managers.authorize(ask)).await? {
-        Ok(holder) => return Ok((User::Person(PresentityKey::restored(&holder.address)), "password")),
-        Err(refusal) if refusal.code() == Code::PermissionDenied => return Err(refusal.into()),
-        Err(refusal) => refusal,
-    };
+    let refusal =
+        match attempt(service, guest, &owner, service.managers.read::<op::CheckPassword>(request)).await? {
+            Ok(holder) => return Ok((User::Person(PresentityKey::restored(&holder.address)), "password")),
+            Err(refusal) if refusal.code() == Code::PermissionDenied => return Err(refusal.into()),
+            Err(refusal) => refusal,
+        };
     let of_phone = by_digest(service, guest, &owner, password).await;
     let with_domain = |error: ApiError| match has_domain || error.status() != StatusCode::FORBIDDEN {
         true => error,

@@ -11,14 +11,13 @@ use axum::body::Bytes;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 use tokio::time::timeout;
 
 use super::{
     LoginPage, continue_session, guest_cookie, invitation, local, page, password, problem, session_form,
 };
 use crate::error::ApiError;
-use crate::managers::ManagerClients;
 use crate::pages::session::{User, cookie_value, escape, set_cookie, unescape};
 use crate::pages::visitor::{Answer, Fields, Frame, Visitor, cookies, rendered};
 use crate::pages::{Pages, Shared};
@@ -47,8 +46,8 @@ struct OnwardPage {
 pub async fn count(pages: &Pages) -> usize {
     let all = v1::ConnectorRights { is_operator: true, domains: Vec::new() };
     let ask = async {
-        let ask = async |manager: ManagerClients| manager.people().find_tenants(all.clone()).await;
-        let found = timeout(ISSUERS_TIME, pages.service.managers.authorize(ask)).await.map_err(drop)?;
+        let found =
+            timeout(ISSUERS_TIME, pages.service.managers.read::<op::FindTenants>(all)).await.map_err(drop)?;
         let tenants = found.unwrap_or_default().tenants.into_iter().filter_map(|shown| shown.tenant);
         Ok::<_, ()>(tenants.filter(|tenant| tenant.issuer.is_some()).count())
     };
@@ -68,7 +67,7 @@ pub async fn begin(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
         },
     };
     // A slow provider is slow for every manager, so the next manager is not asked.
-    let ask = service.managers.operate(async |manager| manager.logins().begin_login(request.clone()).await);
+    let ask = service.managers.read::<op::BeginLogin>(request);
     let begun = match limited(&pages, &visitor, ask).await {
         Ok(begun) => begun,
         Err(error) => return Ok(refused(&pages, &visitor, next, code, error).await),
@@ -103,8 +102,8 @@ pub async fn finish(pages: Shared, visitor: Visitor, headers: HeaderMap, query: 
             log_error(&query);
         }
         check_no_error(query.get("error"))?;
-        let (managers, actor) = (&pages.service.managers, visitor.caller.actor());
-        let ask = managers.once(&actor, async |manager| manager.logins().finish_login(request.clone()).await);
+        let managers = &pages.service.managers;
+        let ask = managers.perform::<op::FinishLogin>(&visitor.caller, request);
         let holder = limited(&pages, &visitor, ask).await?;
         managers.reach(holder.version).await;
         let user = User::Person(PresentityKey::restored(&holder.address));

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use axum::response::IntoResponse;
 use futures_util::future::join_all;
+use proto::op;
 use proto::v1::{self, VitalsSample};
 
 use super::cluster::{Manager, managers, optional, replicas};
 use super::graph::{Graph, Unit, summed};
 use crate::json::{BackgroundWork, StandbyCopy, Work};
-use crate::managers::ManagerClients;
 use crate::pages::session::unix_now;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Frame, Visitor, rendered, sentence};
@@ -62,7 +62,7 @@ struct Event {
 
 pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
     let caller = visitor.logged_in()?;
-    pages.service.access.may_manage(caller)?;
+    pages.service.access.check::<op::Vitals>(caller)?;
     let (status, members) =
         tokio::join!(pages.service.status(caller), optional(pages.service.members(caller)));
     let (status, members) = (status?, members.unwrap_or_default().members);
@@ -99,9 +99,10 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
 
 /// Asks each manager, also one that does not serve, because its events have the reason.
 async fn vitals(pages: &Pages, addresses: impl Iterator<Item = &str>) -> Vec<v1::NodeVitals> {
-    let ask = async |manager: ManagerClients| manager.admin().vitals(v1::VitalsRequest {}).await;
     let managers = &pages.service.managers;
-    let calls = addresses.map(|address| managers.operate_preferring(move |known| known == address, ask));
+    let calls = addresses.map(|address| {
+        managers.read_preferring::<op::Vitals>(move |known| known == address, v1::VitalsRequest {})
+    });
     let mut all: Vec<_> = join_all(calls.collect::<Vec<_>>()).await.into_iter().flatten().collect();
     // Another manager answers in place of a manager that is down.
     all.sort_by(|one, other| one.name.cmp(&other.name));

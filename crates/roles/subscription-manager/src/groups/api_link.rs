@@ -1,0 +1,308 @@
+//! Passes the requests of services and background tasks to the agents of the groups, and turns refusals into gRPC statuses.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::{Clocks, Group, Members, Splits};
+use facts::Fact;
+use presence_agent::api::{ApiReply, ApiRequest, Cause, Owner, RosterState, SetDocument, Write};
+use proto::RefusalCause;
+
+use placement::{Directory, GroupId, PresentityKey, Slot, SlotTable};
+use presence::position::Position;
+use presence_agent::shard::CommandRefusal;
+use tokio::sync::{oneshot, watch};
+use tonic::{Code, Status};
+
+use crate::compat::known_connectors::KnownConnectors;
+use crate::compat::known_pbxs::KnownPbxs;
+use crate::config::LinkLimits;
+use crate::groups::addresses;
+use crate::groups::boards::Boards;
+use crate::groups::demux::Demux;
+use crate::groups::driver::Input;
+use crate::links::billing::AuthLink;
+use crate::links::dispatchers::Links;
+
+/// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
+macro_rules! call {
+    ($link:expr, $group:expr, $request:expr, $reply:ident($($field:ident),+)) => {
+        match $link.call($group, $request).await? {
+            presence_agent::api::ApiReply::$reply($($field),+) => ($($field),+),
+            other => return Err($crate::groups::api_link::failure(other)),
+        }
+    };
+}
+pub(crate) use call;
+
+/// How often a change of a document is tried while others change it too.
+pub const ATTEMPTS: usize = 5;
+/// Below the deadline of a write.
+const SPLIT_WAIT: Duration = Duration::from_secs(3);
+
+/// Clones share their state. Before the manager is a member of a cluster, every call is answered UNAVAILABLE.
+#[derive(Clone, Default)]
+pub struct ApiLink(OnceJoined<Api>);
+
+/// A value that exists once the manager is a member of a cluster. Clones share the value.
+pub struct OnceJoined<T>(Arc<OnceLock<T>>);
+
+/// The parts of a member that several services or tasks use.
+pub struct Api {
+    pub name: String,
+    pub directory: watch::Receiver<Arc<Directory>>,
+    pub system: Group,
+    pub clocks: Clocks,
+    pub members: Members,
+    /// `None` until the group of the roster has started.
+    pub roster: watch::Receiver<Option<RosterState>>,
+    /// Whether the roster has the accounts of phones.
+    pub has_accounts: bool,
+    /// `None` without billing and without an accounts file.
+    pub auth: Option<AuthLink>,
+    pub boards: Boards,
+    pub limits: LinkLimits,
+    pub demux: Demux,
+    pub links: Links,
+    pub splits: Splits,
+    pub connectors: KnownConnectors,
+    pub pbxs: KnownPbxs,
+    pub work: watch::Receiver<Vec<proto::v1::Work>>,
+}
+
+impl ApiLink {
+    pub fn open(&self, api: Api) {
+        self.0.set(api);
+    }
+
+    pub(crate) fn api(&self) -> Result<&Api, Status> {
+        self.0.get()
+    }
+
+    /// Passes a request to the agent of a group and waits for its reply. A request about a presentity follows it after a split.
+    pub(crate) async fn call(&self, mut group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
+        let Some(key) = request.presentity() else { return self.call_at(group, request).await };
+        loop {
+            let reply = self.call_at(group, request.clone()).await?;
+            let has_moved = |slots: &SlotTable| slots.group_of(Slot::of(key)) != group;
+            if reply != ApiReply::Refused(CommandRefusal::Moved)
+                || !self.api()?.learns_of_split(has_moved).await
+            {
+                return Ok(reply);
+            }
+            group = self.api()?.demux.group_of(key);
+            // The caller may have caught up with the former group.
+            done(self.call_at(group, ApiRequest::CatchUp).await?)?;
+        }
+    }
+
+    async fn call_at(&self, group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
+        let (api, (reply, answer)) = (self.api()?, oneshot::channel());
+        let is_write = request.is_write();
+        api.send(group, Input::Api(request, reply)).await?;
+        // The driver may have proposed the write before it ended.
+        Ok(answer.await.unwrap_or(if is_write {
+            ApiReply::Unknown
+        } else {
+            ApiReply::Unavailable(Cause::NotServing)
+        }))
+    }
+
+    /// Asks the driver of a group for what its agent does not have.
+    pub(crate) async fn ask<T>(
+        &self,
+        group: GroupId,
+        input: impl FnOnce(oneshot::Sender<T>) -> Input,
+    ) -> Result<T, Status> {
+        let (reply, answer) = oneshot::channel();
+        self.api()?.send(group, input(reply)).await?;
+        answer.await.map_err(|_| failure(ApiReply::Unavailable(Cause::NotServing)))
+    }
+
+    /// Waits until all changes committed before are applied at this manager. Returns the position in the log.
+    pub(crate) async fn catch_up(&self, group: GroupId) -> Result<Position, Status> {
+        done(self.call(group, ApiRequest::CatchUp).await?)
+    }
+
+    /// Returns a stored document and its position.
+    pub(crate) async fn document(
+        &self,
+        group: GroupId,
+        key: PresentityKey,
+        fact: Fact,
+    ) -> Result<(Bytes, Position), Status> {
+        Ok(call!(self, group, ApiRequest::Document(key, fact), Document(document, position)))
+    }
+
+    pub(crate) async fn key(&self, presentity: &str) -> Result<(PresentityKey, GroupId), Status> {
+        let key =
+            addresses::presentity(presentity, &self.api()?.domains()?).map_err(Status::invalid_argument)?;
+        self.kept(key).await
+    }
+
+    /// Returns the key and group that hold the state of a presentity. Level 1 stored a name like `jörg`
+    /// under another key, where its state stays until it is moved (`presence_agent::shard`).
+    pub(crate) async fn kept(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
+        let demux = &self.api()?.demux;
+        for typed in key.as_typed() {
+            let (group, key) = (demux.group_of(&typed), typed.clone());
+            if call!(self, group, ApiRequest::HasState(key), HasState(has_state)) {
+                return Ok((typed, group));
+            }
+        }
+        let Owner { main, .. } = self.resolve(key).await?;
+        let group = demux.group_of(&main);
+        Ok((main, group))
+    }
+
+    /// Returns the present owner of an address. A domain is its own owner.
+    pub(crate) async fn resolve(&self, address: PresentityKey) -> Result<Owner, Status> {
+        if address.is_domain() {
+            return Ok(Owner {
+                main: address,
+                addresses: Vec::new(),
+                is_account: false,
+                is_denied: false,
+                is_blocked: false,
+            });
+        }
+        // Any group can ask billing, and the owner may be in a group that serves.
+        let api = self.api()?;
+        let own = api.demux.group_of(&address);
+        let group = if api.demux.is_lost(own) { api.home() } else { own };
+        let owner = call!(self, group, ApiRequest::Resolve(address), Resolved(owner));
+        match group != own && api.demux.is_lost(api.demux.group_of(&owner.main)) {
+            true => Err(failure(ApiReply::Unavailable(Cause::NoLeader))),
+            false => Ok(owner),
+        }
+    }
+
+    /// Changes a stored document. `change` makes the new one from the present one and its position, again if another change
+    /// came between. Returns the position of the new one, and the new one.
+    pub(crate) async fn change_document(
+        &self,
+        group: GroupId,
+        key: &PresentityKey,
+        fact: Fact,
+        write: Write,
+        change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
+    ) -> Result<(Position, Bytes), Status> {
+        for _ in 0..ATTEMPTS {
+            self.catch_up(group).await?;
+            let (stored, replaces) = self.document(group, key.clone(), fact).await?;
+            let document = change(&stored, replaces)?;
+            let write = write.clone();
+            let request = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
+            match self.call(group, ApiRequest::SetDocument(request)).await? {
+                ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
+                reply => return Ok((done(reply)?, document)),
+            }
+        }
+        Err(Status::unavailable("other requests change this document at the same time; retry"))
+    }
+}
+
+impl Api {
+    /// Returns the groups, and whether these are all. During a split it waits for the new group, which may serve before it is known here.
+    pub async fn all_groups(&self) -> (Vec<GroupId>, bool) {
+        let expected = {
+            let directory = self.directory.borrow();
+            let split = directory.splitting.as_ref().filter(|split| !self.demux.is_lost(split.parent));
+            directory
+                .slots
+                .groups()
+                .into_iter()
+                .chain(split.map(|split| split.child))
+                .collect::<BTreeSet<_>>()
+        };
+        let is_complete = self.learns_of_split(|slots| slots.groups().is_superset(&expected)).await;
+        (self.demux.ids(), is_complete)
+    }
+
+    /// Returns whether the table of slots shows a split, after a wait if needed: only the holders of a group know of its split before the end.
+    pub async fn learns_of_split(&self, shows_it: impl Fn(&SlotTable) -> bool) -> bool {
+        let mut routes = self.demux.routes();
+        tokio::time::timeout(SPLIT_WAIT, routes.wait_for(|routes| shows_it(&routes.slots))).await.is_ok()
+    }
+
+    async fn send(&self, group: GroupId, input: Input) -> Result<(), Status> {
+        let stopped = || failure(ApiReply::Unavailable(Cause::NotServing));
+        self.demux
+            .destination(group, &input)
+            .ok_or_else(stopped)?
+            .inputs
+            .send(input)
+            .await
+            .map_err(|_| stopped())
+    }
+}
+
+impl<T> OnceJoined<T> {
+    pub fn set(&self, value: T) {
+        let is_first = self.0.set(value).is_ok();
+        debug_assert!(is_first, "a manager joins once");
+    }
+
+    pub fn get(&self) -> Result<&T, Status> {
+        self.0.get().ok_or_else(|| {
+            Status::unavailable("this manager is not a member of a cluster yet; retry in a few seconds")
+        })
+    }
+}
+
+impl<T> Clone for OnceJoined<T> {
+    fn clone(&self) -> Self {
+        OnceJoined(self.0.clone())
+    }
+}
+
+impl<T> Default for OnceJoined<T> {
+    fn default() -> Self {
+        OnceJoined(Arc::default())
+    }
+}
+
+/// Returns the position of a committed change, or the reason of its failure.
+pub fn done(reply: ApiReply) -> Result<Position, Status> {
+    match reply {
+        ApiReply::Done(position) => Ok(position),
+        reply => Err(failure(reply)),
+    }
+}
+
+/// Returns the gRPC status of a reply that is not the expected one.
+pub fn failure(reply: ApiReply) -> Status {
+    match reply {
+        ApiReply::Refused(passing @ (CommandRefusal::Late | CommandRefusal::Moved)) => {
+            Status::unavailable(format!("{passing}; retry"))
+        }
+        ApiReply::Refused(erased @ CommandRefusal::Erased) => {
+            RefusalCause::Erased.mark(Status::unavailable(erased.to_string()))
+        }
+        ApiReply::Refused(refusal) => Status::failed_precondition(refusal.to_string()),
+        ApiReply::WrongCredentials => Status::unauthenticated("the user name or the password is wrong"),
+        ApiReply::TooManyAttempts => RefusalCause::Attempts.mark(Status::resource_exhausted(
+            "too many wrong passwords from this address; wait for a minute",
+        )),
+        ApiReply::Denied(reason) if reason.is_empty() => {
+            Status::permission_denied("the account may not do this")
+        }
+        ApiReply::Denied(reason) => Status::permission_denied(reason),
+        ApiReply::Unavailable(cause) => Status::unavailable(format!("{cause}; nothing was changed")),
+        ApiReply::NeedsLevel(capability) => RefusalCause::needs_level(capability.level().number()),
+        ApiReply::Short(bound) => Status::resource_exhausted(format!(
+            "this manager is short of {bound}: it stores no new state, but existing state can be changed and removed"
+        )),
+        ApiReply::Unknown => {
+            Status::deadline_exceeded("the result is unknown: the change may have been committed or not")
+        }
+        _ => Status::internal("the reply belongs to another request"),
+    }
+}
+
+/// Refuses a call. `hint`: the remedy.
+pub fn refused(code: Code, error: String, hint: &'static str) -> Status {
+    Status::with_details(code, error, Bytes::from_static(hint.as_bytes()))
+}

@@ -1,0 +1,69 @@
+//! Conversion between parts of the history and the messages in which managers exchange them.
+
+use history::{Applied, Change, ChangeKind, Gap, Query};
+use proto::v1;
+
+pub fn gap(gap: v1::RecordGap) -> Gap {
+    let v1::RecordGap { group, after, upto, day } = gap;
+    Gap { group, after, upto, day }
+}
+
+pub fn record_gap(gap: Gap) -> v1::RecordGap {
+    let Gap { group, after, upto, day } = gap;
+    v1::RecordGap { group, after, upto, day }
+}
+
+/// Returns changes for another manager.
+pub fn fill_piece(changes: Vec<Change>) -> v1::FillPiece {
+    let change = |change: Change| {
+        let (kind, summary) = match change.kind {
+            ChangeKind::Published(summary) => (v1::ActionKind::Set, summary.into_vec()),
+            ChangeKind::Removed => (v1::ActionKind::Removed, Vec::new()),
+            ChangeKind::Expired => (v1::ActionKind::Expired, Vec::new()),
+        };
+        let action =
+            v1::ActionRecord { source: change.source.into(), kind: kind.into(), summary: summary.into() };
+        let (presentity, at, position) = (change.presentity.into(), change.at, change.position);
+        v1::RecordedChange { presentity, at, position, action: Some(action) }
+    };
+    v1::FillPiece { changes: changes.into_iter().map(change).collect(), missing: Vec::new() }
+}
+
+/// Returns the changes of another manager that belong to this gap.
+pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<Change> {
+    let change = |change: v1::RecordedChange| {
+        let action = change.action.unwrap_or_default();
+        let kind = match action.kind() {
+            v1::ActionKind::Set => ChangeKind::Published((&*action.summary).into()),
+            v1::ActionKind::Removed => ChangeKind::Removed,
+            v1::ActionKind::Expired => ChangeKind::Expired,
+        };
+        let (presentity, source) = (change.presentity.into(), action.source.into());
+        Change { presentity, at: change.at, group: gap.group, position: change.position, source, kind }
+    };
+    let query = Query::of_gap(gap);
+    piece.changes.into_iter().map(change).filter(|change| query.admits(change)).collect()
+}
+
+pub fn record_part(Applied { group, after, upto, changes, deleted }: Applied) -> v1::RecordPart {
+    v1::RecordPart {
+        span: Some(record_gap(Gap { group, after, upto, day: 0 })),
+        changes: Some(fill_piece(changes)),
+        deleted: deleted.into_iter().map(|(presentity, position)| (presentity.into(), position)).collect(),
+    }
+}
+
+pub fn applied(part: v1::RecordPart) -> Applied {
+    let span = gap(part.span.unwrap_or_default());
+    Applied {
+        group: span.group,
+        after: span.after,
+        upto: span.upto,
+        changes: filled_changes(part.changes.unwrap_or_default(), span),
+        deleted: part
+            .deleted
+            .into_iter()
+            .map(|(presentity, position)| (presentity.into(), position))
+            .collect(),
+    }
+}
