@@ -107,6 +107,16 @@ impl Manager {
         }
     }
 
+    /// Returns the address for dispatchers, with the actual port if the configured port was 0.
+    pub fn sip_address(&self) -> std::io::Result<SocketAddr> {
+        self.sip.local_addr()
+    }
+
+    /// Returns the gRPC address, with the actual port if the configured port was 0.
+    pub fn grpc_address(&self) -> std::io::Result<SocketAddr> {
+        self.grpc.local_addr()
+    }
+
     /// Returns a check for readiness probes: whether this manager votes in every group that it holds and serves it, or why not.
     /// An orchestrator must not replace the next manager before this one is ready.
     pub fn ready(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {

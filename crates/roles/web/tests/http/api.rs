@@ -1,29 +1,41 @@
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use http_client::{Method, StatusCode, header};
+use proto::v1::{self, presence_client::PresenceClient};
 use serde_json::{Value, json};
+use tonic::{Code, Status, Streaming};
 
-use crate::fake::{Api, FakeManager, TOKEN, config, nowhere};
+use crate::link::Fault;
+use crate::manager::TestManager;
+use crate::server::{Api, TOKEN, nowhere};
 
 const SOURCE: &str = "/v1/presence/sip%3Aalice%40vedette.test/sources/portal";
 
 #[tokio::test]
 async fn status_lists_an_unreachable_manager_beside_one_that_answers() {
-    let (manager, dead) = (FakeManager::start(3).await, nowhere().await);
-    let api = Api::start(&[&dead, &manager.address]).await;
+    let [dead, manager] = TestManager::pair().await;
+    dead.link.cut().await;
+    let api = Api::start(&[&dead.address, &manager.address]).await;
 
     let status: Value = api.get("/v1/status").await.json().await.unwrap();
 
     let [first, second] = &status["managers"].as_array().unwrap()[..] else { panic!("{status}") };
-    assert_eq!((&first["address"], &first["reachable"]), (&json!(dead), &json!(false)));
+    assert_eq!((&first["address"], &first["reachable"]), (&json!(dead.address), &json!(false)));
     assert!(first["error"].as_str().unwrap().contains("refused"), "{first}");
-    assert_eq!((&second["reachable"], &second["status"]["name"]), (&json!(true), &json!("m3")));
-    assert_eq!(second["status"]["groups"][0]["role"], "leader");
+    assert_eq!((&second["reachable"], &second["status"]["name"]), (&json!(true), &json!("m2")));
+    assert!(
+        matches!(second["status"]["groups"][0]["role"].as_str(), Some("leader" | "follower")),
+        "{second}"
+    );
 }
 
 #[tokio::test]
 async fn a_presentity_is_answered_as_json_and_by_any_spelling_of_its_address() {
-    let (_manager, api) = Api::with_manager().await;
+    let (manager, api) = Api::with_manager().await;
+    manager.show("alice", "away", "Lunch").await;
+    manager.send_sip("REGISTER", "alice", "", b"").await;
+    let state = manager.state("alice").await;
 
     for uri in [
         "sip:alice@vedette.test",
@@ -34,10 +46,10 @@ async fn a_presentity_is_answered_as_json_and_by_any_spelling_of_its_address() {
         let found: Value = api.get(&format!("/v1/presence/{uri}")).await.json().await.unwrap();
 
         let expected = json!({
-            "presentity": "sip:alice@vedette.test", "position": "1.0", "basic": "open",
-            "notes": ["Lunch"], "activities": [], "status": "available",
-            "counts": {"publications": 2, "sources": 1, "bindings": 1},
-            "document": "<presence entity=\"pres:alice@vedette.test\"/>",
+            "presentity": "sip:alice@vedette.test", "position": state.position, "basic": "open",
+            "notes": ["Lunch"], "activities": ["away"], "status": "away",
+            "counts": {"publications": 0, "sources": 1, "bindings": 1},
+            "document": str::from_utf8(&state.document).unwrap(),
         });
         assert_eq!(found, expected, "{uri}");
     }
@@ -45,32 +57,37 @@ async fn a_presentity_is_answered_as_json_and_by_any_spelling_of_its_address() {
 
 #[tokio::test]
 async fn a_client_that_accepts_pidf_gets_the_document_itself() {
-    let (_manager, api) = Api::with_manager().await;
+    let (manager, api) = Api::with_manager().await;
 
     let asking = api.http.get(api.url("/v1/presence/alice@vedette.test"));
     let answer = asking.header(header::ACCEPT, "text/html, application/pidf+xml;q=0.9").send().await.unwrap();
 
     assert_eq!(answer.headers()[header::CONTENT_TYPE], "application/pidf+xml");
-    assert_eq!(answer.text().await.unwrap(), "<presence entity=\"pres:alice@vedette.test\"/>");
+    assert_eq!(answer.text().await.unwrap(), manager.state("alice").await.document);
 }
 
 #[tokio::test]
 async fn watchers_are_listed_with_their_owner() {
-    let manager = FakeManager::start(2).await;
-    let api = Api::start(&[&manager.address]).await;
+    let (manager, api) = Api::with_manager().await;
+    manager.subscribe_bob().await;
+    let status: Value = api.get("/v1/status").await.json().await.unwrap();
 
     let found: Value = api.get("/v1/watchers/alice@vedette.test").await.json().await.unwrap();
 
+    let expires = found["watchers"][0]["expires"].as_u64().filter(|seconds| (540..=600).contains(seconds));
+    let owner = &status["managers"][0]["status"]["node"];
     let expected = json!([{
         "watcher": "sip:bob@vedette.test", "event": "presence", "state": "active",
-        "expires": 600, "owner": 2, "owner_name": "m2", "call_id": "c1",
+        "expires": expires, "owner": owner, "owner_name": "m1", "call_id": "SUBSCRIBE-of-bob",
     }]);
     assert_eq!((&found["presentity"], &found["watchers"]), (&json!("sip:alice@vedette.test"), &expected));
 }
 
 #[tokio::test]
 async fn api_clients_of_all_managers_are_listed_with_the_watchers() {
-    let (one, two) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    let [one, two] = TestManager::pair().await;
+    one.subscribe_bob().await;
+    let _direct = [watch_at(&one).await, watch_at(&two).await];
     let proxies = vec!["127.0.0.1/32".parse().unwrap()];
     let config = web::Config {
         trusted_proxies: proxies,
@@ -96,8 +113,8 @@ async fn api_clients_of_all_managers_are_listed_with_the_watchers() {
 
 #[tokio::test]
 async fn the_first_request_to_an_api_reaches_also_the_members_that_its_settings_lack() {
-    let (one, two) = (FakeManager::start(1).await, FakeManager::start(2).await);
-    one.set_members(&[&one, &two]);
+    let [one, two] = TestManager::pair().await;
+    let _direct = [watch_at(&one).await, watch_at(&two).await];
     let api = Api::start(&[&one.address]).await;
 
     let found: Value = api.get("/v1/watchers/alice@vedette.test").await.json().await.unwrap();
@@ -108,19 +125,22 @@ async fn the_first_request_to_an_api_reaches_also_the_members_that_its_settings_
 #[tokio::test]
 async fn the_sources_of_a_presentity_are_listed_with_their_state() {
     let (_manager, api) = Api::with_manager().await;
+    let source =
+        json!({"status": "away", "note": "Lunch", "contacts": [{"uri": "tel:+4930123", "priority": 0.8}]});
+    let set = api.operate(Method::PUT, SOURCE, source).await;
 
     let found: Value = api.get("/v1/presence/alice@vedette.test/sources").await.json().await.unwrap();
 
     let expected = json!([{
         "source": "portal", "event": "presence", "status": "away", "basic": "open", "activities": ["away"],
-        "note": "Lunch", "contacts": [{"uri": "tel:+4930123", "priority": 0.8}], "expires": 0, "position": "5.0",
+        "note": "Lunch", "contacts": [{"uri": "tel:+4930123", "priority": 0.8}], "expires": 0, "position": set["position"],
     }]);
     assert_eq!((&found["presentity"], &found["sources"]), (&json!("sip:alice@vedette.test"), &expected));
 }
 
 #[tokio::test]
 async fn an_unreachable_manager_is_skipped() {
-    let (manager, dead) = (FakeManager::start(1).await, nowhere().await);
+    let (manager, dead) = (TestManager::start().await, nowhere().await);
     let api = Api::start(&[&dead, &manager.address]).await;
 
     for _ in 0..4 {
@@ -143,10 +163,13 @@ async fn without_managers_the_client_is_asked_to_retry() {
 
 #[tokio::test]
 async fn errors_of_managers_reach_the_client_with_their_reason() {
-    let (_manager, api) = Api::with_manager().await;
+    let (manager, api) = Api::with_manager().await;
 
-    for (user, status, reason) in [("dora", 404, "not served here"), ("greedy", 429, "too many requests")] {
-        let refused = api.get(&format!("/v1/presence/{user}@vedette.test")).await;
+    for (code, status, reason) in
+        [(Code::NotFound, 404, "not served here"), (Code::ResourceExhausted, 429, "too many requests")]
+    {
+        manager.link.fail_once("Presence/Get", Fault::Refuse(Status::new(code, reason)));
+        let refused = api.get("/v1/presence/alice@vedette.test").await;
 
         assert_eq!(refused.status(), status);
         let body: Value = refused.json().await.unwrap();
@@ -163,7 +186,7 @@ async fn bad_requests_are_answered_in_json_with_a_hint() {
         (Method::GET, "/v1/presence/%ff@vedette.test", 400),
         (Method::GET, "/v1/events", 400),
         (Method::GET, "/v1/events?presentity=alice", 400),
-        (Method::GET, "/v1/events?presentity=dora@vedette.test", 404),
+        (Method::GET, "/v1/events?presentity=dora@elsewhere.test", 400),
         (Method::GET, "/v2", 404),
         (Method::POST, "/v1/status", 405),
     ] {
@@ -197,12 +220,12 @@ async fn a_write_without_the_token_is_challenged_and_changes_nothing() {
         assert_eq!(refused.status(), StatusCode::UNAUTHORIZED);
         assert!(refused.headers()[header::WWW_AUTHENTICATE].to_str().unwrap().starts_with("Bearer"));
     }
-    assert!(manager.writes().is_empty());
+    assert!(manager.changes().await.is_empty());
 }
 
 #[tokio::test]
 async fn without_configured_tokens_every_write_is_refused() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let api = Api::start_with(web::Config { tokens: vec![], ..config(&[&manager.address]) }).await;
 
     let refused = api
@@ -216,7 +239,7 @@ async fn without_configured_tokens_every_write_is_refused() {
 
     assert_eq!(refused.status(), StatusCode::FORBIDDEN);
     assert!(refused.json::<Value>().await.unwrap()["hint"].as_str().unwrap().contains("token"));
-    assert!(manager.writes().is_empty());
+    assert!(manager.changes().await.is_empty());
 }
 
 #[tokio::test]
@@ -225,13 +248,13 @@ async fn a_source_is_set_and_removed_with_the_position_of_the_change() {
 
     let body = json!({"status": "away", "note": "Lunch", "expires": 60});
     let set = api.http.put(api.url(SOURCE)).bearer_auth(TOKEN).json(&body).send().await.unwrap();
+    let set_at = manager.state("alice").await.position;
     let removed = api.http.delete(api.url(SOURCE)).bearer_auth(TOKEN).send().await.unwrap();
 
-    assert_eq!(set.json::<Value>().await.unwrap()["position"], "7.0");
-    assert_eq!(removed.json::<Value>().await.unwrap()["position"], "8.0");
-    let expected =
-        ["sip:alice@vedette.test portal away \"Lunch\" 60", "sip:alice@vedette.test portal removed"];
-    assert_eq!(manager.writes(), expected);
+    assert_eq!(set.json::<Value>().await.unwrap()["position"], set_at);
+    assert_eq!(removed.json::<Value>().await.unwrap()["position"], manager.state("alice").await.position);
+    assert_eq!(manager.changes().await, ["alice portal away Lunch", "alice portal removed"]);
+    assert_eq!(manager.lifetimes(), [60]);
 }
 
 #[tokio::test]
@@ -239,9 +262,9 @@ async fn a_presentity_is_read_through_the_log_if_requested() {
     let (manager, api) = Api::with_manager().await;
 
     assert_eq!(api.get("/v1/presence/alice@vedette.test?consistent=false").await.status(), 200);
-    assert!(manager.writes().is_empty());
     assert_eq!(api.get("/v1/presence/alice@vedette.test?consistent=true").await.status(), 200);
-    assert_eq!(manager.writes(), ["sip:alice@vedette.test read through the log"]);
+    let calls = manager.link.calls("Presence/Get");
+    assert!(calls.iter().map(|call| call.message::<v1::GetRequest>().consistent).eq([false, true]));
     assert_eq!(api.get("/v1/presence/alice@vedette.test?consistent=True").await.status(), 200);
 
     for misspelt in ["consistent=yes", "consistant=true"] {
@@ -258,13 +281,18 @@ async fn a_source_may_have_contacts_without_a_status() {
     let (status, _) = api.ask(Method::PUT, SOURCE, TOKEN, &json!({"contacts": contacts})).await;
 
     assert_eq!(status, StatusCode::OK);
-    let expected = ["sip:alice@vedette.test portal  \"\" 0 tel:+4930123=800 sip:a@b.test=0"];
-    assert_eq!(manager.writes(), expected);
+    let source = manager.sources("alice").await.remove(0);
+    let contacts = Vec::from_iter(source.contacts.iter().map(|contact| (&*contact.uri, contact.priority)));
+    assert_eq!(contacts, [("tel:+4930123", 800), ("sip:a@b.test", 0)]);
 }
 
 #[tokio::test]
 async fn an_invalid_source_is_refused_with_the_reason_and_changes_nothing() {
     let (manager, api) = Api::with_manager().await;
+    for number in 0..32 {
+        manager.set_source("alice", &format!("crm{number}"), "away", "").await;
+    }
+    let before = manager.state("alice").await;
     let contact = |priority: f64| json!({"uri": "tel:+4930123", "priority": priority});
 
     for (body, status, error, hint) in [
@@ -272,7 +300,7 @@ async fn an_invalid_source_is_refused_with_the_reason_and_changes_nothing() {
         (json!({"status": "away", "note": "x".repeat(1_025)}), 413, "1025", "1024"),
         (json!({"status": "away", "expire": 1}), 400, "`expire`", "send"),
         (json!({"status": "confused"}), 400, "confused", ""),
-        (json!({"status": "crowded"}), 409, "at most 32 sources", ""),
+        (json!({"status": "away"}), 409, "at most 32 sources", ""),
         (json!({}), 400, "needs a status or contacts", ""),
         (json!({"note": "here"}), 400, "needs a status or contacts", ""),
         (json!({"contacts": [contact(1.2)]}), 400, "1.2", "1 the highest"),
@@ -286,12 +314,16 @@ async fn an_invalid_source_is_refused_with_the_reason_and_changes_nothing() {
         let says = |field: &str, text| answer[field].as_str().is_some_and(|said| said.contains(text));
         assert!(says("error", error) && says("hint", hint), "{answer}");
     }
-    assert!(manager.writes().is_empty());
+    assert_eq!(manager.state("alice").await, before);
 }
 
 #[tokio::test]
 async fn a_history_has_three_formats_and_a_start() {
-    let (_manager, api) = Api::with_manager().await;
+    let (manager, api) = Api::with_manager().await;
+    let first = manager.show("alice", "away", "=1+1, lunch").await;
+    // The changes need different milliseconds.
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    manager.show("alice", "available", "").await;
     let asked = async |query: &str| {
         let answer = api.get(&format!("/v1/history/alice@vedette.test{query}")).await;
         let media_type = answer.headers()[header::CONTENT_TYPE].to_str().unwrap().to_owned();
@@ -299,8 +331,12 @@ async fn a_history_has_three_formats_and_a_start() {
     };
 
     let all: Value = serde_json::from_str(&asked("").await.1).unwrap();
-    let times: Vec<_> = all["changes"].as_array().unwrap().iter().map(|change| &change["at"]).collect();
-    assert_eq!(times, ["1970-01-01T00:00:00.000Z", "1970-01-02T00:00:00.000Z"]);
+    let times: Vec<_> =
+        all["changes"].as_array().unwrap().iter().map(|change| change["at"].as_str().unwrap()).collect();
+    assert!(
+        times.len() == 2 && times[0].parse::<jiff::Timestamp>().unwrap() < times[1].parse().unwrap(),
+        "{all}"
+    );
 
     let (media_type, lines) = asked("?format=ndjson").await;
     assert_eq!((&*media_type, lines.lines().count()), ("application/x-ndjson", 2));
@@ -309,7 +345,7 @@ async fn a_history_has_three_formats_and_a_start() {
     assert!(media_type.starts_with("text/csv"), "{media_type}");
     assert!(table.contains(",\"'=1+1, lunch\"\r\n"), "{table}");
 
-    for since in ["5.0", "1970-01-01T00:00:01Z"] {
+    for since in [&*first, times[1]] {
         let newer: Value = serde_json::from_str(&asked(&format!("?since={since}")).await.1).unwrap();
         assert_eq!(newer["changes"].as_array().unwrap().len(), 1, "{since}");
     }
@@ -330,7 +366,9 @@ async fn a_feature_code_sets_what_its_digit_means() {
 
     let dialled = dial("%2A48", json!({"account": "alice@vedette.test", "digit": "5"})).await;
     let said: Value = dialled.json().await.unwrap();
-    let expected = json!({"account": "sip:alice@vedette.test", "status": "donotdisturb", "position": "9.0"});
+    let position = manager.state("alice").await.position;
+    let expected =
+        json!({"account": "sip:alice@vedette.test", "status": "donotdisturb", "position": position});
     assert_eq!(said, expected);
     assert_eq!(dial("*486", json!({"account": "alice@vedette.test", "note": "Gone"})).await.status(), 200);
 
@@ -344,14 +382,16 @@ async fn a_feature_code_sets_what_its_digit_means() {
         assert_eq!(refused.status(), StatusCode::BAD_REQUEST, "{code} {body}");
         assert!(!refused.json::<Value>().await.unwrap()["hint"].as_str().unwrap().is_empty());
     }
-    let expected =
-        ["sip:alice@vedette.test dialled *48 5 \"\"", "sip:alice@vedette.test dialled *486  \"Gone\""];
-    assert_eq!(manager.writes(), expected);
+    assert_eq!(
+        manager.changes().await,
+        ["alice feature-code donotdisturb", "alice feature-code custom Gone"]
+    );
 }
 
 #[tokio::test]
 async fn a_write_refuses_a_parameter_that_it_would_ignore() {
     let (manager, api) = Api::with_manager().await;
+    manager.show("alice", "chat", "").await;
 
     for (method, path, name) in [
         (Method::DELETE, "/v1/history/alice@vedette.test?to=2020-01-01", "\"to\""),
@@ -361,5 +401,12 @@ async fn a_write_refuses_a_parameter_that_it_would_ignore() {
 
         assert!(status == 400 && refusal["error"].as_str().unwrap().contains(name), "{refusal}");
     }
-    assert_eq!(manager.writes(), [""; 0]);
+    assert_eq!(manager.changes().await, ["alice portal chat"]);
+}
+
+/// Follows alice at one manager, which has caught up with the log.
+async fn watch_at(manager: &TestManager) -> Streaming<v1::PresentityState> {
+    let request =
+        v1::WatchRequest { presentity: manager.state("alice").await.presentity, ..Default::default() };
+    PresenceClient::new(manager.channel.clone()).watch(request).await.unwrap().into_inner()
 }

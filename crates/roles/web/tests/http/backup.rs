@@ -1,9 +1,12 @@
 //! A backup over HTTP.
 
 use http_client::StatusCode;
+use tonic::Status;
 
 use crate::client::Response;
-use crate::fake::{ALICE, Api, BUSY, FakeManager, OLDER, TENANT, TOKEN};
+use crate::link::Fault;
+use crate::manager::TestManager;
+use crate::server::{ALICE, Api, TENANT, TOKEN};
 
 async fn backup(api: &Api, token: Option<&str>) -> Response {
     let request = api.http.get(api.url("/v1/backup"));
@@ -13,7 +16,8 @@ async fn backup(api: &Api, token: Option<&str>) -> Response {
 
 #[tokio::test]
 async fn only_the_operator_gets_a_backup_though_reading_is_open() {
-    let (older, newer) = (FakeManager::start(OLDER).await, FakeManager::start(1).await);
+    let [older, newer] = TestManager::pair().await;
+    older.link.fail("Admin/Backup", Fault::Refuse(Status::unimplemented("")));
     let api = Api::start(&[&older.address, &newer.address]).await;
 
     assert_eq!(backup(&api, None).await.status(), StatusCode::UNAUTHORIZED);
@@ -22,15 +26,27 @@ async fn only_the_operator_gets_a_backup_though_reading_is_open() {
     }
     // Requests go to the managers in turn, and the older one does not support backups.
     for _ in 0..2 {
-        let answer = backup(&api, Some(TOKEN)).await;
+        let mut answer = backup(&api, Some(TOKEN)).await;
         assert_eq!(answer.headers()["content-type"], "application/octet-stream");
-        assert_eq!(answer.text().await.unwrap(), "a whole cluster");
+        let mut backup = Vec::new();
+        while let Some(piece) = answer.chunk().await.unwrap() {
+            backup.extend(piece);
+        }
+        assert!(
+            backup.len() > 100 && backup.to_ascii_lowercase().starts_with(b"vedette"),
+            "{:?}",
+            backup.first_chunk::<16>()
+        );
     }
 }
 
 #[tokio::test]
 async fn during_another_backup_the_operator_is_asked_to_retry() {
-    let busy = FakeManager::start(BUSY).await;
+    let busy = TestManager::start().await;
+    busy.link.fail(
+        "Admin/Backup",
+        Fault::Refuse(Status::resource_exhausted("this manager is taking another backup")),
+    );
 
     let answer = backup(&Api::start(&[&busy.address]).await, Some(TOKEN)).await;
 

@@ -9,7 +9,8 @@ use sip::Rate;
 use tokio::net::TcpListener;
 use web::{CallState, Config, Rates};
 
-use crate::fake::{Api, FakeManager, PASSWORD, config, nowhere};
+use crate::manager::{PASSWORD, TestManager};
+use crate::server::{Api, nowhere};
 
 const NUMBER: &str = "4930987654321";
 
@@ -29,28 +30,25 @@ async fn a_number_begins_a_call_and_none_ends_it() {
 
     assert_eq!(said(&api, &call(PASSWORD, &number)).await, (StatusCode::OK, "on the phone\n".into()));
     assert_eq!(said(&api, &call(PASSWORD, &format!("{number}&expires=60"))).await.0, StatusCode::OK);
+    let source = manager.sources("alice").await.remove(0);
     assert_eq!(said(&api, &call(PASSWORD, "&number=")).await, (StatusCode::OK, "the call is over\n".into()));
     assert_eq!(said(&api, &call(PASSWORD, "")).await.0, StatusCode::OK);
 
-    let expected = [
-        "sip:alice@vedette.test http:call-state on-the-phone \"\" 7200",
-        "sip:alice@vedette.test http:call-state on-the-phone \"\" 60",
-        "sip:alice@vedette.test http:call-state removed",
-        "sip:alice@vedette.test http:call-state removed",
-    ];
-    assert_eq!(manager.writes(), expected);
+    assert_eq!([source.source, source.status, source.note], ["http:call-state", "on-the-phone", ""]);
+    assert_eq!(manager.lifetimes(), [7_200, 60]);
+    assert_eq!(manager.sources("alice").await, []);
 }
 
 #[tokio::test]
 async fn the_number_is_in_the_note_if_configured() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let call_state = CallState { expose_remote: true, max_call_duration: Duration::from_secs(600) };
     let api = Api::start_with(Config { call_state, ..config(&[&manager.address]) }).await;
 
     api.get(&call(PASSWORD, &format!("&number={NUMBER}"))).await;
 
-    let expected = [format!("sip:alice@vedette.test http:call-state on-the-phone \"{NUMBER}\" 600")];
-    assert_eq!(manager.writes(), expected);
+    assert_eq!(manager.sources("alice").await[0].note, NUMBER);
+    assert_eq!(manager.lifetimes(), [600]);
 }
 
 #[tokio::test]
@@ -65,7 +63,7 @@ async fn a_wrong_password_and_an_unknown_user_get_the_same_answer() {
     assert_eq!(wrong.0, StatusCode::FORBIDDEN);
     assert!(wrong.1.starts_with("wrong user or password"), "{}", wrong.1);
     assert!(wrong == missing && wrong == unknown && wrong == blocked);
-    assert!(manager.writes().is_empty());
+    assert!(manager.sources("alice").await.is_empty());
 }
 
 #[tokio::test]
@@ -85,12 +83,12 @@ async fn invalid_requests_and_head_change_nothing() {
     }
     let looked = api.http.request(Method::HEAD, api.url(&call(PASSWORD, "&number=1"))).send().await.unwrap();
     assert_eq!(looked.status(), StatusCode::METHOD_NOT_ALLOWED);
-    assert!(manager.writes().is_empty());
+    assert!(manager.sources("alice").await.is_empty());
 }
 
 #[tokio::test]
 async fn concurrent_password_guesses_are_limited() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let failures = Rate { per_second: 0.001, burst: 3 };
     let rates = Rates { failures, ..Rates::default() };
     let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
@@ -106,12 +104,12 @@ async fn concurrent_password_guesses_are_limited() {
     let right = api.get(&call(PASSWORD, "&number=1")).await;
     assert_eq!(right.status(), StatusCode::TOO_MANY_REQUESTS, "the right one is no sign either");
     assert!(right.headers().contains_key("retry-after"));
-    assert!(manager.writes().is_empty());
+    assert!(manager.sources("alice").await.is_empty());
 }
 
 #[tokio::test]
 async fn an_account_without_failures_is_not_limited() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let failures = Rate { per_second: 0.001, burst: 3 };
     let rates = Rates { failures, ..Rates::default() };
     let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
@@ -143,7 +141,7 @@ async fn neither_password_nor_number_reaches_a_log_or_a_metric() {
     let _logged = tracing::subscriber::set_default(subscriber);
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
     let _measured = metrics::set_default_local_recorder(&recorder);
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let (api, lonely) = (Api::start(&[&manager.address]).await, Api::start(&[&nowhere().await]).await);
     let number = format!("&number={NUMBER}");
 

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::fake::{Api, nowhere};
+use crate::server::{Api, nowhere};
 
 async fn connected(api: &Api) -> TcpStream {
     TcpStream::connect(api.address).await.unwrap()

@@ -1,15 +1,26 @@
 //! Connectors: whose token manages them, and the deliveries of all managers.
 
+use connectors::{Connectors, Network};
 use http_client::{Method, StatusCode};
-use serde_json::json;
+use prost::Message;
+use proto::v1;
+use serde_json::{Value, json};
+use tonic::Status;
 
-use crate::fake::{ALICE, Api, FakeManager, TENANT, TOKEN, until};
+use crate::link::Fault;
+use crate::manager::{Setup, TestManager};
+use crate::server::{ALICE, Api, TENANT, TOKEN, nowhere, until};
 
 const PATH: &str = "/v1/connectors/helpdesk";
 
 #[tokio::test]
 async fn the_deliveries_are_those_of_all_managers() {
-    let (one, two) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    let [one, two] = TestManager::pair().await;
+    for (manager, number) in [(&one, 1), (&two, 2)] {
+        manager
+            .link
+            .fail("Connectors/List", Fault::Answer(vec![deliveries(number).encode_to_vec()], Status::ok("")));
+    }
     let api = Api::start(&[&one.address, &two.address]).await;
 
     // Managers get requests once a probe has found them serving.
@@ -42,8 +53,7 @@ async fn the_deliveries_are_those_of_all_managers() {
 
 #[tokio::test]
 async fn connectors_are_for_operators_and_tenants() {
-    let (manager, api) = Api::with_manager().await;
-    let sent = json!({ "kind": "webhook" });
+    let (_manager, api, sent) = with_webhook().await;
 
     assert_eq!(api.get(PATH).await.status(), StatusCode::UNAUTHORIZED, "open reading includes no connectors");
     let (status, refused) = api.ask(Method::PUT, PATH, ALICE, &sent).await;
@@ -51,10 +61,14 @@ async fn connectors_are_for_operators_and_tenants() {
         (status, &refused["error"]),
         (StatusCode::FORBIDDEN, &json!("connectors are for operators and administrators"))
     );
-    for (token, rights) in [(TOKEN, "the operator"), (TENANT, "vedette.test")] {
-        assert_eq!(api.ask(Method::PUT, PATH, token, &sent).await.0, StatusCode::OK);
-        assert_eq!(manager.writes().last().unwrap(), &format!("helpdesk of {rights}: {sent}"));
-    }
+    let (status, refused) = api.ask(Method::PUT, PATH, TENANT, &sent).await;
+    assert!(
+        status == 400 && refused["hint"].as_str().unwrap().contains("ask the operator"),
+        "a private address: {refused}"
+    );
+    assert_eq!(api.operate(Method::PUT, PATH, sent).await["kind"], "webhook");
+    let of_tenant = api.ask(Method::GET, "/v1/connectors", TENANT, &json!(null)).await;
+    assert_eq!(of_tenant, (StatusCode::OK, json!({ "connectors": [] })));
 
     assert_eq!(api.ask(Method::DELETE, PATH, TOKEN, &json!(null)).await.0, StatusCode::NO_CONTENT);
     let unknown = api.ask(Method::GET, "/v1/connectors/doors", TOKEN, &json!(null)).await;
@@ -63,10 +77,45 @@ async fn connectors_are_for_operators_and_tenants() {
 
 #[tokio::test]
 async fn a_refusal_has_the_remedy_of_the_manager() {
-    let (_manager, api) = Api::with_manager().await;
+    let (_manager, api, sent) = with_webhook().await;
+    api.operate(Method::PUT, "/v1/connectors/taken", sent.clone()).await;
 
-    let taken = api.ask(Method::PUT, "/v1/connectors/taken", TOKEN, &json!({})).await;
+    let (status, taken) = api.ask(Method::PUT, "/v1/connectors/taken", TENANT, &sent).await;
 
-    let expected = json!({ "error": "the name \"taken\" is taken", "hint": "choose another one" });
-    assert_eq!(taken, (StatusCode::CONFLICT, expected));
+    assert_eq!(status, StatusCode::CONFLICT);
+    assert_eq!([&taken["error"], &taken["hint"]], ["the name \"taken\" is taken", "choose another one"]);
+}
+
+/// Also returns the settings of a webhook on this machine, which only the operator may store.
+async fn with_webhook() -> (TestManager, Api, Value) {
+    let adjust = |config: &mut subscription_manager::Config| {
+        let network =
+            Network { connector_networks: vec!["127.0.0.1/32".parse().unwrap()], ..Network::default() };
+        config.connectors = Connectors::new(Vec::new(), network).unwrap();
+    };
+    let (manager, api) = Api::with_setup(Setup { adjust, ..Setup::default() }).await;
+    let url = format!("https://{}/", nowhere().await);
+    (
+        manager,
+        api,
+        json!({ "kind": "webhook", "url": url, "secret": "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5" }),
+    )
+}
+
+/// Returns what the first or the second manager has delivered. The second manager has failed.
+fn deliveries(number: u64) -> v1::ConnectorList {
+    let mut health = v1::Health { last_success: 1_000 * number, ..Default::default() };
+    if number == 2 {
+        health.failed(3_000, "HTTP 503");
+    }
+    let helpdesk = v1::Connector {
+        name: "helpdesk".into(),
+        settings: r#"{"name": "helpdesk", "kind": "webhook"}"#.into(),
+        waiting: number,
+        last_delivery: health.last_success,
+        last_error: health.last_error.clone(),
+        health: Some(health),
+        ..Default::default()
+    };
+    v1::ConnectorList { connectors: vec![helpdesk] }
 }

@@ -4,19 +4,24 @@ use std::time::Duration;
 
 use http_api::json::ImportLine;
 use http_client::{Method, StatusCode};
-use proto::v1::{KeptMessage, Pass, PassKind, Person, SipAccount};
+use prost::Message;
+use proto::v1;
 use serde_json::{Value, json};
+use tonic::Status;
 use web::Config;
 
-use crate::fake::{ALICE, Api, FakeManager, TENANT, TOKEN, WITH_ROSTER, config, until};
-use crate::fake_roster::person;
+use crate::link::Fault;
+use crate::manager::{PASSWORD, TestManager};
+use crate::pages::Browser;
+use crate::server::{ALICE, Api, TENANT, TOKEN, until};
 use crate::tokens::new_token;
 
 #[tokio::test]
 async fn people_come_in_pages_and_as_one_table_without_formulas() {
-    let (manager, api) = Api::with_roster().await;
-    manager.roster.records().people =
-        (0..2_500).map(|number| person(&format!("{number}@vedette.test"), "=1+1")).collect();
+    let (_manager, api) = Api::with_manager().await;
+    let rows: String = (1_000..3_500).map(|number| format!("{number},@Name,Sales\n")).collect();
+    let (status, imported) = import(&api, "", TENANT, format!("extension,name,department\n{rows}")).await;
+    assert_eq!(status, 200, "{}", imported["error"]);
 
     let (first, last) =
         (json(&api, "/v1/people", TENANT).await, json(&api, "/v1/people?offset=2490&limit=10", TENANT).await);
@@ -33,11 +38,11 @@ async fn people_come_in_pages_and_as_one_table_without_formulas() {
         (first["people"].as_array().unwrap().len(), &first["count"], &first["next"]),
         (100, &json!(2_500), &json!(100))
     );
-    assert_eq!((&last["people"][9]["address"], last.get("next")), (&json!("2499@vedette.test"), None));
+    assert_eq!((&last["people"][9]["address"], last.get("next")), (&json!("3499@vedette.test"), None));
     let table = table.text().await.unwrap();
     assert_eq!(
         (table.lines().count(), table.lines().last()),
-        (2_501, Some("2499@vedette.test,'=1+1,Sales,mail@example.com,user,,"))
+        (2_501, Some("3499@vedette.test,'@Name,Sales,,user,,"))
     );
     assert_eq!(text(&api, "/v1/people?format=csv&offset=5&limit=1200", TENANT).await.lines().count(), 1_201);
     for wrong in [
@@ -60,16 +65,18 @@ async fn people_come_in_pages_and_as_one_table_without_formulas() {
 
 #[tokio::test]
 async fn colleagues_find_names_as_their_reader_and_get_no_mail_address_role_or_suggestion() {
-    let (manager, api) = Api::with_roster().await;
-    manager.roster.records().people = vec![person("bob@vedette.test", "Bob")];
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("bob", "Robert").await;
+    api.operate(Method::PATCH, "/v1/people/bob", json!({ "department": "Research & Development" })).await;
+    api.add_person("carol", "Hidden").await;
     let screen = new_token(&api, "screen").await;
 
     for (token, user) in [(&*screen, ""), (ALICE, "sip:alice@vedette.test")] {
         let found = json(&api, "/v1/people?department=Research %26 Development", token).await;
 
-        let expected = json!({ "address": "bob@vedette.test", "name": "Bob", "department": "Sales", "number": "bob", "addresses": [] });
-        assert_eq!(found["people"][0], expected);
-        let search = manager.roster.records().searches.pop().unwrap();
+        let expected = json!({ "address": "bob@vedette.test", "name": "Robert", "department": "Research & Development", "number": "bob", "addresses": [] });
+        assert_eq!(found["people"], json!([expected]));
+        let search: v1::FindPeopleRequest = manager.link.calls("People/FindPeople").pop().unwrap().message();
         let reader = search.reader.unwrap();
         assert_eq!(
             (&*reader.user, !reader.colleague_of.is_empty(), &*search.department),
@@ -77,12 +84,12 @@ async fn colleagues_find_names_as_their_reader_and_get_no_mail_address_role_or_s
         );
         assert!(!text(&api, "/v1/names/hiden", token).await.contains("Hidden"));
     }
-    assert!(text(&api, "/v1/names/hiden", TENANT).await.contains("did you mean Hidden?"));
+    assert!(text(&api, "/v1/names/hiden", TENANT).await.contains("did you mean Hidden"));
 }
 
 #[tokio::test]
 async fn a_change_adds_no_person_and_keeps_the_main_address() {
-    let (manager, api) = Api::with_roster().await;
+    let (_manager, api) = Api::with_manager().await;
     let send = async |method, path, token, body: Value| api.ask(method, path, token, &body).await;
 
     let (_, added) =
@@ -101,22 +108,21 @@ async fn a_change_adds_no_person_and_keeps_the_main_address() {
         403
     );
     assert_eq!(send(Method::GET, "/v1/people/eve@other.test", TENANT, Value::Null).await.0, 403);
-    assert_eq!(manager.roster.records().audit.len(), 2);
+    assert_eq!(audit(&api).await.len(), 2);
 }
 
 #[tokio::test]
 async fn an_erasure_is_answered_at_its_end_or_as_unfinished() {
-    let (manager, api) = Api::with_roster().await;
-    manager.roster.records().people =
-        vec![person("bob@vedette.test", "Bob"), person("slow@vedette.test", "Slow")];
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("bob", "Bob").await;
+    api.add_person("slow", "Slow").await;
     let erase = async |path| api.ask(Method::DELETE, path, TENANT, &Value::Null).await;
-    let finish_bob = async {
-        until("the erasure begins", async || manager.roster.records().people[0].erasure > 0).await;
-        manager.roster.records().people.remove(0);
-    };
+    let leaving = v1::Person { address: "slow@vedette.test".into(), erasure: 1, ..Default::default() };
+    let leaving = v1::PersonDetails { person: Some(people::shown(leaving)), ..Default::default() };
 
-    let ((done, bob), (pending, slow), ()) =
-        tokio::join!(erase("/v1/people/bob"), erase("/v1/people/slow"), finish_bob);
+    let (done, bob) = erase("/v1/people/bob").await;
+    manager.link.fail("People/GetPerson", Fault::Answer(vec![leaving.encode_to_vec()], Status::ok("")));
+    let (pending, slow) = erase("/v1/people/slow").await;
 
     assert_eq!(
         (done.as_u16(), &bob["finished"], pending.as_u16(), &slow["finished"]),
@@ -127,30 +133,23 @@ async fn an_erasure_is_answered_at_its_end_or_as_unfinished() {
 
 #[tokio::test]
 async fn a_user_exports_everything_of_itself_without_secrets_and_the_export_is_audited() {
-    let (manager, api) = Api::with_roster().await;
-    {
-        let account = Some(SipAccount { ha1s: "s3cret".into(), ..SipAccount::default() });
-        let mut records = manager.roster.records();
-        records.people =
-            vec![Person { account, password_hash: "s3cret".into(), ..person("alice@vedette.test", "Alice") }];
-        records.messages = [&b"Hello"[..], b"\xff"]
-            .map(|body| KeptMessage { body: body.into(), sent_at: u64::MAX, ..Default::default() })
-            .into();
-        records.passes = vec![session(1)];
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("alice", "Alice").await;
+    manager.show("alice", "away", "Lunch").await;
+    for (sender, body) in [("bob", &b"Hello"[..]), ("carol", b"\xff")] {
+        manager.send_sip("MESSAGE", sender, "Content-Type: text/plain\r\n", body).await;
     }
-    manager.store(
-        "sip:alice@vedette.test",
-        "calendar",
-        r#"{"url": "https://cal.example/s3cret.ics"}"#.into(),
-    );
-    manager.store("sip:alice@vedette.test", "pres-rules", "<ruleset/>".into());
+    manager.send_sip("REGISTER", "alice", "", b"").await;
+    Browser::new(&api).log_in(PASSWORD).await;
+    let session = manager.link.calls("People/AddPass")[0].message::<v1::AddPassRequest>().pass.unwrap();
+    let rules = r#"<ruleset xmlns="urn:ietf:params:xml:ns:common-policy"/>"#;
+    manager.store("alice", "calendar", r#"{"url": "https://cal.example/s3cret.ics"}"#.into()).await;
+    manager.store("alice", "pres-rules", rules.into()).await;
 
     let export = json(&api, "/v1/people/alice@vedette.test/export", ALICE).await;
 
-    assert_eq!(
-        export["documents"],
-        json!({ "calendar": { "url": "https://cal.example/" }, "pres-rules": "<ruleset/>" })
-    );
+    assert_eq!(export["documents"]["calendar"]["url"], "https://cal.example/");
+    assert_eq!(export["documents"]["pres-rules"], rules);
     assert_eq!(
         (&export["messages"][0]["text"], &export["messages"][1]["base64"]),
         (&json!("Hello"), &json!("/w=="))
@@ -160,36 +159,38 @@ async fn a_user_exports_everything_of_itself_without_secrets_and_the_export_is_a
         assert!(!export[list].as_array().unwrap().is_empty(), "{list}");
     }
     assert!(
-        !export.to_string().contains("s3cret") && !export.to_string().contains(&"01".repeat(16)),
+        !export.to_string().contains("s3cret") && !export.to_string().contains(&sip::hex(&session.key)),
         "{export}"
     );
-    let note = manager.roster.records().audit.pop().unwrap();
+    let note = audit(&api).await.remove(0);
     assert_eq!(
-        [note.what, note.whom, note.domain],
+        [&note["what"], &note["whom"], &note["domain"]],
         ["person exported", "alice@vedette.test", "vedette.test"]
     );
 }
 
 #[tokio::test]
 async fn an_export_of_histories_has_names() {
-    let (manager, api) = Api::with_roster().await;
-    manager.roster.records().people = vec![person(&format!("alice{WITH_ROSTER}@vedette.test"), "@Alice")];
-    until("the level is known", async || {
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("alice", "@Alice").await;
+    manager.show("alice", "away", "").await;
+    until("the change is recorded", async || {
         text(&api, "/v1/history", TENANT).await.ends_with(",'@Alice,Sales\r\n")
     })
     .await;
 
     assert_eq!(json(&api, "/v1/history?format=ndjson", TENANT).await["name"], "@Alice");
     until("the export is audited", async || {
-        manager.roster.records().audit.iter().any(|note| note.what == "history exported")
+        audit(&api).await.iter().any(|note| note["what"] == "history exported")
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_refused_import_lists_its_rows_and_stores_nothing() {
-    let (_manager, api) = Api::with_roster().await;
-    let file = "extension,name\n201,Anna\n202,Refused\n";
+    let (manager, api) = Api::with_manager().await;
+    manager.store("202", "list", "bob@vedette.test".into()).await;
+    let file = "extension,name\n201,Anna\n202,Has The Address Of A List\n";
 
     let (status, refused) = import(&api, "", TENANT, file.into()).await;
 
@@ -212,8 +213,8 @@ async fn a_refused_import_lists_its_rows_and_stores_nothing() {
 
 #[tokio::test]
 async fn an_import_may_be_larger_and_slower_than_other_requests() {
-    let (manager, api) = Api::with_roster().await;
-    manager.roster.records().import_time = Duration::from_millis(5_100);
+    let (manager, api) = Api::with_manager().await;
+    manager.link.fail("People/Import", Fault::DelayEnd(Duration::from_millis(5_100)));
     let rows = (0..1_500).map(|number| format!("{number},{}\n", "N".repeat(120)));
 
     let (status, done) =
@@ -224,7 +225,7 @@ async fn an_import_may_be_larger_and_slower_than_other_requests() {
 
 #[tokio::test]
 async fn an_import_reports_its_progress_and_an_interruption() {
-    let (manager, api) = Api::with_roster().await;
+    let (manager, api) = Api::with_manager().await;
     let lines = async || {
         let request = api
             .http
@@ -236,7 +237,13 @@ async fn an_import_reports_its_progress_and_an_interruption() {
     };
 
     let done = lines().await;
-    manager.roster.records().import_breaks = true;
+    let plan = v1::ImportPiece {
+        rows: vec![v1::PlannedRow { action: "add".into(), ..Default::default() }],
+        ..Default::default()
+    };
+    manager
+        .link
+        .fail("People/Import", Fault::Answer(vec![plan.encode_to_vec()], Status::unavailable("no leader")));
     let broken = lines().await;
 
     assert!(
@@ -251,13 +258,14 @@ async fn an_import_reports_its_progress_and_an_interruption() {
 
 #[tokio::test]
 async fn a_name_needs_its_domain_after_a_tenant_is_added() {
-    let (manager, api) = Api::with_roster().await;
-    manager.roster.records().people = vec![person("bob@vedette.test", "Bob")];
+    let (_manager, api) = Api::with_manager().await;
+    api.add_person("bob", "Bob").await;
     let get_bob = async |token| api.ask(Method::GET, "/v1/people/bob", token, &Value::Null).await;
     assert_eq!(get_bob(TOKEN).await.0, 200);
 
-    let (_, tenant) =
-        api.ask(Method::PATCH, "/v1/tenants/acme", TOKEN, &json!({ "domains": "acme.test" })).await;
+    let issuer = json!({ "url": "https://id.example", "client_id": "vedette", "client_secret": "s3cret" });
+    let tenant = json!({ "name": "acme", "domains": "acme.test", "issuer": issuer });
+    let tenant = api.operate(Method::POST, "/v1/tenants", tenant).await;
 
     assert_eq!((&tenant["domains"], tenant["issuer"].get("client_secret")), (&json!(["acme.test"]), None));
     until("the operator has two domains", async || get_bob(TOKEN).await.0 == 400).await;
@@ -270,38 +278,48 @@ async fn a_name_needs_its_domain_after_a_tenant_is_added() {
 
 #[tokio::test]
 async fn a_user_ends_one_session_or_all() {
-    let (manager, api) = Api::with_roster().await;
-    manager.roster.records().passes = (1..=3).map(session).collect();
+    let (_manager, api) = Api::with_manager().await;
+    api.add_person("alice", "Alice").await;
+    for _ in 0..3 {
+        Browser::new(&api).log_in(PASSWORD).await;
+    }
+    let listed = json(&api, "/v1/people/alice/sessions", ALICE).await;
+    let id = listed["sessions"][1]["id"].as_str().unwrap();
     let end =
         async |path: &str| api.ask(Method::DELETE, &format!("/v1/people/{path}"), ALICE, &Value::Null).await;
 
     assert_eq!(end("bob/sessions").await.0, 403);
-    assert_eq!(end("alice/sessions/020202020202").await.1["sessions"][0]["id"], "020202020202");
+    assert_eq!(end(&format!("alice/sessions/{id}")).await.1["sessions"][0]["id"], id);
     assert_eq!(end("alice/sessions").await.1["sessions"].as_array().unwrap().len(), 2);
     assert_eq!(json(&api, "/v1/people/alice/sessions", TENANT).await, json!({ "sessions": [] }));
 }
 
 #[tokio::test]
 async fn the_audit_log_is_json_or_a_table() {
-    let (_manager, api) = Api::with_roster().await;
-    assert_eq!(json(&api, "/v1/audit", TENANT).await, json!({ "partial": true, "entries": [] }));
+    let (_manager, api) = Api::with_manager().await;
+    assert!(audit(&api).await.is_empty());
     new_token(&api, "screen").await;
     new_token(&api, "reception").await;
 
     let (log, table) = (
-        json(&api, "/v1/audit?from=2026-01-01", TENANT).await,
+        json(&api, "/v1/audit?from=2020-01-01", TENANT).await,
         text(&api, "/v1/audit?format=csv", TENANT).await,
     );
 
     assert_eq!(log["entries"][1]["who"], "operator");
-    assert!(table.starts_with("\u{feff}at,who,door,client,what,whom,detail,domain,who_name,whom_name\r\n1970-01-01T00:00:00.000Z,operator,api,127.0.0.1,AddPass"), "{table}");
+    assert!(
+        table.starts_with("\u{feff}at,who,door,client,what,whom,detail,domain,who_name,whom_name\r\n"),
+        "{table}"
+    );
+    assert!(table.contains("Z,operator,api,127.0.0.1,token made,screen,"), "{table}");
 }
 
 #[tokio::test]
 async fn links_and_the_redirect_of_a_browser_have_the_base_path() {
-    let manager = FakeManager::start(WITH_ROSTER).await;
+    let manager = TestManager::start().await;
     let base_path = "/presence".to_owned().try_into().unwrap();
     let api = Api::start_with(Config { base_path, ..config(&[&manager.address]) }).await;
+    api.add_person("bob", "Bob").await;
     let front =
         async |accept| api.http.get(api.url("/presence/")).header("accept", accept).send().await.unwrap();
 
@@ -319,13 +337,9 @@ async fn links_and_the_redirect_of_a_browser_have_the_base_path() {
     assert!(front("*/*").await.text().await.unwrap().contains("This port answers programs"));
 }
 
-fn session(number: u8) -> Pass {
-    Pass {
-        key: vec![number; 16].into(),
-        kind: PassKind::Session.into(),
-        address: "alice@vedette.test".into(),
-        ..Pass::default()
-    }
+/// Returns the audit log, newest first.
+async fn audit(api: &Api) -> Vec<Value> {
+    json(api, "/v1/audit", TENANT).await["entries"].as_array().unwrap().clone()
 }
 
 async fn import(api: &Api, query: &str, token: &str, file: String) -> (StatusCode, Value) {

@@ -2,9 +2,13 @@
 
 use http_client::{Method, StatusCode, header};
 use serde_json::{Value, json};
+use sip::digest;
+use tonic::Status;
 
 use crate::client::Response;
-use crate::fake::{Api, FakeManager, LEVEL_3, TOKEN, until};
+use crate::link::Fault;
+use crate::manager::{PASSWORD, TestManager};
+use crate::server::{Api, TOKEN, until};
 
 const RULES: &str = "/v1/rules/alice@vedette.test";
 
@@ -53,8 +57,10 @@ async fn a_domain_has_rules_and_a_list_has_entries() {
 
 #[tokio::test]
 async fn an_explanation_has_the_last_notify_from_the_owner() {
-    let (one, two) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    let [one, two] = TestManager::pair().await;
     let api = Api::start(&[&one.address, &two.address]).await;
+    api.operate(Method::PUT, &format!("{RULES}/colleagues"), json!({"handling": "allow"})).await;
+    two.subscribe_bob().await;
     let path = "/v1/explain?watcher=bob@vedette.test&presentity=alice@vedette.test";
 
     // Managers get requests once a probe has found them serving.
@@ -64,18 +70,39 @@ async fn an_explanation_has_the_last_notify_from_the_owner() {
         found["subscriptions"][0]["last_notify"] == "accepted"
     })
     .await;
+    for _ in 0..2 {
+        assert_eq!(
+            api.operate(Method::GET, path, json!(null)).await["subscriptions"][0]["last_notify"],
+            "accepted"
+        );
+    }
 }
 
 const ROOT: &str = "/xcap-root";
 const LISTS: &str = "/xcap-root/resource-lists/users/sip:alice@vedette.test/index";
 const LISTS_TYPE: &str = "application/resource-lists+xml";
-const DIGEST: &str =
-    "Digest username=\"alice\", realm=\"vedette.test\", nonce=\"n\", uri=\"/\", response=\"right\"";
 const FRIENDS: &str = "<resource-lists xmlns=\"urn:ietf:params:xml:ns:resource-lists\"><list name=\"friends\">\
     <entry uri=\"sip:bob@vedette.test\"/></list></resource-lists>";
 
+/// Answers a challenge as alice.
+async fn digest(api: &Api, method: &Method, path: &str, password: &str) -> String {
+    let refused = api.get(LISTS).await;
+    let challenge = refused.headers()[header::WWW_AUTHENTICATE].to_str().unwrap();
+    let nonce = challenge.split("nonce=\"").nth(1).unwrap().split('"').next().unwrap();
+    let with_response = |response: &str| {
+        format!(
+            r#"Digest username="alice", realm="vedette.test", nonce="{nonce}", uri="{path}", response="{response}""#
+        )
+    };
+    let draft = with_response("0");
+    let credentials = digest::Credentials::parse(draft.as_bytes()).unwrap();
+    let ha1 = digest::ha1(credentials.algorithm, "alice", "vedette.test", password);
+    with_response(&digest::response(&credentials, method.as_str(), &ha1, b"").unwrap())
+}
+
 async fn xcap(api: &Api, method: Method, path: &str, content_type: &str, body: &str) -> Response {
-    let request = api.http.request(method, api.url(path)).header(header::AUTHORIZATION, DIGEST);
+    let digest = digest(api, &method, path, PASSWORD).await;
+    let request = api.http.request(method, api.url(path)).header(header::AUTHORIZATION, digest);
     request.header(header::CONTENT_TYPE, content_type).body(body.to_owned()).send().await.unwrap()
 }
 
@@ -101,8 +128,9 @@ async fn an_xcap_client_logs_in_by_digest_and_changes_single_elements() {
     assert_ne!(all.headers()[header::ETAG], tag);
     let all = all.text().await.unwrap();
     assert!(all.contains("sip:bob@vedette.test") && all.contains("sip:carol@vedette.test"), "{all}");
+    let digest = digest(&api, &Method::DELETE, &carol, PASSWORD).await;
     let outdated =
-        api.http.delete(api.url(&carol)).header(header::AUTHORIZATION, DIGEST).header(header::IF_MATCH, tag);
+        api.http.delete(api.url(&carol)).header(header::AUTHORIZATION, digest).header(header::IF_MATCH, tag);
     assert_eq!(outdated.send().await.unwrap().status(), StatusCode::PRECONDITION_FAILED);
 }
 
@@ -120,15 +148,15 @@ async fn the_lists_to_which_a_user_can_subscribe_are_made_from_its_documents() {
     let made = xcap(&api, Method::PUT, &path, "application/rls-services+xml", &services).await;
 
     assert_eq!(made.status(), StatusCode::CREATED, "{}", made.text().await.unwrap());
-    let own_lists = || manager.document("sip:alice@vedette.test", "own-lists");
-    assert_eq!(own_lists(), "buddies@vedette.test bob@vedette.test");
+    let own_lists = async || manager.document("alice", "own-lists").await;
+    assert_eq!(own_lists().await, "buddies@vedette.test bob@vedette.test");
 
     let largest = xcap(&api, Method::PUT, LISTS, LISTS_TYPE, &named_friends(2_000)).await;
     let too_long = xcap(&api, Method::PUT, LISTS, LISTS_TYPE, &named_friends(2_001)).await;
 
     assert_eq!((largest.status(), too_long.status()), (StatusCode::OK, StatusCode::CONFLICT));
     assert!(too_long.text().await.unwrap().contains("has 2001 entries; the limit is 2000"));
-    assert_eq!(own_lists().matches("<display-name>Friend ").count(), 2_000);
+    assert_eq!(own_lists().await.matches("<display-name>Friend ").count(), 2_000);
 }
 
 #[tokio::test]
@@ -136,23 +164,20 @@ async fn a_stored_document_is_not_answered_503_when_the_lists_made_from_it_fail_
     let (manager, api) = Api::with_manager().await;
     let services = "<rls-services xmlns='urn:ietf:params:xml:ns:rls-services' xmlns:rl='urn:ietf:params:xml:ns:resource-lists'>\
         <service uri='sip:buddies@vedette.test'><list><rl:entry uri='sip:bob@vedette.test'/></list></service></rls-services>";
-    manager.fail_once("own-lists");
+    manager.link.fail_after(1, "Presence/SetDocument", Fault::Refuse(Status::unavailable("no leader")));
 
     let path = format!("{ROOT}/rls-services/users/sip:alice@vedette.test/index");
     let made = xcap(&api, Method::PUT, &path, "application/rls-services+xml", services).await;
 
     assert_eq!(made.status(), StatusCode::CREATED);
-    assert_eq!(
-        manager.document("sip:alice@vedette.test", "own-lists"),
-        "buddies@vedette.test bob@vedette.test"
-    );
+    assert_eq!(manager.document("alice", "own-lists").await, "buddies@vedette.test bob@vedette.test");
 }
 
 #[tokio::test]
 async fn a_service_cannot_take_the_address_of_another_user_or_of_a_list() {
-    let manager = FakeManager::start(LEVEL_3).await;
+    let manager = TestManager::start().await;
     let api = Api::start(&[&manager.address]).await;
-    manager.store("sip:team@vedette.test", "list", "bob@vedette.test".into());
+    manager.store("team", "list", "bob@vedette.test".into()).await;
     let path = format!("{ROOT}/rls-services/users/sip:alice@vedette.test/index");
 
     for (uri, status) in
@@ -192,19 +217,20 @@ async fn a_get_obeys_its_conditions_and_a_wrong_password_gets_a_challenge() {
     };
 
     for path in [LISTS, "/xcap-root/xcap-caps/global/index"] {
+        let digest = digest(&api, &Method::GET, path, PASSWORD).await;
         let tag =
-            get(path, DIGEST).send().await.unwrap().headers()[header::ETAG].to_str().unwrap().to_owned();
+            get(path, &digest).send().await.unwrap().headers()[header::ETAG].to_str().unwrap().to_owned();
         for (condition, tag, expected) in [
             (header::IF_MATCH, &*tag, 200),
             (header::IF_MATCH, "\"other\"", 412),
             (header::IF_NONE_MATCH, &*tag, 304),
             (header::IF_NONE_MATCH, "\"other\"", 200),
         ] {
-            let response = get(path, DIGEST).header(condition, tag).send().await.unwrap();
+            let response = get(path, &digest).header(condition, tag).send().await.unwrap();
             assert_eq!(response.status().as_u16(), expected, "{path} {tag}");
         }
     }
-    let wrong = get(LISTS, &DIGEST.replace("right", "wrong")).send().await.unwrap();
+    let wrong = get(LISTS, &digest(&api, &Method::GET, LISTS, "wrong").await).send().await.unwrap();
     assert_eq!(wrong.status(), StatusCode::UNAUTHORIZED);
     assert!(wrong.headers()[header::WWW_AUTHENTICATE].to_str().unwrap().starts_with("Digest realm="));
 }
@@ -240,7 +266,7 @@ async fn a_change_by_the_api_keeps_the_name_the_lists_and_the_meaning_of_a_clien
 
 #[tokio::test]
 async fn a_list_has_two_thousand_names_for_the_clients_that_ask_for_them() {
-    let manager = FakeManager::start(LEVEL_3).await;
+    let manager = TestManager::start().await;
     let api = Api::start(&[&manager.address]).await;
     let path = "/v1/lists/team@vedette.test";
     let entries: Vec<_> = (0..2_000).map(|number| format!("sip:first.last{number}@vedette.test")).collect();
@@ -248,7 +274,9 @@ async fn a_list_has_two_thousand_names_for_the_clients_that_ask_for_them() {
         entries.iter().map(|uri| (uri.clone(), json!("First <&> Last"))).collect();
     let list = json!({"list": "sip:team@vedette.test", "entries": entries, "names": names});
 
-    let stored = json(send(&api, Method::PUT, path, list.clone()).await).await;
+    let mut stored = json(send(&api, Method::PUT, path, list.clone()).await).await;
+    // The entries have no accounts.
+    stored.as_object_mut().unwrap().remove("warning");
     let with_names = json(send(&api, Method::GET, &format!("{path}?names=true"), json!(null)).await).await;
     let without = json(send(&api, Method::GET, path, json!(null)).await).await;
     let stray = json!({"entries": ["a@vedette.test"], "names": {"b@vedette.test": "B"}});

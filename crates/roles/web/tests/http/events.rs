@@ -4,12 +4,17 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
 use http_client::StatusCode;
+use prost::Message;
+use proto::v1;
 use serde_json::Value;
 use tokio::time::timeout;
+use tonic::Status;
 use web::Config;
 
 use crate::client::Response;
-use crate::fake::{Api, FakeManager, config, until};
+use crate::link::Fault;
+use crate::manager::TestManager;
+use crate::server::{Api, until};
 
 const EVENTS: &str = "/v1/events?presentity=alice@vedette.test";
 
@@ -55,22 +60,23 @@ impl Events {
 #[tokio::test]
 async fn a_follower_receives_the_present_state_and_every_change() {
     let (manager, api) = Api::with_manager().await;
+    let first = manager.show("alice", "chat", "").await;
 
     let response = api.get(EVENTS).await;
     assert_eq!(response.headers()["content-type"], "text/event-stream");
     assert_eq!(response.headers()["x-accel-buffering"], "no", "nginx would keep events back");
     let mut events = Events::of(response);
 
-    assert_eq!(events.position().await.as_deref(), Some("1.0"));
-    manager.show("2.0", &["away"]);
-    assert_eq!(events.position().await.as_deref(), Some("2.0"));
+    assert_eq!(events.position().await, Some(first));
+    let second = manager.show("alice", "away", "").await;
+    assert_eq!(events.position().await, Some(second));
 }
 
 #[tokio::test]
 async fn a_stream_begins_with_the_reconnection_time() {
     let (_manager, api) = Api::with_manager().await;
 
-    let mut silent = api.get(&format!("{EVENTS}&after=1.0")).await;
+    let mut silent = api.get(&format!("{EVENTS}&after=0.0")).await;
 
     let first = timeout(Duration::from_secs(5), silent.chunk()).await.unwrap().unwrap().unwrap();
     let retry: u64 =
@@ -80,7 +86,7 @@ async fn a_stream_begins_with_the_reconnection_time() {
 
 #[tokio::test]
 async fn clients_behind_a_proxy_get_different_reconnection_times() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let proxies = vec!["127.0.0.1/32".parse().unwrap()];
     let config = Config {
         trusted_proxies: proxies,
@@ -101,35 +107,37 @@ async fn clients_behind_a_proxy_get_different_reconnection_times() {
 
 #[tokio::test]
 async fn a_resumed_stream_has_only_newer_states() {
-    let (manager, api) = Api::with_manager().await;
+    let manager = TestManager::start().await;
+    let api = Api::start_with(Config { event_streams: 3, ..config(&[&manager.address]) }).await;
+    let first = manager.show("alice", "chat", "").await;
     let (_, _, id) = Events::of(api.get(EVENTS).await).next().await.unwrap();
 
     let resumed = api.http.get(api.url(&format!("{EVENTS}&after=0.1"))).header("Last-Event-ID", &id);
     let mut by_header = Events::of(resumed.send().await.unwrap());
-    let mut by_parameter = Events::of(api.get(&format!("{EVENTS}&after=1.0")).await);
-    manager.show("1.0", &["said again"]);
-    until("both follow", async || manager.followers() >= 2).await;
-    manager.show("2.0", &["away"]);
+    let mut by_parameter = Events::of(api.get(&format!("{EVENTS}&after={first}")).await);
+    let second = manager.show("alice", "away", "").await;
 
-    assert_eq!(by_header.position().await.as_deref(), Some("2.0"), "the header outweighs the parameter");
-    assert_eq!(by_parameter.position().await.as_deref(), Some("2.0"));
+    assert_eq!(by_header.position().await.as_deref(), Some(&*second), "the header outweighs the parameter");
+    assert_eq!(by_parameter.position().await.as_deref(), Some(&*second));
 }
 
 #[tokio::test]
 async fn each_presentity_of_a_stream_is_resumed_at_its_position() {
     let (manager, api) = Api::with_manager().await;
+    let alice = manager.show("alice", "chat", "").await;
+    let bob = manager.show("bob", "chat", "").await;
     const BOTH: &str = "/v1/events?presentity=bob@vedette.test&presentity=alice@vedette.test";
 
     let mut events = Events::of(api.get(BOTH).await);
     let mut received = [events.next().await.unwrap(), events.next().await.unwrap()];
     let id = received[1].2.clone();
     received.sort();
-    assert_eq!((&*received[0].0, &*received[0].1), ("sip:alice@vedette.test", "1.0"));
-    assert_eq!((&*received[1].0, &*received[1].1), ("sip:bob@vedette.test", "3.0"));
-    assert!(id.ends_with(":1.0,3.0"), "{id}");
+    assert_eq!((&*received[0].0, &*received[0].1), ("sip:alice@vedette.test", &*alice));
+    assert_eq!((&*received[1].0, &*received[1].1), ("sip:bob@vedette.test", &*bob));
+    assert!(id.ends_with(&format!(":{alice},{bob}")), "{id}");
     drop(events);
 
-    manager.show("2.0", &["away"]);
+    let alice = manager.show("alice", "away", "").await;
     // The order does not matter.
     let other = "/v1/events?presentity=alice@vedette.test&presentity=bob@vedette.test";
     let mut resumed = Vec::new();
@@ -142,8 +150,8 @@ async fn each_presentity_of_a_stream_is_resumed_at_its_position() {
     .await;
     let next = Events::of(resumed.remove(0)).next().await.unwrap();
 
-    assert_eq!((&*next.0, &*next.1), ("sip:alice@vedette.test", "2.0"));
-    assert!(next.2.ends_with(":2.0,3.0"), "{next:?}");
+    assert_eq!((&*next.0, &*next.1), ("sip:alice@vedette.test", &*alice));
+    assert!(next.2.ends_with(&format!(":{alice},{bob}")), "{next:?}");
 }
 
 #[tokio::test]
@@ -169,21 +177,22 @@ async fn a_stream_follows_a_limited_number_of_presentities() {
 
 #[tokio::test]
 async fn a_follower_continues_at_another_manager_without_older_states() {
-    let (one, two) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    let [one, two] = TestManager::pair().await;
     let api = Api::start(&[&one.address, &two.address]).await;
-    one.show("5.0", &["away"]);
-    two.show("5.0", &["away"]);
+    let first = one.show("alice", "away", "").await;
+    two.state("alice").await;
     let mut events = Events::of(api.get(EVENTS).await);
-    assert_eq!(events.position().await.as_deref(), Some("5.0"));
-    let (followed, other) = if one.followers() > 0 { (one, two) } else { (two, one) };
+    assert_eq!(events.position().await.as_deref(), Some(&*first));
+    let (followed, other) = if one.followers().await > 0 { (one, two) } else { (two, one) };
 
-    other.show("4.0", &[]);
-    followed.die().await;
-    until("the other is followed", async || other.followers() > 0).await;
-    other.show("6.0", &["busy"]);
+    let lagging = v1::PresentityState { position: "0.1".into(), ..other.state("alice").await };
+    other.link.fail_once("Presence/Watch", Fault::Answer(vec![lagging.encode_to_vec()], Status::ok("")));
+    followed.link.cut().await;
+    until("the other is followed", async || other.followers().await > 0).await;
+    let second = other.show("alice", "busy", "").await;
 
-    assert_eq!(events.position().await.as_deref(), Some("6.0"));
-    assert_eq!(other.followed_from(), ["5.0"]);
+    assert_eq!(events.position().await.as_deref(), Some(&*second));
+    assert_eq!(other.link.calls("Presence/Watch")[1].message::<v1::WatchRequest>().after, first);
 }
 
 #[tokio::test]

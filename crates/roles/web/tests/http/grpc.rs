@@ -16,7 +16,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 use web::{Config, Rates};
 
-use crate::fake::{ALICE, Api, FakeManager, TOKEN, config, until};
+use crate::link::Fault;
+use crate::manager::TestManager;
+use crate::server::{ALICE, Api, TOKEN, until};
 
 type Client = PresenceClient<InterceptedService<Channel, Bearer>>;
 
@@ -50,17 +52,22 @@ fn away(presentity: &str) -> PublishRequest {
 #[tokio::test]
 async fn every_method_reaches_a_manager() {
     let (manager, api) = Api::with_manager().await;
+    manager.subscribe_bob().await;
     let mut client = client(&api, Some(TOKEN)).await;
 
     let contacts = vec![Contact { uri: "tel:+4930".into(), priority: 800 }];
     let published = client.publish(PublishRequest { contacts, ..away("alice@vedette.test") }).await.unwrap();
-    assert_eq!(published.into_inner().position, "7.0");
+    assert_eq!(published.into_inner().position, manager.state("alice").await.position);
+    assert_eq!(manager.sources("alice").await[0].contacts[0].priority, 800);
     let remove = RemoveRequest { presentity: alice(), source: "portal".into(), credentials: None };
-    assert_eq!(client.remove(remove).await.unwrap().into_inner().position, "8.0");
+    assert_eq!(
+        client.remove(remove).await.unwrap().into_inner().position,
+        manager.state("alice").await.position
+    );
     let dial = DialRequest { account: alice(), code: "*48".into(), digit: "5".into(), note: String::new() };
     assert_eq!(client.dial(dial).await.unwrap().into_inner().status, "donotdisturb");
     let get = GetRequest { presentity: alice(), consistent: true };
-    assert_eq!(client.get(get).await.unwrap().into_inner().position, "1.0");
+    assert_eq!(client.get(get).await.unwrap().into_inner().position, manager.state("alice").await.position);
     let watchers = client
         .watchers(WatchersRequest { presentity: alice(), followers_only: false })
         .await
@@ -72,41 +79,39 @@ async fn every_method_reaches_a_manager() {
         .await
         .unwrap()
         .into_inner();
-    assert_eq!(history.changes.len(), 2);
+    assert_eq!(history.changes.len(), 3);
 
-    let expected = [
-        "sip:alice@vedette.test portal away \"\" 0 tel:+4930=800",
-        "sip:alice@vedette.test portal removed",
-        "sip:alice@vedette.test dialled *48 5 \"\"",
-        "sip:alice@vedette.test read through the log",
-    ];
-    assert_eq!(manager.writes(), expected);
+    let expected = ["alice portal away", "alice portal removed", "alice feature-code donotdisturb"];
+    assert_eq!(manager.changes().await, expected);
 }
 
 #[tokio::test]
 async fn a_watch_continues_at_another_manager_without_repetition() {
-    let (one, two) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    let [one, two] = TestManager::pair().await;
     let api = Api::start(&[&one.address, &two.address]).await;
     let mut client = client(&api, None).await;
-    let watch = WatchRequest { presentity: alice(), after: "1.0".into(), ..Default::default() };
+    let watch = WatchRequest {
+        presentity: alice(),
+        after: one.show("alice", "chat", "").await,
+        ..Default::default()
+    };
     let mut states = client.watch(watch).await.unwrap().into_inner();
-    until("one is followed", async || one.followers() + two.followers() > 0).await;
-    let (followed, other) = if one.followers() > 0 { (one, two) } else { (two, one) };
+    until("one is followed", async || one.followers().await + two.followers().await > 0).await;
+    let (followed, other) = if one.followers().await > 0 { (one, two) } else { (two, one) };
 
-    followed.show("5.0", &["away"]);
-    assert_eq!(states.message().await.unwrap().unwrap().position, "5.0");
-    other.show("5.0", &["away"]);
-    followed.die().await;
-    until("the other is followed", async || other.followers() > 0).await;
-    other.show("6.0", &["busy"]);
+    let first = followed.show("alice", "away", "").await;
+    assert_eq!(states.message().await.unwrap().unwrap().position, first);
+    followed.link.cut().await;
+    until("the other is followed", async || other.followers().await > 0).await;
+    let second = other.show("alice", "busy", "").await;
 
     let next = timeout(Duration::from_secs(10), states.message()).await.expect("silence");
-    assert_eq!(next.unwrap().unwrap().position, "6.0");
+    assert_eq!(next.unwrap().unwrap().position, second);
 }
 
 #[tokio::test]
 async fn tokens_have_the_same_rights_as_over_http() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let closed = Config { open_reads: Some(false), ..config(&[&manager.address]) };
     let api = Api::start_with(closed).await;
     let get = |presentity: &str| GetRequest { presentity: presentity.into(), consistent: false };
@@ -126,7 +131,7 @@ async fn tokens_have_the_same_rights_as_over_http() {
             WatchRequest { presentity: presentity.into(), after: String::new(), ..Default::default() };
         assert_eq!(code_of(client.watch(watch).await.map(drop)), code, "{token:?}");
     }
-    assert_eq!(manager.writes().len(), 1);
+    assert_eq!(manager.changes().await.len(), 1);
 }
 
 #[tokio::test]
@@ -143,12 +148,12 @@ async fn a_password_of_a_client_is_refused() {
         assert_eq!(client.publish(publish).await.unwrap_err().code(), Code::InvalidArgument);
         assert_eq!(client.remove(remove).await.unwrap_err().code(), Code::InvalidArgument);
     }
-    assert!(manager.writes().is_empty());
+    assert!(manager.changes().await.is_empty());
 }
 
 #[tokio::test]
 async fn limits_are_those_of_http() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let writes = Rate { per_second: 0.001, burst: 2 };
     let rates = Rates { writes, ..Rates::default() };
     let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
@@ -169,11 +174,13 @@ async fn limits_are_those_of_http() {
 
 #[tokio::test]
 async fn errors_of_managers_keep_their_code() {
-    let (_manager, api) = Api::with_manager().await;
+    let (manager, api) = Api::with_manager().await;
+
     let mut client = client(&api, Some(TOKEN)).await;
 
     let confused = PublishRequest { status: "confused".into(), ..away("alice@vedette.test") };
     assert_eq!(client.publish(confused).await.unwrap_err().code(), Code::InvalidArgument);
+    manager.link.fail("Presence/Get", Fault::Refuse(Status::not_found("the domain is not served here")));
     let stranger = GetRequest { presentity: "dora@vedette.test".into(), consistent: false };
     assert_eq!(client.get(stranger).await.unwrap_err().code(), Code::NotFound);
 }

@@ -1,4 +1,4 @@
-//! Tests the HTTP role over sockets, with fake managers.
+//! Tests the HTTP role over sockets, with real managers in the same process.
 
 mod api;
 mod backup;
@@ -9,20 +9,22 @@ mod connectors;
 mod directory;
 mod documents;
 mod events;
-mod fake;
-mod fake_roster;
 mod grpc;
 mod grpc_tools;
 mod history;
+mod link;
+mod manager;
 mod members;
 mod openapi;
 mod pages;
 mod pages_board;
+mod phone;
 mod probes;
 mod proxies;
 mod rates;
 mod readers;
 mod rights;
+mod server;
 mod tokens;
 mod upgrade;
 mod writes;

@@ -2,26 +2,32 @@
 
 use http_client::{Method, StatusCode};
 use serde_json::{Value, json};
+use tonic::Status;
 
-use crate::fake::{ALICE, Api, FakeManager, TOKEN};
+use crate::link::Fault;
+use crate::manager::TestManager;
+use crate::server::{ALICE, Api, TOKEN, until};
 
 #[tokio::test]
 async fn a_member_is_drained_removed_and_resumed_by_its_name() {
-    let (manager, api) = Api::with_manager().await;
+    let [manager, _second] = TestManager::pair().await;
+    let api = Api::start(&[&manager.address]).await;
 
-    for (method, path) in [
-        (Method::POST, "/v1/members/m2/drain"),
-        (Method::DELETE, "/v1/members/m2"),
-        (Method::PUT, "/v1/members/m2"),
+    for (method, path, state) in [
+        (Method::POST, "/v1/members/m2/drain", "drain"),
+        (Method::PUT, "/v1/members/m2", "voter"),
+        (Method::DELETE, "/v1/members/m2", "leaving"),
     ] {
-        let (status, members) = api.ask(method, path, TOKEN, &json!(null)).await;
-        assert_eq!((status, &members["removed"][0]), (StatusCode::OK, &"m9".into()), "{path}");
-    }
+        api.operate(method, path, json!(null)).await;
 
-    let changes = ["MEMBER_CHANGE_DRAIN m2", "MEMBER_CHANGE_REMOVE m2", "MEMBER_CHANGE_ADD m2"];
-    assert_eq!(manager.writes(), changes);
-    let listed: Value = api.get("/v1/members").await.json().await.unwrap();
-    assert_eq!(listed["members"][0]["state"], "voter");
+        until(state, async || {
+            let listed = api.operate(Method::GET, "/v1/members", json!(null)).await;
+            let mut members = listed["members"].as_array().unwrap().iter();
+            members
+                .any(|member| member["name"] == "m2" && member["state"].as_str().unwrap().starts_with(state))
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
@@ -32,10 +38,8 @@ async fn impossible_changes_are_refused_with_the_reason_and_only_the_operator_ma
     let unknown = api.ask(Method::DELETE, "/v1/members/m8", TOKEN, &json!(null)).await;
     let not_allowed = api.ask(Method::DELETE, "/v1/members/m2", ALICE, &json!(null)).await;
 
-    assert_eq!(
-        (last.0, &last.1["error"]),
-        (StatusCode::CONFLICT, &"m1 is the last manager that serves".into())
-    );
+    assert_eq!(last.0, StatusCode::CONFLICT);
+    assert!(last.1["error"].as_str().unwrap().contains("m1 is the last manager"), "{}", last.1);
     assert_eq!(unknown.0, StatusCode::NOT_FOUND);
     assert!(unknown.1["hint"].as_str().unwrap().contains("/v1/members"), "{}", unknown.1);
     assert_eq!(not_allowed.0, StatusCode::FORBIDDEN);
@@ -46,22 +50,23 @@ async fn a_split_names_the_next_group_and_is_refused_for_a_group_without_slots()
     let (_manager, api) = Api::with_manager().await;
     let split = async |body: Value| api.ask(Method::POST, "/v1/groups", TOKEN, &body).await;
 
-    assert_eq!(split(json!({})).await, (StatusCode::ACCEPTED, json!({ "group": 1, "child": 2 })));
     assert_eq!(split(json!({ "split_from": 0 })).await.0, StatusCode::BAD_REQUEST);
     assert_eq!(split(json!({ "split_from": 7 })).await.0, StatusCode::NOT_FOUND);
     assert_eq!(split(json!({ "group": 1 })).await.0, StatusCode::BAD_REQUEST);
+    assert_eq!(split(json!({})).await, (StatusCode::ACCEPTED, json!({ "group": 1, "child": 2 })));
 }
 
 #[tokio::test]
 async fn the_status_has_a_member_that_no_probe_has_reached_yet() {
-    let (first, second) = (FakeManager::start(1).await, FakeManager::start(2).await);
+    let [first, _second] = TestManager::pair().await;
+    first.link.fail("Admin/Status", Fault::Refuse(Status::unavailable("no member yet")));
     let api = Api::start(&[&first.address]).await;
     // The first requests probe by themselves.
     for _ in 0..2 {
         api.get("/v1/status").await;
     }
 
-    first.set_members(&[&first, &second]);
+    first.link.repair("Admin/Status");
     let status: Value = api.get("/v1/status").await.json().await.unwrap();
 
     assert_eq!(status["managers"][1]["status"]["name"], "m2", "{status}");

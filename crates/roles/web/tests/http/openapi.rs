@@ -3,7 +3,7 @@
 use http_client::{Method, StatusCode, header};
 use serde_json::Value;
 
-use crate::fake::{Api, nowhere};
+use crate::server::{Api, nowhere};
 
 #[tokio::test]
 async fn every_path_accepts_exactly_the_documented_methods() {

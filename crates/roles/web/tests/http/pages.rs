@@ -7,7 +7,9 @@ use tokio::time::timeout;
 use web::{Rates, Rights};
 
 use crate::client::{Client, Response};
-use crate::fake::{Api, FakeManager, PASSWORD, TENANT, TOKEN, config, token, until};
+use crate::link::Fault;
+use crate::manager::{PASSWORD, TestManager};
+use crate::server::{Api, TENANT, TOKEN, token, until};
 
 /// A browser with the cookie of one site.
 pub struct Browser {
@@ -73,7 +75,9 @@ fn location(answer: &Response) -> &str {
 
 #[tokio::test]
 async fn a_user_logs_in_with_the_password_of_the_phone_and_out_again() {
-    let (_manager, api) = Api::with_manager().await;
+    let (manager, api) = Api::with_manager().await;
+    manager.show("alice", "available", "Lunch").await;
+    manager.subscribe_bob().await;
     let mut browser = Browser::new(&api);
 
     assert_eq!(location(&browser.get("/me").await), "/login?next=%2Fme");
@@ -111,7 +115,7 @@ async fn a_log_in_form_of_another_tab_continues_the_session_and_that_of_another_
 
 #[tokio::test]
 async fn wrong_passwords_and_tokens_are_refused_and_limited() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let few = Rates { failures: sip::Rate { per_second: 1e-3, burst: 2 }, ..Rates::default() };
     let api = Api::start_with(web::Config { rates: few, ..config(&[&manager.address]) }).await;
     let mut browser = Browser::new(&api);
@@ -142,7 +146,7 @@ async fn forwards_set_in_the_page_are_stored_and_shown_again() {
     let fields = [("default-busy", "201"), ("away-always", "+43 1 23456")];
     let answer = browser.send("/me", "/me/forwards", &fields).await;
     assert_eq!(location(&answer), "/me?done=forwards");
-    let stored = manager.document("sip:alice@vedette.test", "call-rules");
+    let stored = manager.document("alice", "call-rules").await;
     assert!(stored.contains(r#""busy":[{"to":"201"}]"#) && stored.contains("+43123456"), "{stored}");
     assert!(browser.text("/me").await.contains("value=\"+43123456\""));
 
@@ -151,27 +155,24 @@ async fn forwards_set_in_the_page_are_stored_and_shown_again() {
     browser
         .send("/me", "/me/forwards", &[("was-default-busy", "201"), ("was-away-always", "+43123456")])
         .await;
-    assert_eq!(manager.document("sip:alice@vedette.test", "call-rules"), "");
+    assert_eq!(manager.document("alice", "call-rules").await, "");
 }
 
 #[tokio::test]
 async fn a_status_set_in_the_page_leaves_no_earlier_choice_or_meeting_that_could_return() {
     let (manager, api) = Api::with_manager().await;
-    manager.people().more_sources = vec!["ctl", "icalendar", "crm"];
+    for source in ["ctl", "icalendar", "crm"] {
+        manager.set_source("alice", source, "busy", "").await;
+    }
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
 
     browser.send("/me", "/me/status", &[("status", "away"), ("for", "60")]).await;
     browser.send("/me", "/me/status", &[("status", "available")]).await;
 
-    let expected = [
-        "portal away \"\" 60",
-        "ctl removed",
-        "feature-code available \"\" 0",
-        "ctl removed",
-        "portal removed",
-    ];
-    assert_eq!(manager.writes(), expected.map(|write| format!("sip:alice@vedette.test {write}")));
+    let expected = ["portal away", "ctl removed", "feature-code available", "portal removed"];
+    assert_eq!(manager.changes().await[3..], expected.map(|change| format!("alice {change}")));
+    assert_eq!(manager.lifetimes(), [60, 0]);
 }
 
 #[tokio::test]
@@ -185,13 +186,12 @@ async fn a_status_set_in_the_page_reaches_the_manager() {
     let available = [("status", "available"), ("note", ""), ("for", "0")];
     assert_eq!(location(&browser.send("/me", "/me/status", &available).await), "/me?done=available");
 
-    let expected =
-        ["sip:alice@vedette.test portal away \"Lunch\" 1800", "sip:alice@vedette.test portal removed"];
-    assert_eq!(manager.writes(), expected);
+    assert_eq!(manager.changes().await, ["alice portal away Lunch", "alice portal removed"]);
+    assert_eq!(manager.lifetimes(), [1_800]);
     let refused = browser.send("/me", "/me/status", &[("status", "custom"), ("note", " ")]).await;
     assert_eq!(refused.status(), 400);
     assert!(refused.text().await.unwrap().contains("A custom status needs a text"));
-    assert_eq!(manager.writes().len(), 2, "nothing else was set");
+    assert_eq!(manager.changes().await.len(), 2, "nothing else was set");
 }
 
 #[tokio::test]
@@ -212,7 +212,7 @@ async fn a_form_without_the_token_of_the_session_changes_nothing() {
         assert_eq!(answer.status(), 403);
     }
 
-    assert_eq!(manager.writes(), [""; 0]);
+    assert_eq!(manager.changes().await, [""; 0]);
     assert_eq!(browser.get("/me").await.status(), 200, "still logged in");
 }
 
@@ -231,7 +231,7 @@ async fn a_form_of_another_site_replaces_no_cookie() {
 
 #[tokio::test]
 async fn short_names_and_examples_are_in_the_domain_of_the_reader() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let domains = vec!["acme.test".into(), "vedette.test".into()];
     let api = Api::start_with(web::Config { domains, ..config(&[&manager.address]) }).await;
     let mut browser = Browser::new(&api);
@@ -250,16 +250,20 @@ async fn short_names_and_examples_are_in_the_domain_of_the_reader() {
 
 #[tokio::test]
 async fn a_page_of_many_people_reads_only_the_lists_in_the_index_if_the_managers_have_one() {
-    for ((manager, api), first) in [(Api::with_roster().await, "101"), (Api::with_manager().await, "alice")] {
-        manager.roster.records().lists.push("team@vedette.test".into());
-        manager.store("sip:team@vedette.test", "list", "bob@vedette.test".into());
-        manager.store("sip:101@vedette.test", "list", "alice@vedette.test".into());
+    for (has_index, reads) in [(true, 1..5), (false, 41..50)] {
+        let (manager, api) = Api::with_manager().await;
+        if !has_index {
+            manager.link.fail("People/FindLists", Fault::Refuse(tonic::Status::unimplemented("")));
+        }
+        manager.store("team", "list", "bob@vedette.test".into()).await;
+        manager.store("101", "list", "alice@vedette.test".into()).await;
         let mut browser = Browser::new(&api);
         browser.log_in_with(TOKEN).await;
 
         let page = browser.text("/wall?of=101..140+team").await;
 
-        for shown in [first, "140", "bob"] {
+        assert!(reads.contains(&manager.link.calls("Presence/GetDocument").len()));
+        for shown in ["alice", "140", "bob"] {
             assert!(page.contains(&format!("data-who=\"{shown}@vedette.test\"")), "{shown}: {page}");
         }
     }
@@ -271,9 +275,9 @@ async fn a_reloaded_page_has_the_people_of_a_new_list_at_any_depth_and_a_loop_en
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
     browser.text("/wall?of=house").await;
-    manager.store("sip:house@vedette.test", "list", "floor@vedette.test alice@vedette.test".into());
-    manager.store("sip:floor@vedette.test", "list", "team@vedette.test".into());
-    manager.store("sip:team@vedette.test", "list", "bob@vedette.test house@vedette.test".into());
+    manager.store("house", "list", "floor@vedette.test alice@vedette.test".into()).await;
+    manager.store("floor", "list", "team@vedette.test".into()).await;
+    manager.store("team", "list", "bob@vedette.test house@vedette.test".into()).await;
 
     let page = browser.text("/wall?of=house").await;
 
@@ -287,7 +291,7 @@ async fn markup_in_a_note_stays_text() {
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
     let note = "</textarea><script>alert(\"1\")</script>";
-    manager.show_note("2.0", "away", note);
+    manager.show("alice", "away", note).await;
 
     let page = browser.text("/me").await;
     let refused = browser.send("/me", "/me/status", &[("status", "none"), ("note", note)]).await;
@@ -302,19 +306,23 @@ async fn a_watcher_is_blocked_and_allowed_again() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
-    let rules = || manager.document("sip:alice@vedette.test", "pres-rules");
+    let rules = async || manager.document("alice", "pres-rules").await;
 
     browser.send("/me", "/me/watchers", &[("watcher", "bob@vedette.test"), ("do", "block")]).await;
-    assert!(rules().contains("sip:bob@vedette.test") && rules().contains("block"), "{}", rules());
+    assert!(
+        rules().await.contains("sip:bob@vedette.test") && rules().await.contains("block"),
+        "{}",
+        rules().await
+    );
     assert!(browser.text("/me").await.contains("is refused"));
 
     browser.send("/me", "/me/watchers", &[("watcher", "bob"), ("do", "allow")]).await;
-    assert!(rules().contains("allow") && !rules().contains("block"), "{}", rules());
+    assert!(rules().await.contains("allow") && !rules().await.contains("block"), "{}", rules().await);
 }
 
 #[tokio::test]
 async fn every_page_has_the_headers_that_protect_it() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let proxied =
         web::Config { trusted_proxies: vec!["127.0.0.1/32".parse().unwrap()], ..config(&[&manager.address]) };
     let api = Api::start_with(proxied).await;
@@ -347,7 +355,7 @@ async fn every_page_has_the_headers_that_protect_it() {
 
 #[tokio::test]
 async fn a_session_is_valid_at_every_instance_with_the_same_token_of_the_operator() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let other = |secret| web::Config {
         tokens: vec![token(secret, Rights::Everything)],
         ..config(&[&manager.address])
@@ -370,10 +378,10 @@ async fn a_session_is_valid_at_every_instance_with_the_same_token_of_the_operato
 
 #[tokio::test]
 async fn a_user_sees_only_those_whom_a_subscription_would_show() {
-    let manager = FakeManager::start(1).await;
-    manager.people().views.insert("sip:bob@vedette.test", ("active", ""));
+    let manager = TestManager::start().await;
     let closed = web::Config { open_reads: Some(false), ..config(&[&manager.address]) };
     let api = Api::start_with(closed).await;
+    api.block_watchers("carol").await;
     let mut browser = Browser::new(&api);
     assert_eq!(browser.get("/wall?of=bob").await.status(), 303);
     browser.log_in(PASSWORD).await;
@@ -409,10 +417,9 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
     let form = [("do", "set"), ("who", "alice@vedette.test"), ("who", "bob@vedette.test"), ("status", "dnd")];
     browser.send("/operator", "/operator/extensions", &form).await;
 
-    let mut writes = manager.writes();
-    writes.sort();
-    let expected = ["alice", "bob"].map(|who| format!("sip:{who}@vedette.test portal donotdisturb \"\" 0"));
-    assert_eq!(writes, expected);
+    assert_eq!(manager.changes().await, ["alice portal donotdisturb", "bob portal donotdisturb"]);
+    api.set_rule("alice", serde_json::json!({ "handling": "allow" })).await;
+    manager.subscribe_bob().await;
     let why = browser.text("/operator/why?watcher=bob&presentity=alice").await;
     assert!(
         why.contains("bob@vedette.test sees alice@vedette.test: a rule of the user decides it."),
@@ -426,7 +433,7 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
 async fn a_change_of_a_list_keeps_the_names_of_its_entries() {
     let (manager, api) = Api::with_manager().await;
     let named = Entry { uri: "sip:bob@vedette.test".into(), name: "Bob B.".into() };
-    manager.store("sip:team@vedette.test", "list", resource_lists::write(std::slice::from_ref(&named)));
+    manager.store("team", "list", resource_lists::write(std::slice::from_ref(&named))).await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
 
@@ -434,7 +441,7 @@ async fn a_change_of_a_list_keeps_the_names_of_its_entries() {
         .send("/operator", "/operator/extensions", &[("do", "add"), ("list", "team"), ("address", "alice")])
         .await;
 
-    let stored = resource_lists::parse(manager.document("sip:team@vedette.test", "list").as_bytes()).unwrap();
+    let stored = resource_lists::parse(manager.document("team", "list").await.as_bytes()).unwrap();
     assert_eq!(stored, [named, Entry { uri: "sip:alice@vedette.test".into(), name: String::new() }]);
     assert!(browser.text("/wall?of=team").await.contains("data-who=\"bob@vedette.test\""));
 }
@@ -444,7 +451,7 @@ async fn without_managers_the_page_names_the_problem() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
-    manager.die().await;
+    manager.link.cut().await;
 
     until("the page is refused", async || browser.get("/me").await.status() == 503).await;
 

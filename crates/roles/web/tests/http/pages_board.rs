@@ -1,11 +1,12 @@
-//! Boards and "My status" with managers that have no directory of people and no `FollowBoard`. The tests with real managers are in
+//! Boards and "My status". The tests with a browser are in
 //! `crates/roles/vedette/tests/pages/reception.rs`.
 
-use crate::fake::{Api, PASSWORD, TENANT};
+use crate::manager::{PASSWORD, Setup};
 use crate::pages::{Browser, next};
+use crate::server::{Api, TENANT};
 
 #[tokio::test]
-async fn a_wallboard_is_live_by_polling() {
+async fn every_open_wallboard_gets_a_change() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TENANT).await;
@@ -22,7 +23,7 @@ async fn a_wallboard_is_live_by_polling() {
         boards.push(board);
     }
 
-    manager.show_note("2.0", "on-the-phone", "");
+    manager.show("alice", "on-the-phone", "").await;
 
     for board in &mut boards {
         let event = next(board, "event: some").await;
@@ -34,7 +35,7 @@ async fn a_wallboard_is_live_by_polling() {
 #[tokio::test]
 async fn a_page_that_polls_gets_all_people_and_the_end_of_the_stream() {
     let (manager, api) = Api::with_manager().await;
-    manager.show_note("2.0", "away", "Lunch");
+    manager.show("alice", "away", "Lunch").await;
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
 
@@ -48,7 +49,7 @@ async fn a_page_that_polls_gets_all_people_and_the_end_of_the_stream() {
 
 #[tokio::test]
 async fn without_a_directory_the_reception_names_the_upgrade_and_my_status_works() {
-    let (_manager, api) = Api::with_manager().await;
+    let (_manager, api) = Api::with_setup(Setup::at_level(2)).await;
     let mut browser = Browser::new(&api);
     assert_eq!(browser.get("/reception/events").await.status(), 401);
     browser.log_in(PASSWORD).await;
@@ -85,7 +86,7 @@ async fn a_refused_value_is_shown_at_its_field_with_the_rest_of_the_form() {
         field("office-to").contains("value=\"600\"") && !field("office-to").contains("aria-invalid"),
         "{page}"
     );
-    assert_eq!(manager.document("sip:alice@vedette.test", "call-rules"), "");
+    assert_eq!(manager.document("alice", "call-rules").await, "");
 }
 
 #[tokio::test]
@@ -94,27 +95,31 @@ async fn a_calendar_is_connected_shown_with_its_health_and_disconnected() {
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
     let name = facts::Fact::Calendar.name();
-    let stored = || manager.document("sip:alice@vedette.test", name);
+    let stored = async || manager.document("alice", name).await;
 
     let refused = browser.send("/me", "/me/calendar", &[("url", "file:///calendar.ics")]).await;
-    assert_eq!((refused.status().as_u16(), &*stored()), (400, ""));
+    assert_eq!((refused.status().as_u16(), &*stored().await), (400, ""));
     browser
         .send("/me", "/me/calendar", &[("url", "webcal://lab.test/a.ics"), ("do_not_disturb", "yes")])
         .await;
-    assert!(stored().contains(r#""url":"https://lab.test/a.ics","do_not_disturb":true"#), "{}", stored());
+    assert!(
+        stored().await.contains(r#""url":"https://lab.test/a.ics","do_not_disturb":true"#),
+        "{}",
+        stored().await
+    );
     let failing =
         r#"{"url":"https://lab.test/a.ics","last_read":{"last_failure":5,"last_error":"answers <404>"}}"#;
-    manager.store("sip:alice@vedette.test", name, failing.to_owned());
+    manager.store("alice", name, failing.to_owned()).await;
     assert!(browser.text("/me").await.contains("The calendar cannot be read: answers &#60;404&#62;"));
     browser.send("/me", "/me/calendar", &[("do", "remove")]).await;
 
-    assert_eq!(stored(), "");
+    assert_eq!(stored().await, "");
 }
 
 #[tokio::test]
 async fn a_wallboard_refuses_what_is_neither_a_person_nor_a_list() {
     let (manager, api) = Api::with_manager().await;
-    manager.store("sip:floor.one@vedette.test", "list", "bob@vedette.test".to_owned());
+    manager.store("floor.one", "list", "bob@vedette.test".to_owned()).await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TENANT).await;
 

@@ -2,11 +2,12 @@ use std::sync::Arc;
 
 use web::{BindError, Config, Rights, Web};
 
-use crate::fake::{Api, FakeManager, config, nowhere, token, until};
+use crate::manager::TestManager;
+use crate::server::{Api, nowhere, token, until};
 
 #[tokio::test]
 async fn a_process_is_ready_when_a_manager_serves_else_it_reports_the_reason() {
-    let (manager, dead) = (FakeManager::start(1).await, nowhere().await);
+    let (manager, dead) = (TestManager::start().await, nowhere().await);
     let api = Api::start(&[&dead, &manager.address]).await;
     let lonely = Api::start(&[&dead]).await;
 
@@ -29,7 +30,7 @@ async fn a_process_with_the_api_as_secondary_function_is_ready_without_managers(
 
 #[tokio::test]
 async fn a_process_is_not_ready_if_its_own_check_fails() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let api =
         Api::start_with(Config { ready: Arc::new(|| Err("draining".into())), ..config(&[&manager.address]) })
             .await;

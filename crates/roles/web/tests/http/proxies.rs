@@ -4,12 +4,13 @@ use http_client::Method;
 use web::Config;
 
 use crate::client::Client;
-use crate::fake::{Api, FakeManager, PASSWORD, TOKEN, config};
+use crate::manager::{PASSWORD, TestManager};
 use crate::pages::Browser;
+use crate::server::{Api, TOKEN};
 
 #[tokio::test]
 async fn every_link_redirect_and_cookie_of_the_pages_has_the_base_path() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let base_path = "/presence".to_owned().try_into().unwrap();
     let api = Api::start_with(Config { base_path, ..config(&[&manager.address]) }).await;
     let (mut user, mut operator) = (Browser::new(&api), Browser::new(&api));
@@ -37,7 +38,7 @@ async fn every_link_redirect_and_cookie_of_the_pages_has_the_base_path() {
 
 #[tokio::test]
 async fn only_a_trusted_proxy_names_the_base_path() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     for (proxy, expected) in
         [("127.0.0.1/32", "/sip/login?next=%2Fme"), ("192.0.2.1/32", "/login?next=%2Fme")]
     {
@@ -54,7 +55,7 @@ async fn only_a_trusted_proxy_names_the_base_path() {
 async fn only_listed_sites_get_responses_of_the_api_and_no_site_gets_pages() {
     const CRM: &str = "https://crm.test";
     const ALICE: &str = "/v1/presence/alice@vedette.test";
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let cors_origins = vec![CRM.to_owned().try_into().unwrap()];
     let api = Api::start_with(Config { cors_origins, ..config(&[&manager.address]) }).await;
     let without = Api::start(&[&manager.address]).await;

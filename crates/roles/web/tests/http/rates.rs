@@ -5,18 +5,19 @@ use serde_json::{Value, json};
 use sip::Rate;
 use web::{Config, Rates};
 
-use crate::fake::{ALICE, Api, FakeManager, TOKEN, config};
+use crate::manager::TestManager;
+use crate::server::{ALICE, Api, TOKEN};
 
 /// A rate that regains nothing during a test.
 const FEW: Rate = Rate { per_second: 0.001, burst: 3 };
 
-async fn api(manager: &FakeManager, rates: Rates) -> Api {
+async fn api(manager: &TestManager, rates: Rates) -> Api {
     Api::start_with(Config { rates, ..config(&[&manager.address]) }).await
 }
 
 #[tokio::test]
 async fn reads_over_the_limit_get_429_and_writes_are_still_allowed() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let api = api(&manager, Rates { reads: FEW, ..Rates::default() }).await;
 
     for _ in 0..3 {
@@ -37,7 +38,7 @@ async fn reads_over_the_limit_get_429_and_writes_are_still_allowed() {
 
 #[tokio::test]
 async fn writes_over_the_limit_change_nothing() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let api = api(&manager, Rates { writes: FEW, ..Rates::default() }).await;
     let mut answers = Vec::new();
     for _ in 0..5 {
@@ -46,12 +47,12 @@ async fn writes_over_the_limit_change_nothing() {
     }
 
     assert_eq!(answers, [200, 200, 200, 429, 429]);
-    assert_eq!(manager.writes().len(), 3);
+    assert_eq!(manager.link.calls("Presence/Remove").len(), 3);
 }
 
 #[tokio::test]
 async fn after_many_wrong_tokens_the_answer_is_429() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let api = api(&manager, Rates { failures: FEW, ..Rates::default() }).await;
     let mut answers = Vec::new();
     for guess in 0..5 {
@@ -67,7 +68,7 @@ async fn after_many_wrong_tokens_the_answer_is_429() {
 
 #[tokio::test]
 async fn clients_behind_a_trusted_proxy_have_separate_limits() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
     let rates = Rates { reads: FEW, ..Rates::default() };
     let open = || Config { rates, open_reads: Some(true), ..config(&[&manager.address]) };

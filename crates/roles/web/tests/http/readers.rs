@@ -3,23 +3,26 @@
 use std::time::Duration;
 
 use http_client::Method;
+use prost::Message;
 use proto::v1::presence_client::PresenceClient;
-use proto::v1::{SetDocumentRequest, WatchRequest};
+use proto::v1::{LogInResponse, SetDocumentRequest, WatchRequest};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::client::Response;
-use crate::fake::{ALICE, Api, FakeManager, LEVEL_3, PASSWORD, TENANT, TOKEN, config, until};
+use crate::link::Fault;
+use crate::manager::{PASSWORD, Setup, TestManager};
 use crate::pages::{Browser, next};
+use crate::server::{ALICE, Api, TENANT, TOKEN, until};
 
 const ALICE_URI: &str = "sip:alice@vedette.test";
 const BOB_URI: &str = "sip:bob@vedette.test";
 const PATIENCE: Duration = Duration::from_secs(15);
 
-async fn start() -> (FakeManager, Api) {
-    let manager = FakeManager::start(LEVEL_3).await;
+async fn start() -> (TestManager, Api) {
+    let manager = TestManager::start_with(Setup::with_globex()).await;
     let api = Api::start_with(web::Config { event_streams: 64, ..config(&[&manager.address]) }).await;
     (manager, api)
 }
@@ -36,18 +39,16 @@ async fn a_token_covers_the_present_addresses_of_its_users() {
         )
         .await
     };
-    manager.people().owners.insert("sip:201@vedette.test", ALICE_URI);
-    manager.people().owners.insert("sip:300@vedette.test", "sip:erin@globex.test");
 
-    assert_eq!(write(ALICE, "201@vedette.test").await.0, 200);
-    manager.people().owners.insert("sip:201@vedette.test", BOB_URI);
-    assert_eq!(write(ALICE, "201@vedette.test").await.0, 403, "the number has moved on");
+    assert_eq!(write(ALICE, "701@vedette.test").await.0, 200);
+    manager.move_number().await;
+    assert_eq!(write(ALICE, "701@vedette.test").await.0, 403, "the number has moved on");
     let (status, refusal) = write(TENANT, "300@vedette.test").await;
     let (read, _) = api.ask(Method::GET, "/v1/history/300@vedette.test", TENANT, &Value::Null).await;
 
     assert_eq!([status, read], [403; 2], "the owner belongs to another tenant");
     assert!(!refusal.to_string().contains("globex"), "{refusal}");
-    assert_eq!(manager.writes(), ["sip:alice@vedette.test desk away \"\" 0"]);
+    assert_eq!(manager.changes().await, ["alice desk away"]);
 }
 
 #[tokio::test]
@@ -61,7 +62,7 @@ async fn the_streams_of_a_token_end_when_its_account_is_denied() {
     let mut states = grpc.watch(with_token(ALICE, watch)).await.unwrap().into_inner();
     states.message().await.unwrap();
 
-    manager.people().denied.insert(ALICE_URI);
+    manager.block_account("alice").await;
 
     ends(events).await;
     assert_eq!(
@@ -74,18 +75,17 @@ async fn the_streams_of_a_token_end_when_its_account_is_denied() {
 #[tokio::test]
 async fn a_stream_ends_when_its_address_gets_another_owner() {
     let (manager, api) = start().await;
-    manager.people().owners.insert("sip:201@vedette.test", ALICE_URI);
-    let mut events = api.get("/v1/events?presentity=201@vedette.test").await;
+    let mut events = api.get("/v1/events?presentity=701@vedette.test").await;
     assert!(next(&mut events, "data:").await.contains(ALICE_URI));
 
-    manager.people().owners.insert("sip:201@vedette.test", BOB_URI);
+    manager.move_number().await;
 
     ends(events).await;
 }
 
 #[tokio::test]
 async fn a_session_and_its_stream_end_with_the_password_or_the_account() {
-    let ended = async |token: Option<&str>, change: fn(&FakeManager)| {
+    let ended = async |token: Option<&str>, change: fn(&str) -> String| {
         let (manager, api) = start().await;
         let mut browser = Browser::new(&api);
         match token {
@@ -95,18 +95,18 @@ async fn a_session_and_its_stream_end_with_the_password_or_the_account() {
         let form = browser.form_token("/me").await;
         let events = browser.get("/wall/events?of=alice").await;
 
-        change(&manager);
+        manager.edit_accounts(change).await;
 
         assert_eq!(browser.send_as("/me/status", &form, &[("status", "away")]).await.status(), 303);
-        assert_eq!(manager.writes(), [""; 0], "a write uses no earlier check");
+        assert_eq!(manager.changes().await, [""; 0], "a write uses no earlier check");
         ends(events).await;
         assert_eq!(browser.get("/wall/events?of=alice").await.status(), 401);
         assert!(browser.text("/login").await.contains("Your session has ended"));
     };
-    let deny = |manager: &FakeManager| assert!(manager.people().denied.insert(ALICE_URI));
+    let deny = |accounts: &str| accounts.replacen("password =", "blocked = true, password =", 1);
 
     tokio::join!(
-        ended(None, |manager| manager.people().has_new_password = true),
+        ended(None, |accounts| accounts.replace(PASSWORD, "another")),
         ended(None, deny),
         ended(Some(ALICE), deny),
     );
@@ -143,7 +143,9 @@ async fn a_log_out_that_was_not_recorded_says_so_and_removes_the_cookie() {
     let (manager, api) = start().await;
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
-    manager.refuse_writes(tonic::Status::unavailable("the group has no leader"));
+    for method in ["Readers/EndSession", "People/RemovePass"] {
+        manager.link.fail(method, Fault::Refuse(tonic::Status::unavailable("the group has no leader")));
+    }
 
     let answer = browser.send("/me", "/logout", &[]).await;
 
@@ -153,7 +155,15 @@ async fn a_log_out_that_was_not_recorded_says_so_and_removes_the_cookie() {
 
 #[tokio::test]
 async fn a_session_without_a_proof_ends_at_level_3() {
-    let ((_older, before), (_newer, after)) = (Api::with_manager().await, start().await);
+    let (older, before) = Api::with_setup(Setup::at_level(2)).await;
+    let (_newer, after) = start().await;
+    // The first call gets the challenge.
+    let without_proof = LogInResponse { account: ALICE_URI.into(), ..Default::default() };
+    older.link.fail_after(
+        1,
+        "Presence/LogIn",
+        Fault::Answer(vec![without_proof.encode_to_vec()], tonic::Status::ok("")),
+    );
     let (mut browser, mut later) = (Browser::new(&before), Browser::new(&after));
     browser.log_in(PASSWORD).await;
     later.cookie = browser.cookie.clone();
@@ -165,10 +175,10 @@ async fn a_session_without_a_proof_ends_at_level_3() {
 #[tokio::test]
 async fn the_wallboard_of_a_user_follows_what_subscriptions_would_be_granted() {
     let (manager, api) = start().await;
-    manager
-        .people()
-        .views
-        .extend([(BOB_URI, ("active", "For alice")), ("sip:dave@vedette.test", ("pending", ""))]);
+    for (user, note) in [("bob", "For alice"), ("carol", "Lunch"), ("dave", "Lunch")] {
+        manager.show(user, "away", note).await;
+    }
+    api.block_watchers("carol").await;
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
 
@@ -179,29 +189,27 @@ async fn the_wallboard_of_a_user_follows_what_subscriptions_would_be_granted() {
     let mut events = browser.get("/wall/events?of=bob+carol+dave").await;
     assert!(next(&mut events, "event: all").await.contains("For alice"));
 
-    manager.people().views.remove(BOB_URI);
+    api.block_watchers("bob").await;
     assert!(next(&mut events, "event: some").await.contains("not visible"));
-    manager.people().views.insert("sip:carol@vedette.test", ("active", ""));
+    api.set_rule("carol", json!({ "handling": "allow" })).await;
     ends(events).await;
 }
 
 #[tokio::test]
 async fn a_hidden_change_causes_no_event() {
-    let manager = FakeManager::start(LEVEL_3).await;
-    let bob = placement::PresentityKey::of(BOB_URI).unwrap();
-    let tokens = vec![crate::fake::token(TOKEN, web::Rights::User(bob))];
-    let api = Api::start_with(web::Config { tokens, ..config(&[&manager.address]) }).await;
-    manager.people().views.insert(ALICE_URI, ("active", "Always the same"));
+    let (manager, api) = start().await;
+    manager.show("bob", "away", "Lunch").await;
+    api.show_only_availability("bob").await;
     let mut browser = Browser::new(&api);
-    browser.log_in_with(TOKEN).await;
-    let mut events = browser.get("/wall/events?of=alice").await;
+    browser.log_in_with(ALICE).await;
+    let mut events = browser.get("/wall/events?of=bob").await;
     next(&mut events, "event: all").await;
 
-    manager.show_note("2.0", "away", "At the clinic");
+    manager.show("bob", "away", "At the clinic").await;
     assert!(timeout(Duration::from_secs(1), events.chunk()).await.is_err(), "an event");
 
-    manager.people().views.insert(ALICE_URI, ("active", "For bob"));
-    assert!(next(&mut events, "event: some").await.contains("For bob"));
+    api.set_rule("bob", json!({ "handling": "allow" })).await;
+    assert!(next(&mut events, "event: some").await.contains("At the clinic"));
 }
 
 #[tokio::test]
@@ -213,15 +221,14 @@ async fn only_the_presentity_itself_is_explained_with_its_location() {
         assert_eq!(api.ask(Method::GET, path, token, &Value::Null).await.0, 200);
     }
 
-    let mut readers = manager.metadata("vedette-reader");
-    readers.dedup();
-    assert_eq!(readers, ["owner", ""]);
-    assert!(manager.metadata("vedette-reader").iter().filter(|reader| *reader == "owner").count() <= 2);
+    let calls = manager.link.calls("Presence/Explain");
+    let readers = Vec::from_iter(calls.iter().map(|call| call.header("vedette-reader")));
+    assert_eq!(readers, ["owner", "owner", "", "", "", ""], "each request makes two calls");
 }
 
 #[tokio::test]
 async fn the_address_of_an_account_becomes_no_list_at_any_door() {
-    let ((manager, api), (_older, of_older)) = (start().await, Api::with_manager().await);
+    let (manager, api) = start().await;
     let set = async |api: &Api, token, list: &str| {
         let entries = json!({"entries": ["carol@vedette.test"]});
         api.ask(Method::PUT, &format!("/v1/lists/{list}@vedette.test"), token, &entries).await.0
@@ -233,12 +240,12 @@ async fn the_address_of_an_account_becomes_no_list_at_any_door() {
     let mut grpc = grpc(&api);
 
     assert_eq!([set(&api, TOKEN, "bob").await, set(&api, TOKEN, "team").await], [409, 200]);
-    assert_eq!(set(&of_older, ALICE, "alice").await, 409);
+    assert_eq!(set(&api, ALICE, "alice").await, 409);
     let refused = grpc.set_document(list(BOB_URI, "carol@vedette.test".into())).await;
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
-    assert_eq!(manager.document(BOB_URI, "list"), "");
+    assert_eq!(manager.document(BOB_URI, "list").await, "");
     grpc.set_document(list(BOB_URI, String::new())).await.expect("a list of an older release can be removed");
-    let largest = "x".repeat(facts::Fact::MAX_BYTES);
+    let largest = "bob@vedette.test".to_owned() + &" ".repeat(facts::Fact::MAX_BYTES - 16);
     let of_guest = list("sip:all@vedette.test", largest.clone()).into_inner();
     assert_eq!(grpc.set_document(of_guest).await.unwrap_err().code(), Code::OutOfRange);
     grpc.set_document(list("sip:all@vedette.test", largest)).await.expect("the largest document fits");

@@ -4,7 +4,8 @@ use http_client::{Method, StatusCode, header};
 use serde_json::{Value, json};
 use web::Config;
 
-use crate::fake::{ALICE, Api, FakeManager, TENANT, TOKEN, config};
+use crate::manager::{Setup, TestManager};
+use crate::server::{ALICE, Api, TENANT, TOKEN};
 
 const READS: [&str; 4] = ["/v1/presence/", "/v1/watchers/", "/v1/history/", "/v1/events?presentity="];
 
@@ -25,33 +26,33 @@ async fn tried(api: &Api, token: Option<&str>, uri: &str) -> (Vec<StatusCode>, S
     (reads, ask(Method::PUT, format!("/v1/presence/{uri}/sources/portal")).await)
 }
 
-async fn closed(manager: &FakeManager) -> Api {
+async fn closed(manager: &TestManager) -> Api {
     Api::start_with(Config { open_reads: Some(false), event_streams: 64, ..config(&[&manager.address]) })
         .await
 }
 
 #[tokio::test]
 async fn a_token_allows_reading_and_writing_its_presentities() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start_with(Setup::with_globex()).await;
     let api = closed(&manager).await;
     const OPEN: StatusCode = StatusCode::OK;
     const SHUT: StatusCode = StatusCode::FORBIDDEN;
 
     for (token, alice, foreign) in [(TOKEN, OPEN, OPEN), (TENANT, OPEN, SHUT), (ALICE, OPEN, SHUT)] {
         assert_eq!(tried(&api, Some(token), "alice@vedette.test").await, (vec![alice], alice), "{token}");
-        let (_, written) = tried(&api, Some(token), "alice@elsewhere.test").await;
+        let (_, written) = tried(&api, Some(token), "erin@globex.test").await;
         assert_eq!(written, foreign, "{token}");
     }
     assert_eq!(tried(&api, Some(ALICE), "bob@vedette.test").await, (vec![SHUT], SHUT));
-    assert_eq!(tried(&api, Some(TENANT), "alice@elsewhere.test").await, (vec![SHUT], SHUT));
+    assert_eq!(tried(&api, Some(TENANT), "erin@globex.test").await, (vec![SHUT], SHUT));
     let unauthorized = StatusCode::UNAUTHORIZED;
     assert_eq!(tried(&api, None, "alice@vedette.test").await, (vec![unauthorized], unauthorized));
-    assert_eq!(manager.writes().len(), 4);
+    assert_eq!(manager.link.calls("Presence/Publish").len(), 4);
 }
 
 #[tokio::test]
 async fn a_refusal_describes_the_rights_of_the_token() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let api = closed(&manager).await;
 
     let refused =
@@ -64,7 +65,7 @@ async fn a_refusal_describes_the_rights_of_the_token() {
 
 #[tokio::test]
 async fn the_state_of_the_cluster_is_for_its_operator() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let api = closed(&manager).await;
     let status = async |token: &str| {
         api.http.get(api.url("/v1/status")).bearer_auth(token).send().await.unwrap().status()
@@ -99,7 +100,7 @@ async fn reading_is_open_on_loopback_by_default_but_not_with_a_wrong_token() {
 
 #[tokio::test]
 async fn by_default_only_clients_on_this_machine_read_without_a_token() {
-    let manager = FakeManager::start(1).await;
+    let manager = TestManager::start().await;
     let remote = [
         ("x-forwarded-for", "198.51.100.7"),
         ("x-forwarded-proto", "https"),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http_client::{Method, StatusCode};
 use prost::Message;
 use proto::v1::presence_client::PresenceClient;
-use proto::v1::{AuditEntry, PublishRequest, SetDocumentRequest, WatchRequest};
+use proto::v1::{AddPassRequest, AuditEntry, PublishRequest, SetDocumentRequest, WatchRequest};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use sip::Rate;
@@ -14,8 +14,8 @@ use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 use web::{Config, Rates};
 
-use crate::fake::{ALICE, Api, FakeManager, TENANT, TOKEN, WITH_ROSTER, config};
-use crate::fake_roster::VERSION;
+use crate::manager::{Setup, TestManager};
+use crate::server::{ALICE, Api, TENANT, TOKEN};
 
 const PRESENCE: &str = "/v1/presence/alice@vedette.test";
 const PORTAL: &str = "/v1/presence/alice@vedette.test/sources/portal";
@@ -24,13 +24,14 @@ const STREAM_END: Duration = Duration::from_secs(8);
 
 #[tokio::test]
 async fn a_token_is_shown_once_stored_as_a_hash_and_refused_by_every_instance_after_its_revocation() {
-    let (manager, api) = Api::with_roster().await;
+    let (manager, api) = Api::with_manager().await;
     let other = Api::start(&[&manager.address]).await;
 
     let token = new_token(&api, "administrator").await;
 
     assert!(token.starts_with("vdt_") && token.len() == 47, "{token}");
-    assert_eq!(manager.roster.records().passes[0].key[..], Sha256::digest(&token)[..]);
+    let stored: AddPassRequest = manager.link.calls("People/AddPass")[0].message();
+    assert_eq!(stored.pass.unwrap().key[..], Sha256::digest(&token)[..]);
     let (_, listed) = api.ask(Method::GET, "/v1/tokens", TENANT, &Value::Null).await;
     assert_eq!(
         (&listed["tokens"][0]["created_by"], listed["tokens"][0].get("token")),
@@ -41,7 +42,7 @@ async fn a_token_is_shown_once_stored_as_a_hash_and_refused_by_every_instance_af
 
     assert_eq!(status(&api, Method::DELETE, "/v1/tokens/administrator", TOKEN).await, 200);
 
-    assert_eq!(manager.roster.records().reached, [VERSION; 2]);
+    assert_eq!(manager.link.calls("People/Reach").len(), 2);
     for path in [PRESENCE, XCAP, "/v1/events?presentity=alice@vedette.test"] {
         assert_eq!(status(&other, Method::GET, path, &token).await, 401, "{path}");
     }
@@ -49,8 +50,9 @@ async fn a_token_is_shown_once_stored_as_a_hash_and_refused_by_every_instance_af
 
 #[tokio::test]
 async fn the_streams_of_a_revoked_token_end() {
-    let (manager, api) = Api::with_roster().await;
-    manager.people().views.insert("sip:alice@vedette.test", ("active", "Seen"));
+    let (manager, api) = Api::with_manager().await;
+    manager.show("alice", "away", "Lunch").await;
+    api.show_only_availability("alice").await;
     let (administrator, screen) = (new_token(&api, "administrator").await, new_token(&api, "screen").await);
     let events = api
         .http
@@ -63,19 +65,21 @@ async fn the_streams_of_a_revoked_token_end() {
     let mut states = grpc(&api).await.watch(with_token(watch, &administrator)).await.unwrap().into_inner();
     states.message().await.unwrap();
 
-    manager.roster.records().passes.clear();
+    for name in ["administrator", "screen"] {
+        api.operate(Method::DELETE, &format!("/v1/tokens/{name}"), Value::Null).await;
+    }
 
     assert_eq!(
         timeout(STREAM_END, states.message()).await.unwrap().unwrap_err().code(),
         Code::Unauthenticated
     );
     let events = timeout(STREAM_END, events.text()).await.unwrap().unwrap();
-    assert!(events.matches("Seen").count() == 1 && !events.contains("Lunch"), "{events}");
+    assert!(events.matches("data:").count() == 1 && !events.contains("Lunch"), "{events}");
 }
 
 #[tokio::test]
 async fn wrong_stored_tokens_are_throttled_and_lock_out_no_right_token() {
-    let manager = FakeManager::start(WITH_ROSTER).await;
+    let manager = TestManager::start().await;
     let rates = Rates { failures: Rate { per_second: 1e-3, burst: 2 }, ..Rates::default() };
     let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
     let token = new_token(&api, "administrator").await;
@@ -89,7 +93,7 @@ async fn wrong_stored_tokens_are_throttled_and_lock_out_no_right_token() {
 
 #[tokio::test]
 async fn a_server_without_configured_tokens_checks_stored_tokens() {
-    let (manager, api) = Api::with_roster().await;
+    let (manager, api) = Api::with_manager().await;
     let token = new_token(&api, "administrator").await;
 
     let api = Api::start_with(Config { tokens: Vec::new(), ..config(&[&manager.address]) }).await;
@@ -100,7 +104,7 @@ async fn a_server_without_configured_tokens_checks_stored_tokens() {
 
 #[tokio::test]
 async fn below_level_3_the_routes_of_people_name_the_upgrade() {
-    let (_manager, api) = Api::with_manager().await;
+    let (_manager, api) = Api::with_setup(Setup::at_level(2)).await;
 
     let (refused, body) = api.ask(Method::GET, "/v1/people", TOKEN, &Value::Null).await;
 
@@ -110,7 +114,7 @@ async fn below_level_3_the_routes_of_people_name_the_upgrade() {
 
 #[tokio::test]
 async fn the_end_of_a_token_is_checked() {
-    let (manager, api) = Api::with_roster().await;
+    let (_manager, api) = Api::with_manager().await;
     let made = async |mut fields: Value| {
         (fields["name"], fields["role"]) =
             (json!("lobby"), fields.get("role").cloned().unwrap_or(json!("screen")));
@@ -118,8 +122,8 @@ async fn the_end_of_a_token_is_checked() {
     };
 
     assert_eq!(made(json!({ "ends": "2100-01-31" })).await.1["ends"], "2100-02-01T00:00:00.000Z");
-    made(json!({ "ends": "1960-01-01" })).await;
-    assert_eq!(manager.roster.records().passes[1].ends, 1, "0 would be no end");
+    let (_, past) = made(json!({ "ends": "1960-01-01" })).await;
+    assert_eq!(past["error"], "the end is in the past");
     for wrong in [
         json!({ "ends": "soon" }),
         json!({ "ends": "2100-01-01", "expires": 5 }),
@@ -132,11 +136,10 @@ async fn the_end_of_a_token_is_checked() {
 
 #[tokio::test]
 async fn reception_and_screens_read_only_the_view_that_the_rules_give() {
-    let (manager, api) = Api::with_roster().await;
-    manager
-        .people()
-        .views
-        .extend([("sip:alice@vedette.test", ("active", "Seen")), ("sip:eve@other.test", ("active", "Seen"))]);
+    let (manager, api) = Api::with_manager().await;
+    manager.show("alice", "away", "Lunch").await;
+    api.show_only_availability("alice").await;
+    api.block_watchers("bob").await;
 
     for role in ["reception", "screen"] {
         let token = new_token(&api, role).await;
@@ -144,7 +147,11 @@ async fn reception_and_screens_read_only_the_view_that_the_rules_give() {
         let (_, state) =
             api.ask(Method::GET, &format!("{PRESENCE}?consistent=true"), &*token, &Value::Null).await;
 
-        assert_eq!((&state["notes"], &state["position"]), (&json!(["Seen"]), &json!("")), "{role}");
+        assert_eq!(
+            (&state["basic"], &state["notes"], &state["position"]),
+            (&json!("open"), &json!([]), &json!("0.0")),
+            "{role}"
+        );
         let of_alice = ["watchers", "history", "rules", "call-rules", "calendars", "lists", "people"]
             .map(|path| format!("/v1/{path}/alice@vedette.test"));
         let others = [
@@ -164,13 +171,13 @@ async fn reception_and_screens_read_only_the_view_that_the_rules_give() {
             assert_eq!(status(&api, Method::GET, path, &token).await, 403, "{role} {path}");
         }
     }
-    assert_eq!(manager.followers(), 0);
+    assert_eq!(manager.followers().await, 0);
 }
 
 #[tokio::test]
 async fn reception_sets_chosen_statuses_and_a_screen_sets_nothing() {
-    let (manager, api) = Api::with_roster().await;
-    manager.people().views.insert("sip:alice@vedette.test", ("active", ""));
+    let (manager, api) = Api::with_manager().await;
+    api.block_watchers("bob").await;
     let (reception, screen) = (new_token(&api, "reception").await, new_token(&api, "screen").await);
 
     for (method, path) in [
@@ -186,7 +193,7 @@ async fn reception_sets_chosen_statuses_and_a_screen_sets_nothing() {
     let contacts = json!({ "status": "away", "contacts": [{ "uri": "tel:+4930123456" }] });
     assert_eq!(api.ask(Method::PUT, PORTAL, &*reception, &contacts).await.0, 403);
     assert_eq!(status(&api, Method::PUT, PORTAL, &screen).await, 403);
-    assert_eq!(manager.writes(), [""; 0]);
+    assert_eq!(manager.changes().await, [""; 0]);
 
     assert_eq!(status(&api, Method::PUT, PORTAL, &reception).await, 200);
     assert_eq!(status(&api, Method::DELETE, PORTAL, &reception).await, 200);
@@ -194,8 +201,9 @@ async fn reception_sets_chosen_statuses_and_a_screen_sets_nothing() {
 
 #[tokio::test]
 async fn the_stored_token_of_a_user_opens_that_user_alone() {
-    let (_manager, api) = Api::with_roster().await;
+    let (_manager, api) = Api::with_manager().await;
 
+    api.add_person("alice", "Alice").await;
     let token = new_token(&api, "user").await;
 
     assert_eq!(status(&api, Method::PUT, PORTAL, &token).await, 200);
@@ -208,7 +216,7 @@ async fn the_stored_token_of_a_user_opens_that_user_alone() {
 
 #[tokio::test]
 async fn every_write_names_who_made_it_through_which_door() {
-    let (manager, api) = Api::with_roster().await;
+    let (manager, api) = Api::with_manager().await;
     let token = new_token(&api, "administrator").await;
     let publish = PublishRequest {
         presentity: "alice@vedette.test".into(),
@@ -226,7 +234,12 @@ async fn every_write_names_who_made_it_through_which_door() {
         api.http.put(api.url(XCAP)).header("content-type", "application/auth-policy+xml").bearer_auth(TENANT);
     by_xcap.body(rules).send().await.unwrap();
 
-    let actors = manager.actors().into_iter().map(|actor| AuditEntry::decode(actor).unwrap());
+    let calls =
+        ["Presence/Publish", "Presence/SetDocument"].map(|method| manager.link.calls(method)).concat();
+    let actors = calls.into_iter().map(|call| {
+        let metadata = tonic::metadata::MetadataMap::from_headers(call.headers);
+        AuditEntry::decode(metadata.get_bin("vedette-actor-bin").unwrap().to_bytes().unwrap()).unwrap()
+    });
     let actors: Vec<_> =
         actors.map(|actor| format!("{}, {}, {}", actor.who, actor.door, actor.client)).collect();
     let expected = [
@@ -240,7 +253,7 @@ async fn every_write_names_who_made_it_through_which_door() {
 
 #[tokio::test]
 async fn a_stored_token_may_send_a_large_document_over_grpc() {
-    let (_manager, api) = Api::with_roster().await;
+    let (_manager, api) = Api::with_manager().await;
     let token = new_token(&api, "administrator").await;
     let document = vec![b' '; 200_000].into();
     let large = SetDocumentRequest {

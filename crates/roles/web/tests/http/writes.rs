@@ -3,45 +3,67 @@
 use std::time::{Duration, Instant};
 
 use http_client::Method;
+use proto::v1::{StatusRequest, admin_client::AdminClient};
 use serde_json::json;
 use tonic::Status;
 
-use crate::fake::{Api, FakeManager, LEVEL_3, LOG_TIME, TOKEN, until};
+use crate::link::Fault;
+use crate::manager::TestManager;
+use crate::server::{Api, TOKEN, until};
 
+const PUBLISH: &str = "Presence/Publish";
 const SOURCE: &str = "/v1/presence/alice@vedette.test/sources/desk";
 
 #[tokio::test]
 async fn all_attempts_of_a_write_have_one_repeat_key_and_one_deadline() {
-    let (one, other) = (FakeManager::start(LEVEL_3).await, FakeManager::start(LEVEL_3 + 1).await);
-    one.refuse_writes(Status::deadline_exceeded("the result is unknown"));
-    other.refuse_writes(Status::deadline_exceeded("the result is unknown"));
+    let [one, other] = TestManager::pair().await;
+    one.link.fail(PUBLISH, Fault::LoseAnswer);
+    other.link.fail(PUBLISH, Fault::LoseAnswer);
     let api = Api::start(&[&one.address, &other.address]).await;
     until("the log time is known", async || api.get("/readyz").await.status() == 200).await;
 
+    let before = AdminClient::new(one.channel.clone()).status(StatusRequest {}).await.unwrap().into_inner();
     let began = Instant::now();
     let (status, _) = api.ask(Method::PUT, SOURCE, TOKEN, &json!({"status": "away"})).await;
 
     assert_eq!(status, 504);
     assert!(began.elapsed() >= Duration::from_secs(4), "the deadline and the margin have passed");
-    let [keys, deadlines] = ["vedette-repeat-key", "vedette-deadline"].map(|key| one.metadata(key));
-    assert_eq!(keys, other.metadata("vedette-repeat-key"));
-    assert_eq!(deadlines, other.metadata("vedette-deadline"));
+    let [keys, deadlines] = ["vedette-repeat-key", "vedette-deadline"].map(|key| metadata(&one, key));
+    assert_eq!(keys, metadata(&other, "vedette-repeat-key"));
+    assert_eq!(deadlines, metadata(&other, "vedette-deadline"));
     assert!(keys.len() == 1 && keys[0].len() == 32, "{keys:?}");
-    let ahead = deadlines[0].parse::<u64>().unwrap() - LOG_TIME;
-    assert!((3_500..8_000).contains(&ahead), "{ahead}");
+    let ahead = deadlines[0].parse::<u64>().unwrap() - before.groups[0].log_time;
+    assert!((2_500..8_000).contains(&ahead), "{ahead}");
+    assert_eq!(one.changes().await, ["alice desk away"]);
+}
+
+#[tokio::test]
+async fn a_write_that_arrives_after_its_504_does_not_replace_a_later_write() {
+    let (manager, api) = Api::with_manager().await;
+    let held = manager.link.hold(PUBLISH);
+    let away = json!({"status": "away"});
+    let ((status, _), ()) = tokio::join!(api.ask(Method::PUT, SOURCE, TOKEN, &away), held.arrived());
+    api.operate(Method::PUT, SOURCE, json!({"status": "chat"})).await;
+
+    let late = held.release().await;
+
+    assert_eq!((status.as_u16(), late), (504, tonic::Code::Unavailable));
+    assert_eq!(manager.changes().await, ["alice desk chat"]);
 }
 
 #[tokio::test]
 async fn each_write_has_its_own_repeat_key_and_no_deadline_without_a_log_time() {
-    let (manager, api) = Api::with_manager().await;
+    let manager = TestManager::start().await;
+    manager.link.fail("Admin/Status", Fault::Refuse(Status::unavailable("no member yet")));
+    let api = Api::start(&[&manager.address]).await;
 
     for _ in 0..2 {
         assert_eq!(api.ask(Method::PUT, SOURCE, TOKEN, &json!({"status": "away"})).await.0, 200);
     }
 
-    let keys = manager.metadata("vedette-repeat-key");
+    let keys = metadata(&manager, "vedette-repeat-key");
     assert_ne!(keys[0], keys[1]);
-    assert_eq!(manager.metadata("vedette-deadline"), ["", ""]);
+    assert_eq!(metadata(&manager, "vedette-deadline"), ["", ""]);
 }
 
 #[tokio::test]
@@ -54,13 +76,18 @@ async fn a_refused_document_names_its_own_cause() {
         (Status::unavailable("billing does not answer"), 503, "ask again"),
     ] {
         let (manager, api) = Api::with_manager().await;
-        manager.refuse_writes(refusal.clone());
+        manager.link.fail("Presence/SetDocument", Fault::Refuse(refusal.clone()));
 
         let rule = json!({"watchers": ["bob@vedette.test"], "handling": "block"});
         let (status, body) = api.ask(Method::PUT, "/v1/rules/alice@vedette.test/bob", TOKEN, &rule).await;
 
         assert_eq!((status.as_u16(), body["error"].as_str()), (expected, Some(refusal.message())));
         assert!(body["hint"].as_str().unwrap().contains(hint), "{body}");
-        assert_eq!(manager.metadata("vedette-repeat-key").len(), 1, "it is not repeated");
+        assert_eq!(manager.link.calls("Presence/SetDocument").len(), 1, "it is not repeated");
     }
+}
+
+/// Returns a value of the metadata of each `Publish`.
+fn metadata(manager: &TestManager, key: &str) -> Vec<String> {
+    manager.link.calls(PUBLISH).iter().map(|call| call.header(key).to_owned()).collect()
 }
