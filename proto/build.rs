@@ -7,6 +7,7 @@ const FILES: [&str; 19] = [
     "auth",
     "presence",
     "call_policy",
+    "states",
     "readers",
     "record",
     "connectors",

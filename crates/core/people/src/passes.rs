@@ -43,9 +43,14 @@ impl Served {
         let holder = Holder { name: pass.name.clone(), role: pass.role, ..Holder::default() };
         match (kind, pass.role()) {
             (PassKind::Token, Role::Operator) => Some(holder),
-            (PassKind::Token, Role::User) => person.filter(|person| !is_blocked(person)).map(|person| {
-                Holder { address: person.address, starts_no_calls: pass.starts_no_calls, ..holder }
-            }),
+            (PassKind::Token, Role::User) => {
+                person.filter(|person| !is_blocked(person)).map(|person| Holder {
+                    address: person.address,
+                    starts_no_calls: pass.starts_no_calls,
+                    sees_colleagues: pass.sees_colleagues,
+                    ..holder
+                })
+            }
             (PassKind::Token, _) => Some(Holder { domains: self.domains_of(&pass.scope), ..holder })
                 .filter(|holder| !holder.domains.is_empty()),
             (PassKind::Invitation, _) if !self.has_maker(pass, now) => None,
@@ -65,6 +70,7 @@ impl Served {
             has_issuer: self.options_of(domain).is_some_and(|tenant| tenant.issuer.is_some()),
             version: self.roster.version(),
             starts_no_calls: false,
+            sees_colleagues: false,
         })
     }
 
@@ -158,6 +164,12 @@ impl Editor<'_> {
             return Err(Invalid.because(
                 format!("{:?} cannot be the name of a token", pass.name),
                 format!("write 1 to {MAX_NAME} characters without @"),
+            ));
+        }
+        if pass.sees_colleagues && pass.role() != Role::User {
+            return Err(Invalid.because(
+                "only the token of a user has colleagues",
+                "leave `colleagues` out, or use the role user",
             ));
         }
         let scope = std::mem::take(&mut pass.scope).trim().to_owned();

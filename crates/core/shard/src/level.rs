@@ -74,7 +74,8 @@ pub enum Capability {
     // Level 4
     /// An entry has a calendar time beside its log time.
     TwoClocks,
-    /// A token or an invitation records the limits of its maker, and an invitation is removed with its maker.
+    /// A token or an invitation records the limits of its maker, and an invitation is removed with its maker. The token of a
+    /// user may see colleagues.
     Makers,
     /// A write has the version of the catalogue at which it was admitted, and is refused after a later erasure.
     Admissions,

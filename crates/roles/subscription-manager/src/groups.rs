@@ -5,7 +5,6 @@ pub(crate) mod api_link;
 pub(crate) mod boards;
 pub(crate) mod demux;
 pub(crate) mod driver;
-pub(crate) mod followers;
 pub(crate) mod relay;
 pub(crate) mod restore;
 pub(crate) mod roster_link;

@@ -1,6 +1,7 @@
 //! The gRPC services that API servers and operators call. Each has its own state, and reaches the groups through an [`ApiLink`].
 
 mod admin;
+mod boards;
 mod codec;
 mod connectors;
 mod history;
@@ -9,6 +10,7 @@ mod pbxs;
 mod people;
 mod presence;
 mod readers;
+mod views;
 mod writes;
 
 use std::sync::Arc;

@@ -120,6 +120,7 @@ fn board_request(caller: &Caller, people: &[PresentityKey]) -> v1::FollowBoardRe
     v1::FollowBoardRequest {
         reader: caller.reader(),
         presentities: people.iter().map(PresentityKey::uri).collect(),
+        ..Default::default()
     }
 }
 

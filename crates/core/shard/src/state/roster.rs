@@ -79,6 +79,7 @@ impl Shard {
             if let Some(Kind::AddPass(pass)) = &mut change.kind {
                 pass.maker_token.clear();
                 pass.starts_no_calls = false;
+                pass.sees_colleagues = false;
             }
         }
         roster.apply(changes, now)

@@ -269,7 +269,7 @@ impl Routes {
             Input::Agent(
                 driver::Input::Request { .. } | driver::Input::Import(..) | driver::Input::Exported(..),
             ) => true,
-            Input::Api(..) | Input::Follow(..) | Input::Followers(..) | Input::ReportRecord(_) => true,
+            Input::Api(..) | Input::ReportRecord(_) => true,
             _ => false,
         });
         relay.or_else(|| self.groups.get(&group))

@@ -15,10 +15,9 @@ use bytes::Bytes;
 use cluster::{CaptureReply, Event, Group, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
-use metrics::counter;
 use placement::{Directory, GroupId, PresentityKey, Slot, rendezvous};
 use presence::time::Timestamp;
-use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, PresentityState, RosterState};
+use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, RosterState};
 use presence_agent::driver::{self, Shell};
 use presence_agent::shard::{Shard, ShardSnapshot};
 use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
@@ -33,7 +32,6 @@ use crate::compat::known_pbxs::KnownPbxs;
 use crate::config::Config;
 use crate::groups::boards::Boards;
 use crate::groups::demux::{Demux, Routes};
-use crate::groups::followers::{Followers, TooMany};
 use crate::groups::relay::holder::RelaySender;
 use crate::history::writer::RecordWriter;
 use crate::links::billing::AuthLink;
@@ -41,7 +39,7 @@ use crate::links::dispatchers::Links;
 use crate::links::jobs::{Delivered, JobLink};
 use crate::links::pbxs::{FromAmi, PbxHealth, PbxLink};
 use crate::links::spans::Tracer;
-use crate::metrics::{FULL, Gauges, Meters};
+use crate::metrics::{Gauges, Meters};
 
 pub struct Driver {
     agent: Agent,
@@ -85,10 +83,6 @@ enum Seldom {
 pub enum Input {
     Agent(driver::Input),
     Api(ApiRequest, oneshot::Sender<ApiReply>),
-    /// Adds a program, given by its address, that follows a presentity. There is no reply while the agent does not serve.
-    Follow(PresentityKey, String, oneshot::Sender<Result<watch::Receiver<PresentityState>, TooMany>>),
-    /// Asks for the programs that follow a presentity.
-    Followers(PresentityKey, oneshot::Sender<Vec<String>>),
     /// Asks for the deliveries of each connector.
     Deliveries(oneshot::Sender<BTreeMap<String, Delivered>>),
     /// Asks how the calendars at URLs are doing.
@@ -186,7 +180,6 @@ impl Driver {
             auth,
             demux,
             replies: BTreeMap::new(),
-            followers: Followers::new(config.limits.followers),
             rosters,
             boards,
             record: RecordWriter::new(recorder, id),
@@ -447,9 +440,10 @@ impl Driver {
         }
         self.shell.jobs.forget_stored();
         self.shell.pbxs.forget_stored();
-        // Followers of slots that have left end first.
         self.perform();
-        self.update_all_followers();
+        self.shell
+            .boards
+            .handle_changes_in(|slot| self.agent.slots().group_of(slot) == self.shell.group.id());
     }
 
     /// Converts a log entry. Commands proposed by this start of this node get their tickets.
@@ -510,13 +504,6 @@ impl Driver {
                 self.shell.replies.insert(self.last_ticket, reply);
                 self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
             }
-            Input::Follow(key, program, reply) if self.agent.is_serving() && self.holds(&key) => {
-                let followed = self.shell.followers.add(self.agent.presentity(&key), program);
-                let followed = followed.inspect_err(|_| counter!(FULL, "bound" => "followers").increment(1));
-                drop(reply.send(followed));
-            }
-            Input::Follow(..) => {}
-            Input::Followers(key, reply) => drop(reply.send(self.shell.followers.of(&key))),
             Input::Deliveries(reply) => drop(reply.send(self.shell.jobs.delivered())),
             Input::Ami(event) => {
                 if let Some(input) = self.shell.pbxs.handle_ami(event) {
@@ -541,20 +528,13 @@ impl Driver {
         self.agent.slots().group_of(Slot::of(key)) == self.shell.group.id()
     }
 
-    fn update_all_followers(&mut self) {
-        for key in self.shell.followers.keys() {
-            let state = self.agent.presentity(&key);
-            self.shell.followers.update(state);
-        }
-    }
-
     fn show_counts(&mut self) {
         self.shell.record.report(self.agent.applied());
         self.shell.record.follow_time(&self.shell.group);
-        self.shell.followers.drop_disconnected();
         self.drop_closed_relays();
         self.shell.pbxs.show_gauges();
-        self.gauges.show(&self.agent.counts(), self.shell.followers.len());
+        let programs = self.shell.boards.programs_in(self.shell.group.id(), &self.shell.routes.slots);
+        self.gauges.show(&self.agent.counts(), programs);
     }
 
     fn perform(&mut self) {

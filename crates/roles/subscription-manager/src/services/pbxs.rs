@@ -8,6 +8,7 @@ use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
 use pbx::{BadPbx, CallOrder, PbxAuthor, PbxSettings, StoredPbx};
+use presence_agent::api::BoardReader;
 use presence_agent::api::{ApiReply, Write};
 use presence_agent::shard::{Capability, Level};
 use proto::v1::pbxs_server::Pbxs;
@@ -25,6 +26,7 @@ use crate::groups::api_link::{Api, ApiLink, failure, refused};
 use crate::groups::driver::Input;
 use crate::links::pbxs::{PbxHealth, names_in};
 use crate::metrics::FULL;
+use crate::services::views::ReaderViews;
 use crate::services::writes::{time_left, write_of};
 
 /// How long a listing waits for the changes that other managers have acknowledged.
@@ -139,8 +141,9 @@ impl Pbxs for ApiLink {
         let picked = addresses::presentity(&format!("sip:{}@{domain}", number.trim()), &api.domains()?)
             .ok()
             .filter(|_| is_pickup);
+        let views = ReaderViews { link: self.clone(), reader: BoardReader::User(owner.main.clone()) };
         if let Some(picked) = picked
-            && self.view_of(&owner.main, picked.uri()).await?.subscription_state != "active"
+            && views.view(picked.clone()).await?.0 != proto::v1::SubscriptionState::Active
         {
             let error = format!("{} may not watch {}", owner.main.uri(), picked.uri());
             return Err(refused(

@@ -2,10 +2,9 @@
 
 use facts::Fact;
 use futures_util::stream::BoxStream;
-use futures_util::{StreamExt, future};
 use placement::{GroupId, PresentityKey};
 use presence::package;
-use presence_agent::api::{self, ApiReply, ApiRequest, Owner, SetDocument, SetSource, Write};
+use presence_agent::api::{ApiReply, ApiRequest, Owner, SetDocument, SetSource, Write};
 use proto::v1::call_policy_server::CallPolicy;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
@@ -14,12 +13,11 @@ use proto::v1::{
     PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest, SourcesRequest,
     SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
 };
-use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 
 use crate::groups::addresses;
 use crate::groups::api_link::{Api, ApiLink, call, done};
-use crate::groups::driver::Input;
+use crate::services::boards;
 use crate::services::codec;
 use crate::services::history::HistoryService;
 use crate::services::readers::ReadersService;
@@ -76,8 +74,7 @@ impl Presence for PresenceService {
         request: Request<WatchersRequest>,
     ) -> Result<Response<WatchersResponse>, Status> {
         let (key, group) = self.link.key(&request.get_ref().presentity).await?;
-        let followed = key.clone();
-        let followers = self.link.ask(group, |reply| Input::Followers(followed, reply)).await?;
+        let followers = self.link.api()?.boards.programs_of(&key);
         let watchers = match request.get_ref().followers_only {
             true => Vec::new(),
             false => call!(self.link, group, ApiRequest::Watchers(key), Watchers(watchers)),
@@ -166,19 +163,7 @@ impl Presence for PresenceService {
     }
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let (key, group) = self.link.key(&request.get_ref().presentity).await?;
-        let WatchRequest { after, program, .. } = request.into_inner();
-        let seen = codec::position(&after).map_err(Status::invalid_argument)?;
-        let program = codec::program(program).map_err(Status::invalid_argument)?;
-        let followed = self.link.ask(group, |reply| Input::Follow(key, program, reply)).await?;
-        let states = followed.map_err(|_| {
-            Status::resource_exhausted(
-                "the limit of following programs is reached at this manager (`limits.followers`)",
-            )
-        })?;
-        let is_news = move |state: &api::PresentityState| seen.is_none_or(|seen| state.is_news_after(seen));
-        let states = WatchStream::new(states).filter(move |state| future::ready(is_news(state)));
-        Ok(Response::new(Box::pin(states.map(|state| Ok(codec::state(state))))))
+        boards::watch(&self.link, request.into_inner()).await.map(Response::new)
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::{PresentityKey, Slot};
-use presence_agent::api::{ApiReply, ApiRequest, BoardReader, Cause, LogIn, Write};
+use presence_agent::api::{ApiReply, ApiRequest, LogIn, Write};
 use prost::Message as _;
 use proto::v1::readers_server::Readers;
 use proto::v1::{self, SubscriptionState};
@@ -20,15 +20,14 @@ use sip::Secret;
 use tonic::{Request, Response, Status};
 
 use crate::groups::addresses;
-use crate::groups::api_link::{ApiLink, call, failure};
-use crate::groups::boards::state_name;
+use crate::groups::api_link::{ApiLink, failure};
 use crate::groups::roster_link::roster_slot;
-use crate::services::codec;
 use crate::services::logins::is_blocked;
+use crate::services::views::{MAX_PLACES, ReaderViews, state_name};
 use crate::services::writes::write_of;
+use crate::services::{boards, codec};
 
-/// The most presentities of one `View`, and how many of them wait for billing at a time.
-const MAX_VIEWS: usize = 2_000;
+/// The presentities of one `View` that wait for billing at a time.
 const VIEWS_AT_ONCE: usize = 32;
 /// The most ended sessions under one of the 256 keys. Above: those that expire first are dropped.
 const MAX_ENDED: usize = 1_000;
@@ -101,40 +100,6 @@ impl ReadersService {
     }
 }
 
-impl ApiLink {
-    async fn view_of_colleague(&self, domains: &[String], presentity: String) -> Result<v1::View, Status> {
-        let (api, reader) = (self.api()?, BoardReader::Colleague(domains.into()));
-        let address = addresses::presentity(&presentity, &api.domains()?).ok();
-        let Some(watch) = self.admissions(&reader, address.as_slice()).await?.pop() else {
-            return Ok(view(SubscriptionState::Rejected, None));
-        };
-        if crate::groups::boards::is_undecided(&watch) {
-            return Err(failure(ApiReply::Unavailable(Cause::NoLeader)));
-        }
-        let (granted, state) = call!(
-            self,
-            api.demux.group_of(&watch.main),
-            ApiRequest::Show(reader, watch),
-            Viewed(granted, state)
-        );
-        Ok(view(granted, state.map(|state| codec::state(*state))))
-    }
-
-    pub(crate) async fn view_of(
-        &self,
-        watcher: &PresentityKey,
-        presentity: String,
-    ) -> Result<v1::View, Status> {
-        let Ok(key) = addresses::presentity(&presentity, &self.api()?.domains()?) else {
-            return Ok(view(SubscriptionState::Rejected, None));
-        };
-        let ((presentity, group), watcher) = (self.kept(key).await?, watcher.clone());
-        let (granted, state) =
-            call!(self, group, ApiRequest::View { watcher, presentity }, Viewed(granted, state));
-        Ok(view(granted, state.map(|state| codec::state(*state))))
-    }
-}
-
 #[tonic::async_trait]
 impl Readers for ReadersService {
     type FollowBoardStream = stream::BoxStream<'static, Result<v1::BoardChanges, Status>>;
@@ -143,7 +108,7 @@ impl Readers for ReadersService {
         &self,
         request: Request<v1::FollowBoardRequest>,
     ) -> Answer<Self::FollowBoardStream> {
-        self.link.open_board(request.into_inner()).await.map(Response::new)
+        boards::open(&self.link, request.into_inner()).await.map(Response::new)
     }
 
     async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ResolveResponse> {
@@ -166,24 +131,26 @@ impl Readers for ReadersService {
 
     async fn view(&self, request: Request<v1::ViewRequest>) -> Answer<v1::ViewResponse> {
         let v1::ViewRequest { watcher, presentities, colleague_of } = request.into_inner();
-        if presentities.len() > MAX_VIEWS {
+        if presentities.len() > MAX_PLACES {
             return Err(Status::invalid_argument(format!(
-                "the request has {} presentities; the limit is {MAX_VIEWS}",
+                "the request has {} presentities; the limit is {MAX_PLACES}",
                 presentities.len()
             )));
         }
-        let watcher = &if colleague_of.is_empty() { Some(self.link.key(&watcher).await?.0) } else { None };
-        let (api, domains, is_one) = (self.link.api()?, &colleague_of, presentities.len() == 1);
+        let user = if colleague_of.is_empty() { watcher } else { String::new() };
+        let views = &ReaderViews::of(&self.link, Some(v1::BoardReader { user, colleague_of })).await?;
+        let api = self.link.api()?;
+        let is_one = presentities.len() == 1;
         let views = stream::iter(presentities).map(|presentity| async move {
-            let viewed = match watcher {
-                Some(watcher) => self.link.view_of(watcher, presentity).await,
-                None => self.link.view_of_colleague(domains, presentity).await,
+            let Ok(address) = addresses::presentity(&presentity, &api.domains()?) else {
+                return Ok(view(SubscriptionState::Rejected, None));
             };
-            match viewed {
+            match views.view(address).await {
+                Ok((granted, state)) => Ok(view(granted, state.map(codec::state))),
                 Err(error) if !is_one && api.demux.is_of_lost_group(&error) => {
                     Ok(view(SubscriptionState::Unspecified, None))
                 }
-                viewed => viewed,
+                Err(error) => Err(error),
             }
         });
         Ok(Response::new(v1::ViewResponse { views: views.buffered(VIEWS_AT_ONCE).try_collect().await? }))

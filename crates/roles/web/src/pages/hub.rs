@@ -85,7 +85,7 @@ impl Hub {
     /// Reads a stream until it breaks.
     async fn fill(&self, request: &Request, inbox: &Inbox) -> Result<Infallible, Status> {
         let mut changes = self.open(request).await?;
-        while let Some(v1::BoardChanges { tiles }) = changes.message().await? {
+        while let Some(v1::BoardChanges { tiles, .. }) = changes.message().await? {
             inbox.put(tiles, request.people.len());
         }
         Err(Status::unavailable("the manager has ended the stream"))
@@ -93,7 +93,8 @@ impl Hub {
 
     async fn open(&self, request: &Request) -> Result<Streaming<v1::BoardChanges>, Status> {
         let presentities = request.people.iter().map(PresentityKey::uri).collect();
-        let request = v1::FollowBoardRequest { reader: request.reader.clone(), presentities };
+        let request =
+            v1::FollowBoardRequest { reader: request.reader.clone(), presentities, ..Default::default() };
         self.service.managers.read::<op::FollowBoard>(request).await
     }
 }

@@ -8,7 +8,7 @@ use tonic::{Code, Status, Streaming};
 
 use crate::link::Fault;
 use crate::manager::TestManager;
-use crate::server::{Api, TOKEN, nowhere};
+use crate::server::{Api, TOKEN, config, nowhere};
 
 const SOURCE: &str = "/v1/presence/sip%3Aalice%40vedette.test/sources/portal";
 

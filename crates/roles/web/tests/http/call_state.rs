@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use web::{CallState, Config, Rates};
 
 use crate::manager::{PASSWORD, TestManager};
-use crate::server::{Api, nowhere};
+use crate::server::{Api, config, nowhere};
 
 const NUMBER: &str = "4930987654321";
 

@@ -13,7 +13,7 @@ use web::Config;
 use crate::link::Fault;
 use crate::manager::{PASSWORD, TestManager};
 use crate::pages::Browser;
-use crate::server::{ALICE, Api, TENANT, TOKEN, until};
+use crate::server::{ALICE, Api, TENANT, TOKEN, config, until};
 use crate::tokens::new_token;
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use web::Config;
 use crate::client::Response;
 use crate::link::Fault;
 use crate::manager::TestManager;
-use crate::server::{Api, until};
+use crate::server::{Api, config, until};
 
 const EVENTS: &str = "/v1/events?presentity=alice@vedette.test";
 

@@ -18,7 +18,7 @@ use web::{Config, Rates};
 
 use crate::link::Fault;
 use crate::manager::TestManager;
-use crate::server::{ALICE, Api, TOKEN, until};
+use crate::server::{ALICE, Api, TOKEN, config, until};
 
 type Client = PresenceClient<InterceptedService<Channel, Bearer>>;
 

@@ -18,7 +18,7 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use web::Config;
 
 use crate::client::Client;
-use crate::server::{Api, nowhere};
+use crate::server::{Api, config, nowhere};
 
 #[tokio::test]
 async fn the_health_service_follows_the_readiness_until_the_shutdown() {

@@ -138,9 +138,6 @@ impl TestManager {
             tokio::spawn(manager.serve(CancellationToken::new()));
         }
         until("the managers serve", async || checks.iter().all(|ready| ready().is_ok())).await;
-        for manager in &managers {
-            manager.wait_for_account("alice").await;
-        }
         managers.try_into().ok().unwrap()
     }
 

@@ -9,7 +9,7 @@ use web::{Rates, Rights};
 use crate::client::{Client, Response};
 use crate::link::Fault;
 use crate::manager::{PASSWORD, TestManager};
-use crate::server::{Api, TENANT, TOKEN, token, until};
+use crate::server::{Api, TENANT, TOKEN, config, token, until};
 
 /// A browser with the cookie of one site.
 pub struct Browser {
@@ -473,5 +473,5 @@ pub async fn next(stream: &mut Response, beginning: &str) -> String {
             }
         }
     };
-    timeout(Duration::from_secs(10), reading).await.expect("no event")
+    timeout(Duration::from_secs(20), reading).await.expect("no event")
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use web::{BindError, Config, Rights, Web};
 
 use crate::manager::TestManager;
-use crate::server::{Api, nowhere, token, until};
+use crate::server::{Api, config, nowhere, token, until};
 
 #[tokio::test]
 async fn a_process_is_ready_when_a_manager_serves_else_it_reports_the_reason() {

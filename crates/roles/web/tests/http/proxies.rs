@@ -6,7 +6,7 @@ use web::Config;
 use crate::client::Client;
 use crate::manager::{PASSWORD, TestManager};
 use crate::pages::Browser;
-use crate::server::{Api, TOKEN};
+use crate::server::{Api, TOKEN, config};
 
 #[tokio::test]
 async fn every_link_redirect_and_cookie_of_the_pages_has_the_base_path() {

@@ -6,7 +6,7 @@ use sip::Rate;
 use web::{Config, Rates};
 
 use crate::manager::TestManager;
-use crate::server::{ALICE, Api, TOKEN};
+use crate::server::{ALICE, Api, TOKEN, config};
 
 /// A rate that regains nothing during a test.
 const FEW: Rate = Rate { per_second: 0.001, burst: 3 };

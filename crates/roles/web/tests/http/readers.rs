@@ -15,7 +15,7 @@ use crate::client::Response;
 use crate::link::Fault;
 use crate::manager::{PASSWORD, Setup, TestManager};
 use crate::pages::{Browser, next};
-use crate::server::{ALICE, Api, TENANT, TOKEN, until};
+use crate::server::{ALICE, Api, TENANT, TOKEN, config, until};
 
 const ALICE_URI: &str = "sip:alice@vedette.test";
 const BOB_URI: &str = "sip:bob@vedette.test";

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use web::Config;
 
 use crate::manager::{Setup, TestManager};
-use crate::server::{ALICE, Api, TENANT, TOKEN};
+use crate::server::{ALICE, Api, TENANT, TOKEN, config};
 
 const READS: [&str; 4] = ["/v1/presence/", "/v1/watchers/", "/v1/history/", "/v1/events?presentity="];
 

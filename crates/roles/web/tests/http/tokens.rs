@@ -15,7 +15,7 @@ use tonic::transport::{Channel, Endpoint};
 use web::{Config, Rates};
 
 use crate::manager::{Setup, TestManager};
-use crate::server::{ALICE, Api, TENANT, TOKEN};
+use crate::server::{ALICE, Api, TENANT, TOKEN, config};
 
 const PRESENCE: &str = "/v1/presence/alice@vedette.test";
 const PORTAL: &str = "/v1/presence/alice@vedette.test/sources/portal";

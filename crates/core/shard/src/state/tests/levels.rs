@@ -106,7 +106,12 @@ fn a_subscribe_repeated_through_another_dispatcher_is_notified_through_that() {
 #[test]
 fn the_maker_of_a_token_is_stored_from_level_4_on() {
     let plain = v1::Pass { key: "key".into(), ..v1::Pass::default() };
-    let token = v1::Pass { maker_token: "maker".into(), starts_no_calls: true, ..plain.clone() };
+    let token = v1::Pass {
+        maker_token: "maker".into(),
+        starts_no_calls: true,
+        sees_colleagues: true,
+        ..plain.clone()
+    };
     for (level, stored) in [(3, &plain), (4, &token)] {
         let mut shard = Shard::default();
         shard.apply(raise(level), at(1), Timestamp(0));

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cluster::Group;
 use facts::Fact;
 use metrics::counter;
-use placement::{GroupId, PresentityKey, Slot};
+use placement::{GroupId, PresentityKey};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, RosterState};
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
@@ -23,7 +23,6 @@ use tracing::{error, warn};
 use super::Input;
 use crate::groups::boards::Boards;
 use crate::groups::demux::{Demux, DriverHandle, Routes};
-use crate::groups::followers::Followers;
 use crate::groups::relay::holder::RelaySender;
 use crate::history::writer::RecordWriter;
 use crate::links::billing::{self, AuthLink};
@@ -51,7 +50,6 @@ pub struct ManagerShell {
     pub demux: Demux,
     /// The API requests without a reply yet.
     pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
-    pub followers: Followers,
     pub boards: Boards,
     pub rosters: watch::Sender<Option<RosterState>>,
     pub jobs: JobLink,
@@ -106,30 +104,15 @@ impl Shell for ManagerShell {
                     let _ = waiting.send(reply);
                 }
             }
-            // The presentity has another key now. The client gets it when it repeats the request.
-            Output::Changed(key) if key.renamed().is_some() && !agent.holds(&key) => {
-                self.followers.end(&key);
-            }
             Output::SlotsMoved(slots) => {
                 self.demux.set_slots(&slots);
                 self.routes.clone_from(&self.demux.routes().borrow());
-                // The clients repeat their requests, which then reach the new group.
-                let moved = self
-                    .followers
-                    .keys()
-                    .into_iter()
-                    .filter(|key| slots.group_of(Slot::of(key)) != self.group.id());
-                moved.for_each(|key| self.followers.end(&key));
+                // The new group reports no changes before it has started.
+                self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
             Output::Roster(state) => drop(self.rosters.send_replace(Some(*state))),
             Output::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
-            Output::Changed(key) => {
-                self.boards.handle_change(&key);
-                if self.followers.is_followed(&key) {
-                    let state = agent.presentity(&key);
-                    self.followers.update(state);
-                }
-            }
+            Output::Changed(key) => self.boards.handle_change(&key),
             Output::Unreadable(key, fact) => unreadable(&key, fact),
             Output::Hidden { address, main } => {
                 warn!(%address, %main, "What is stored under a further address does not apply; set it again for the main address");

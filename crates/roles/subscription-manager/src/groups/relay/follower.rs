@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::Members;
 use metrics::{counter, gauge};
 use placement::{GroupId, NodeId, PresentityKey, Slot};
-use presence_agent::api::{ApiReply, ApiRequest, Cause, PresentityState};
+use presence_agent::api::{ApiReply, ApiRequest, Cause};
 use presence_agent::{GroupMessage, LinkId, RemoteAccounts, RosterMessage, SharedAccounts, driver};
 use proto::v1::from_holder::Kind;
 use proto::v1::groups_client::GroupsClient;
@@ -28,7 +28,6 @@ use super::{MAX_MESSAGE, decode, encode, holders_in_order, successors};
 use crate::config::LinkLimits;
 use crate::groups::demux::{DriverHandle, Routes};
 use crate::groups::driver::{Input, Neighbours};
-use crate::groups::followers::{Followers, TooMany};
 use crate::history::codec;
 use crate::links::dispatchers::LIMITS;
 use crate::metrics::{FULL, HOLDER_REACHED, RELAYED};
@@ -54,9 +53,6 @@ pub struct Relay {
     routes: watch::Receiver<Routes>,
     members: Members,
     accounts: RemoteAccounts,
-    followers: Followers,
-    /// The presentities of followers, whose state is to be read again.
-    outdated: Vec<PresentityKey>,
     /// Deleted histories for which the record had no room.
     deleted: Vec<(Box<str>, u64)>,
     erased: u64,
@@ -79,10 +75,6 @@ struct Connection {
 enum Waiting {
     Api(oneshot::Sender<ApiReply>),
     Record(oneshot::Sender<()>),
-    /// The first state for a program, given by its address.
-    Follow(String, oneshot::Sender<Result<watch::Receiver<PresentityState>, TooMany>>),
-    /// A later one.
-    State(PresentityKey),
 }
 
 impl Relay {
@@ -100,8 +92,6 @@ impl Relay {
             neighbours,
             members,
             accounts: RemoteAccounts::new(&accounts, group),
-            followers: Followers::new(limits.followers),
-            outdated: Vec::new(),
             deleted: Vec::new(),
             erased: 0,
             passed: PassedRequests::new(limits.passed_requests, Instant::now()),
@@ -178,10 +168,6 @@ impl Relay {
             let has_room = outgoing.capacity() > 0;
             if has_room && std::mem::take(&mut asks_again) {
                 connection.send(Asked::Again(true));
-                continue;
-            }
-            if let Some(key) = self.outdated.pop_if(|_| has_room) {
-                connection.call(&ApiRequest::State(key.clone()), Waiting::State(key))?;
                 continue;
             }
             tokio::select! {
@@ -273,10 +259,6 @@ impl Relay {
                 connection.send(Asked::Exported(PassedName { state, fingerprint }));
             }
             Input::Api(request, reply) => connection.call(&request, Waiting::Api(reply))?,
-            Input::Follow(key, program, reply) => {
-                connection.call(&ApiRequest::State(key), Waiting::Follow(program, reply))?
-            }
-            Input::Followers(key, reply) => drop(reply.send(self.followers.of(&key))),
             Input::ReportRecord(reply) => {
                 let number = connection.await_reply(Waiting::Record(reply));
                 connection.send(Asked::ReportRecord(number));
@@ -321,28 +303,14 @@ impl Relay {
                 if as_503(&answer)
                     .is_some_and(|refusal| !self.passed.may_refuse(&refusal, Instant::now())) => {}
             Some(answer) => {
-                match connection.deliver(&self.neighbours, answer) {
-                    Some((Waiting::Follow(program, reply), ApiReply::State(state))) => {
-                        let followed = self.followers.add(state, program);
-                        drop(reply.send(
-                            followed.inspect_err(|_| counter!(FULL, "bound" => "followers").increment(1)),
-                        ));
-                    }
-                    Some((Waiting::State(_), ApiReply::State(state))) if !self.followers.have(&state) => {
-                        self.followers.update(state)
-                    }
-                    Some((Waiting::State(_), ApiReply::State(_))) => {}
-                    // Its programs repeat their requests.
-                    Some((Waiting::State(key), _)) => self.followers.end(&key),
-                    _ => {}
-                }
+                connection.deliver(&self.neighbours, answer);
             }
             None => {}
         }
         Ok(())
     }
 
-    /// Passes the reports of the group to the boards, the followers and the other agents of this manager.
+    /// Passes the reports of the group to the boards and the other agents of this manager.
     async fn spread(&mut self, mut news: GroupMessage) {
         let Routes { slots, groups, .. } = self.routes.borrow().clone();
         self.accounts.follow(&news);
@@ -350,12 +318,9 @@ impl Relay {
         match news.changed() {
             Some(changed) => {
                 changed.iter().for_each(|key| self.neighbours.boards.handle_change(key));
-                self.outdated.extend(changed.iter().filter(|key| self.followers.is_followed(key)).cloned());
             }
             None => {
                 self.neighbours.boards.handle_changes_in(|slot| slots.group_of(slot) == self.group);
-                self.followers.drop_disconnected();
-                self.outdated = self.followers.keys();
             }
         }
         for (group, driver) in groups.into_iter().filter(|(group, _)| *group != self.group) {
@@ -391,8 +356,8 @@ impl Connection {
         }) as u32
     }
 
-    /// Delivers a response or a reply. Returns the replies about followers.
-    fn deliver(&mut self, neighbours: &Neighbours, answer: Kind) -> Option<(Waiting, ApiReply)> {
+    /// Delivers a response or a reply. Returns `None` if nothing waits for it.
+    fn deliver(&mut self, neighbours: &Neighbours, answer: Kind) -> Option<()> {
         match answer {
             Kind::Response(response) => {
                 neighbours.links.respond(*self.links.get(response.link as usize)?, response.message)
@@ -404,11 +369,11 @@ impl Connection {
             Kind::Reply(GroupCall { number, value }) => match (self.waiting.remove(&number)?, decode(&value))
             {
                 (Waiting::Api(reply), Ok(value)) => drop(reply.send(value)),
-                (waiting, value) => return Some((waiting, value.unwrap_or(ApiReply::Unknown))),
+                _ => return None,
             },
             _ => {}
         }
-        None
+        Some(())
     }
 
     /// Delivers the answers that are on their way.

@@ -11,8 +11,8 @@ use proto::v1::{self, AuditEntry, Person, SubscriptionState};
 use tonic::Status;
 
 use crate::groups::api_link::{ApiLink, call, failure};
-use crate::groups::boards::MAX_PLACES;
 use crate::groups::roster_link::{new_id, refusal, refuse_lists};
+use crate::services::views::{MAX_PLACES, ReaderViews};
 
 /// The people of an answer without a limit.
 const PAGE: usize = 100;
@@ -21,8 +21,8 @@ const MAX_PAGE: usize = 20_000;
 
 pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::FoundPeople, Status> {
     let (served, rights) = (link.api()?.roster()?.served, request.rights.unwrap_or_default());
-    let reader = link.board_reader(request.reader.clone()).await?;
-    let own = match &reader {
+    let views = ReaderViews::of(link, request.reader.clone()).await?;
+    let own = match &views.reader {
         BoardReader::User(user) => {
             Some((served.roster.person(user.as_str()).unwrap_or_default(), served.tenant_of(user.domain())))
         }
@@ -45,7 +45,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
         || served.roster.find(query).map(|found| PresentityKey::restored(found.address())).collect();
     let selected = match &*request.status {
         "" => None,
-        status => Some(with_status(link, &reader, addresses(), status).await?),
+        status => Some(with_status(&views, addresses(), status).await?),
     };
     let selects = |address: &str| selected.as_ref().is_none_or(|selected| selected.contains(address));
     let first = request.offset as usize;
@@ -72,8 +72,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
 /// Returns the people whom the reader sees with a status. Billing is asked only about those whom the rules alone would show so, and
 /// about no more than a board has.
 async fn with_status(
-    link: &ApiLink,
-    reader: &BoardReader,
+    views: &ReaderViews,
     addresses: Vec<PresentityKey>,
     status: &str,
 ) -> Result<std::collections::BTreeSet<PresentityKey>, Status> {
@@ -85,16 +84,16 @@ async fn with_status(
     };
     let status = PresenceStatus::parse(status).ok_or_else(|| refusal(unknown()))?;
     let matching = async |watches: Vec<Admission>| {
-        let glances = link.glances(reader, &watches).await?;
+        let glances = views.glance(&watches).await?;
         let has_status =
             |(watch, glance): (Admission, Glance)| (glance.status == Some(status)).then_some(watch.main);
         Ok::<Vec<_>, Status>(watches.into_iter().zip(glances).filter_map(has_status).collect())
     };
     let granted = |main| Admission { main, billing: SubscriptionState::Active, addresses: Vec::new() };
     let mut found = matching(addresses.into_iter().map(granted).collect()).await?;
-    if *reader != BoardReader::Token {
+    if views.reader != BoardReader::Token {
         found.truncate(MAX_PLACES);
-        found = matching(link.admissions(reader, &found).await?).await?;
+        found = matching(views.admit_all(found).await?).await?;
     }
     Ok(found.into_iter().collect())
 }
