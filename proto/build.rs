@@ -48,7 +48,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .compile_fds(descriptors)?;
     let mut api = protox::Compiler::new(["."])?;
     api.include_imports(true).include_source_info(true);
-    api.open_files(["vedette/v1/presence.proto", "vedette/v1/call_policy.proto"])?;
+    api.open_files(["vedette/v1/presence.proto", "vedette/v1/call_policy.proto", "vedette/v1/states.proto"])?;
     let folder = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(folder.join("api.descriptors"), api.encode_file_descriptor_set())?;
     std::fs::write(folder.join("operations.rs"), operations::module(&pool)?)?;

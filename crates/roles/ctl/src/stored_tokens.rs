@@ -17,7 +17,7 @@ use super::{answer, names, seconds};
 #[command(after_help = "\
 Examples:
   vedette ctl token add lobby --role screen --scope acme.example --expires 90d > lobby.token
-  vedette ctl token add crm --role user --scope anna
+  vedette ctl token add crm --role user --scope anna --colleagues
   vedette ctl token revoke lobby
 
 The tokens of the settings are not listed.")]
@@ -41,6 +41,9 @@ enum Step {
         /// A tenant or a domain, which is not needed if there is only one; the person of a user's token
         #[arg(long)]
         scope: Option<String>,
+        /// Let a user's token also read the colleagues whom the user's phone sees
+        #[arg(long)]
+        colleagues: bool,
         /// The lifetime, such as 90d [default: no end]
         #[arg(long, value_name = "DURATION", value_parser = seconds)]
         expires: Option<u64>,
@@ -62,7 +65,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
         Step::Add { expires: Some(0), .. } => Err(Failure::Usage(
             "`--expires 0` leaves the token no time: write a duration such as 90d, or leave it out for no end".to_owned(),
         )),
-        Step::Add { name, role, scope, expires, ends } => {
+        Step::Add { name, role, scope, colleagues, expires, ends } => {
             let scope = match (&role, scope) {
                 (TokenRole::User, Some(person)) => names::address(client, person).await?,
                 (_, Some(scope)) => scope,
@@ -72,7 +75,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
                     _ => String::new(),
                 },
             };
-            let token = client.call(routes::ADD_TOKEN.body(&NewToken { name, role, scope, ends, expires: expires.unwrap_or(0) }))
+            let token = client.call(routes::ADD_TOKEN.body(&NewToken { name, role, scope, colleagues, ends, expires: expires.unwrap_or(0) }))
                 .await?;
 crate::warn(&token.warning);
             if !as_json {
@@ -93,8 +96,13 @@ crate::warn(&token.warning);
     }
 }
 
-fn made(StoredToken { name, role, scope, ends, .. }: &StoredToken) -> String {
-    let scope = if scope.is_empty() { String::new() } else { format!(" of {scope}") };
+/// Returns the scope, with the colleagues if the token sees them.
+fn reach(token: &StoredToken) -> String {
+    if token.colleagues { format!("{}, sees colleagues", token.scope) } else { token.scope.clone() }
+}
+
+fn made(token @ StoredToken { name, role, scope, ends, .. }: &StoredToken) -> String {
+    let scope = if scope.is_empty() { String::new() } else { format!(" of {}", reach(token)) };
     let ends = ends.as_deref().map_or("without an end".to_owned(), |ends| format!("until {}", moment(ends)));
     format!("made the token {name}: {role}{scope}, {ends}. Its secret is shown only this once.")
 }
@@ -111,12 +119,13 @@ fn list(StoredTokens { tokens }: &StoredTokens) -> String {
         ("ENDS", Whole),
         ("MADE BY", Left),
     ]);
-    for StoredToken { id, name, role, scope, created_by, ends, .. } in tokens.iter().cloned() {
+    for token in tokens {
+        let StoredToken { id, name, role, created_by, ends, .. } = token.clone();
         table.row([
             id,
             name,
             role.into(),
-            or_dash(scope),
+            or_dash(reach(token)),
             or_dash(ends.as_deref().map(moment).unwrap_or_default()),
             created_by,
         ]);

@@ -40,6 +40,8 @@ pub struct Caller {
     pub door: Door,
     /// The token of a user whose maker could not start that user's calls.
     pub starts_no_calls: bool,
+    /// The token of a user that also reads what the user's phone sees of other people.
+    pub sees_colleagues: bool,
     /// The version of the catalogue in which a manager found `person`.
     pub admitted_at: Option<u64>,
 }
@@ -151,6 +153,7 @@ impl Caller {
             who,
             door,
             starts_no_calls: false,
+            sees_colleagues: false,
             admitted_at: None,
         }
     }
@@ -190,6 +193,7 @@ impl Caller {
             person,
             who,
             starts_no_calls: holder.starts_no_calls,
+            sees_colleagues: holder.sees_colleagues,
             ..*self
         })
     }
@@ -200,6 +204,18 @@ impl Caller {
             Some(Rights::User(user)) => Some(user),
             _ => self.person.as_ref(),
         }
+    }
+
+    /// Returns whether the client gets the views that the rules of these people give it, in place of their unfiltered states.
+    pub fn reads_views_of(&self, people: &[PresentityKey]) -> bool {
+        let has_views =
+            self.sees_colleagues || matches!(self.rights, Some(Rights::Reception(_) | Rights::Screen(_)));
+        has_views && people.iter().any(|person| self.own_address() != Some(person))
+    }
+
+    /// Returns whether the client is a program with the plain token of a user. The pages show every user the colleagues.
+    pub fn sees_only_itself(&self) -> bool {
+        matches!(self.rights, Some(Rights::User(_))) && !self.sees_colleagues && self.door != Door::Page
     }
 
     /// Returns whose view the client gets of other people; `None` if its rights do not depend on their rules.

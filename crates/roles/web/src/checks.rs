@@ -127,7 +127,9 @@ pub fn check_followed(presentities: usize) -> Result<(), ApiError> {
         }
         1..=MAX_FOLLOWED => Ok(()),
         _ => {
-            let hint = format!("at most {MAX_FOLLOWED} in a stream; open several streams");
+            let hint = format!(
+                "at most {MAX_FOLLOWED} in a stream; /v1/states/events has the statuses of more people"
+            );
             let error = format!("{presentities} presentities are too many for one stream");
             Err(ApiError::bad_request(error, hint))
         }

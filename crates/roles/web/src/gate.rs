@@ -8,7 +8,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use futures_util::future::try_join_all;
 use placement::PresentityKey;
-use proto::v1::ConnectorRights;
+use proto::v1::{self, ConnectorRights};
 use proto::{Operation, Right, op};
 use tokio::time::sleep;
 
@@ -26,7 +26,7 @@ const FOR_SERVERS: &str = "this operation is not for clients";
 /// The right of a caller to follow presentities.
 pub struct Grant {
     pub caller: Caller,
-    addresses: Vec<PresentityKey>,
+    pub addresses: Vec<PresentityKey>,
     /// The main address of each requested address.
     pub owners: Vec<PresentityKey>,
 }
@@ -146,6 +146,41 @@ impl Service {
         is_covered.then_some(owner.main).ok_or_else(|| not_opened(rights, address))
     }
 
+    /// Returns the main address of a person, and the view that the person's rules give the caller. Refuses a person whose rules give
+    /// the caller no state.
+    pub async fn view(
+        &self,
+        kind: RequestKind,
+        caller: &Caller,
+        address: &PresentityKey,
+    ) -> Result<(PresentityKey, v1::PresentityState), ApiError> {
+        let rights = caller
+            .rights
+            .as_ref()
+            .ok_or_else(|| self.access.needs_token("reading needs a bearer token here"))?;
+        let main = self.readers.resolve(kind, address).await?.main;
+        let is_in_scope = match rights {
+            // The managers decide as for a subscription, also across tenants. If the user's address had become an alias, they would
+            // decide for another account.
+            Rights::User(user) => {
+                caller.sees_colleagues && self.readers.resolve(kind, user).await?.main == *user
+            }
+            rights => rights.has_domain(main.domain()),
+        };
+        if !is_in_scope {
+            return Err(not_opened(rights, address));
+        }
+        let v1::BoardReader { user, colleague_of } = caller.reader().unwrap_or_default();
+        let request = v1::ViewRequest { watcher: user, colleague_of, presentities: vec![main.uri()] };
+        let view = self.managers.read::<op::View>(request).await?.views.pop();
+        let Some(state) = view.and_then(|view| view.state) else {
+            refused("rights");
+            let error = format!("the rules of {} do not show the status to this log-in", address.uri());
+            return Err(ApiError::forbidden(&error, "the person or an administrator can change the rules"));
+        };
+        Ok((main, state))
+    }
+
     /// Admits a stream of presentities.
     pub async fn grant(&self, caller: Caller, addresses: Vec<PresentityKey>) -> Result<Grant, ApiError> {
         addresses.iter().try_for_each(|_| self.count(RequestKind::Read, &caller))?;
@@ -194,7 +229,7 @@ impl Service {
         addresses: &[PresentityKey],
     ) -> Result<Vec<PresentityKey>, ApiError> {
         let owners = addresses.iter().map(async |address| {
-            if caller.reads_views() {
+            if caller.reads_views_of(addresses) {
                 return Ok(self.view(RequestKind::Read, caller, address).await?.0);
             }
             let admitted = self.authorize(Right::ReadState, caller, address).await?;

@@ -8,17 +8,18 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, header};
 use axum::routing::{MethodRouter, any};
 use facts::Fact;
-use futures_util::stream::{self, BoxStream};
-use futures_util::{FutureExt, StreamExt};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryStreamExt};
 use presence::position::Position;
 use proto::op;
 use proto::v1::call_policy_server::{CallPolicy, CallPolicyServer};
 use proto::v1::presence_server::{Presence, PresenceServer};
+use proto::v1::states_server::{States, StatesServer};
 use proto::v1::{
     CallDecision, DecideRequest, DialRequest, DialResponse, Document, ExplainRequest, Explanation,
     GetDocumentRequest, GetRequest, HistoryRequest, HistoryResponse, LogInRequest, LogInResponse,
-    PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest, SourcesRequest,
-    SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
+    PersonStates, PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest,
+    SourcesRequest, SourcesResponse, StatesRequest, WatchRequest, WatchersRequest, WatchersResponse,
 };
 use tokio::time::timeout;
 use tonic::codegen::Service as _;
@@ -27,12 +28,14 @@ use tonic::{Code, Request, Response, Status};
 use crate::api::{MAX_BODY, REQUEST_TIME};
 use crate::caller::{Caller, Door};
 use crate::error::ApiError;
+use crate::follow::{documents, states};
 use crate::service::{Service, address};
 use crate::{metrics, refusals};
 
-pub const SERVICES: [&str; 2] = ["vedette.v1.Presence", "vedette.v1.CallPolicy"];
+pub const SERVICES: [&str; 3] = ["vedette.v1.Presence", "vedette.v1.States", "vedette.v1.CallPolicy"];
 /// The paths of the methods.
 pub const PATH: &str = "/vedette.v1.Presence/{*method}";
+pub const STATES_PATH: &str = "/vedette.v1.States/{*method}";
 pub const CALL_POLICY_PATH: &str = "/vedette.v1.CallPolicy/{*method}";
 /// The longest `SetDocument`, in bytes: the largest document, and the other fields of its message.
 const MAX_DOCUMENT_MESSAGE: usize = Fact::MAX_BYTES + 4096;
@@ -60,6 +63,10 @@ impl Grpc {
             let request = axum::extract::Request::from_parts(head, body);
             PresenceServer::new(Grpc(service)).max_decoding_message_size(limit).call(request).await
         })
+    }
+
+    pub fn states(service: Arc<Service>) -> StatesServer<Grpc> {
+        StatesServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
     }
 
     pub fn call_policy(service: Arc<Service>) -> CallPolicyServer<Grpc> {
@@ -93,7 +100,8 @@ impl Grpc {
 }
 
 type Answer<T> = Result<Response<T>, Status>;
-type States = BoxStream<'static, Result<PresentityState, Status>>;
+/// tonic ends a call at the first error. No stream ends with OK, after which clients would not call again.
+type Messages<T> = BoxStream<'static, Result<T, Status>>;
 
 fn no_passwords() -> ApiError {
     let hint = "leave `credentials` out and send `authorization: Bearer TOKEN`";
@@ -112,7 +120,7 @@ impl CallPolicy for Grpc {
 
 #[tonic::async_trait]
 impl Presence for Grpc {
-    type WatchStream = States;
+    type WatchStream = Messages<PresentityState>;
 
     async fn publish(&self, request: Request<PublishRequest>) -> Answer<PublishResponse> {
         self.answer("Publish", request, async |caller, message| {
@@ -196,7 +204,7 @@ impl Presence for Grpc {
         self.answer("LogIn", request, async |_, _| Err(no_passwords())).await
     }
 
-    async fn watch(&self, request: Request<WatchRequest>) -> Answer<States> {
+    async fn watch(&self, request: Request<WatchRequest>) -> Answer<Self::WatchStream> {
         self.answer("Watch", request, async |caller, message| {
             let wanted = self.0.presentity(&message.presentity)?;
             let seen = match &*message.after {
@@ -207,15 +215,27 @@ impl Presence for Grpc {
                 })?),
             };
             let grant = self.0.grant(caller, vec![wanted]).await?;
-            let states = self.0.follow(&grant, vec![seen]).await?.map(|(_, state)| state);
-            // tonic ends the call at the first error.
-            let refusal = self.0.clone().revoked(grant).map(|refusal| Err(refusal.into())).into_stream();
-            let closed = self.0.closing.clone().cancelled_owned();
-            // OK would mean that no more states exist, and clients would not call again.
-            let stops =
-                Status::unavailable("this process stops; call again with the last `position` as `after`");
-            let states = stream::select(refusal, states.map(Ok)).take_until(closed);
-            Ok(states.chain(stream::iter([Err(stops)])).boxed())
+            let states = documents::follow(&self.0, grant, vec![seen]).await?;
+            Ok(states.map_ok(|(_, state)| state).map_err(Status::from).boxed())
+        })
+        .await
+    }
+}
+
+#[tonic::async_trait]
+impl States for Grpc {
+    type WatchStatesStream = Messages<PersonStates>;
+
+    async fn get_states(&self, request: Request<StatesRequest>) -> Answer<PersonStates> {
+        self.answer("GetStates", request, async |caller, message| {
+            states::read(&self.0, &caller, &message.of).await
+        })
+        .await
+    }
+
+    async fn watch_states(&self, request: Request<StatesRequest>) -> Answer<Self::WatchStatesStream> {
+        self.answer("WatchStates", request, async |caller, message| {
+            Ok(states::follow(self.0.clone(), caller, &message.of).await?.map_err(Status::from).boxed())
         })
         .await
     }

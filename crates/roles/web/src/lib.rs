@@ -12,11 +12,10 @@
 //! | `people`, `imports`, `passes` | the operations about the directory of people, and about stored tokens, invitations and sessions |
 //! | `grpc`, `reflection` | the gRPC server, on the same port, and its description |
 //! | `pages` | web pages: "My status", the wallboard, and pages for operators |
-//! | `events` | follows presentities, across failures of managers |
+//! | `follow`, `streams`, `events` | the one way to follow state, its limits, and server-sent events |
 //! | `caller`, `tokens`, `rights` | authentication of clients, and the rights of a token |
 //! | `gate` | the check of rights, for the present owner of an address; again while a stream lasts |
 //! | `readers` | asks managers for the owners of addresses, for sessions, and for the views of users |
-//! | `views` | what reception and screens read |
 //! | `domains` | the served domains, which change at run time |
 //! | `throttle` | limits of requests |
 //! | `refusals` | logs refused requests |
@@ -41,6 +40,7 @@ mod cors;
 mod domains;
 mod error;
 mod events;
+mod follow;
 mod gate;
 mod grpc;
 pub mod health;
@@ -60,9 +60,9 @@ mod refusals;
 mod rights;
 pub mod server;
 mod service;
+mod streams;
 mod throttle;
 mod tokens;
-mod views;
 mod writes;
 mod xcap;
 
@@ -152,6 +152,7 @@ impl Web {
         // The timeout of a call begins with its first byte, not when its message is complete.
         let calls = Router::new()
             .route(grpc::PATH, grpc::Grpc::presence(service.clone()))
+            .route_service(grpc::STATES_PATH, grpc::Grpc::states(service.clone()))
             .route_service(grpc::CALL_POLICY_PATH, grpc::Grpc::call_policy(service.clone()))
             .layer(from_fn(api::in_time));
         let documents = xcap::router(service.clone()).layer(from_fn(api::in_time));

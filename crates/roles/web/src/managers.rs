@@ -14,9 +14,8 @@ use axum::http::uri::PathAndQuery;
 use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
 use placement::host_port;
-use presence::position::Position;
 use proto::OperationKind::{Control, Lookup, Read, SlowRead, Write, WriteOnce, WriteSeries};
-use proto::v1::{ExportPiece, ExportRequest, PresentityState, RosterChanged, WatchRequest};
+use proto::v1::{ExportPiece, ExportRequest, RosterChanged};
 use proto::{Operation, OperationKind, Unstamped, op};
 use tls::InternalTls;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -210,18 +209,6 @@ impl Managers {
             }
         }
         incomplete.ok_or_else(|| failures.into_status(self))
-    }
-
-    /// Begins to follow a presentity for `program` at any manager, after the position `seen`.
-    pub async fn watch(
-        &self,
-        presentity: &str,
-        program: &str,
-        seen: Option<Position>,
-    ) -> Result<Streaming<PresentityState>, Status> {
-        let after = seen.map(|position| position.to_string()).unwrap_or_default();
-        let request = WatchRequest { presentity: presentity.to_owned(), after, program: program.to_owned() };
-        self.read::<op::Watch>(request).await
     }
 
     pub fn any_serving(&self) -> bool {

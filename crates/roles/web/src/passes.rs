@@ -21,6 +21,8 @@ use crate::tokens::{self, TokenId};
 
 /// The beginning of a stored token and of the code of an invitation, by which scanners of secrets recognise them.
 pub const TOKEN_PREFIX: &str = "vdt_";
+/// The first level that stores `Pass.sees_colleagues`.
+const COLLEAGUES_LEVEL: u32 = 4;
 /// The tokens that a warning names.
 const MAX_NAMED: usize = 20;
 const INVITATION_TIME: SignedDuration = SignedDuration::from_hours(7 * 24);
@@ -53,8 +55,20 @@ impl Service {
 
     /// Makes a token with the name, role, scope and end of `pass`. Also returns a warning if the token got an earlier end.
     pub async fn add_token(&self, caller: &Caller, pass: v1::Pass) -> Result<(NewPass, String), ApiError> {
-        let v1::Pass { name, role, scope, ends, .. } = pass;
-        let pass = v1::Pass { kind: PassKind::Token.into(), name, role, scope, ends, ..Default::default() };
+        let v1::Pass { name, role, scope, ends, sees_colleagues, .. } = pass;
+        // A manager of level 3 would store the token without this right.
+        if sees_colleagues {
+            self.managers.check_level(COLLEAGUES_LEVEL).await?;
+        }
+        let pass = v1::Pass {
+            kind: PassKind::Token.into(),
+            name,
+            role,
+            scope,
+            ends,
+            sees_colleagues,
+            ..Default::default()
+        };
         let new = self.store_with_secret(caller, pass).await?;
         let mut warning = String::new();
         if new.pass.ends != ends {

@@ -121,7 +121,22 @@ impl Service {
             }
             found => Some(found?),
         };
-        found.map_or_else(|| self.user_for(caller, name), |found| Ok(PresentityKey::restored(&found.address)))
+        match found {
+            Some(found) => Ok(PresentityKey::restored(&found.address)),
+            // An address without an account, such as a parking slot, has no spaces.
+            None if name.trim().contains(' ') => match notation::number(name) {
+                Ok(Some(number)) => self.user_for(caller, &number),
+                _ => {
+                    let error = format!("no single person has the name {name:?}");
+                    Err(ApiError::new(
+                        axum::http::StatusCode::NOT_FOUND,
+                        error,
+                        "write the address with its domain",
+                    ))
+                }
+            },
+            None => self.user_for(caller, name),
+        }
     }
 
     /// Returns a person with phones and kept messages, to an administrator or to that person.

@@ -6,13 +6,9 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use facts::Fact;
-use futures_util::future::try_join_all;
-use futures_util::stream::{self, BoxStream, StreamExt};
 use placement::PresentityKey;
-use presence::position::Position;
 use proto::{Precondition, RefusalCause, op, v1};
 use sip::digest::Credentials;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataValue;
@@ -22,13 +18,11 @@ use crate::caller::{Access, Caller};
 use crate::checks::{calling_party, check_note, check_publication, check_source, presentity};
 use crate::domains::ServedDomains;
 use crate::error::ApiError;
-use crate::events::follower::Follower;
-use crate::gate::Grant;
 use crate::managers::Managers;
 use crate::readers::Readers;
 use crate::rights::Rights;
+use crate::streams::SharedByStreams;
 use crate::throttle::{RequestKind, Throttle};
-use crate::views::ViewFollower;
 use crate::{Config, HttpLimits, conditions, writes};
 
 /// How often a change of a document is tried.
@@ -43,8 +37,7 @@ pub struct Service {
     pub readers: Readers,
     pub throttle: Throttle,
     pub limits: HttpLimits,
-    /// A permit for each followed presentity.
-    followed: Arc<Semaphore>,
+    pub streams: SharedByStreams,
     pub domains: ServedDomains,
 }
 
@@ -55,7 +48,6 @@ impl Service {
         config: &Config,
         closing: CancellationToken,
     ) -> Service {
-        let followed = Arc::new(Semaphore::new(config.event_streams.min(Semaphore::MAX_PERMITS)));
         Service {
             readers: Readers::new(managers.clone()),
             managers,
@@ -63,7 +55,7 @@ impl Service {
             access,
             throttle: Throttle::new(config.rates),
             limits: config.limits,
-            followed,
+            streams: SharedByStreams::new(config.event_streams),
             domains: ServedDomains::new(config.domains.clone()),
         }
     }
@@ -164,7 +156,7 @@ impl Service {
         presentity: &PresentityKey,
         consistent: bool,
     ) -> Result<v1::PresentityState, ApiError> {
-        if caller.reads_views() && caller.own_address() != Some(presentity) {
+        if caller.reads_views_of(std::slice::from_ref(presentity)) {
             self.count(RequestKind::Read, caller)?;
             return Ok(self.view(RequestKind::Read, caller, presentity).await?.1);
         }
@@ -233,51 +225,6 @@ impl Service {
         let domain = domain.map(|domain| domain.trim_start_matches('@').to_ascii_lowercase());
         let domains = self.access.exported_domains(caller, domain)?;
         Ok(self.managers.export(&v1::ExportRequest { domains, ..request }).await?)
-    }
-
-    /// Begins to follow each presentity after its position. All are opened before this returns, so that an invalid
-    /// one is refused. Returns the states, each with the index of its presentity, until the process shuts down.
-    pub async fn follow(
-        &self,
-        grant: &Grant,
-        positions: Vec<Option<Position>>,
-    ) -> Result<BoxStream<'static, (usize, v1::PresentityState)>, ApiError> {
-        if grant.caller.reads_views() {
-            let follower = ViewFollower::new(
-                self.managers.clone(),
-                &grant.caller,
-                &grant.owners,
-                self.permit(grant.owners.len())?,
-            );
-            return Ok(follower.states().take_until(self.closing.clone().cancelled_owned()).boxed());
-        }
-        let owners = grant.owners.iter().zip(positions);
-        let followers =
-            try_join_all(owners.map(|(owner, seen)| self.follow_one(owner, grant.caller.address(), seen)))
-                .await?;
-        let places = followers.into_iter().enumerate().map(|(place, follower)| {
-            follower.states(self.closing.clone()).map(move |state| (place, state)).boxed()
-        });
-        Ok(stream::select_all(places).boxed())
-    }
-
-    /// Begins to follow a presentity for `program`, without a check of rights.
-    pub async fn follow_one(
-        &self,
-        presentity: &PresentityKey,
-        program: String,
-        seen: Option<Position>,
-    ) -> Result<Follower, ApiError> {
-        Follower::begin(self.managers.clone(), presentity, program, seen, self.permit(1)?).await
-    }
-
-    fn permit(&self, presentities: usize) -> Result<OwnedSemaphorePermit, ApiError> {
-        self.followed.clone().try_acquire_many_owned(presentities.try_into().unwrap_or(u32::MAX)).map_err(
-            |_| {
-                let hint = "close unused streams, or use another server";
-                ApiError::busy("this server has reached its limit of followed presentities", hint)
-            },
-        )
     }
 
     pub async fn publish(

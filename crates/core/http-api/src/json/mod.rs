@@ -122,6 +122,7 @@ mod people;
 mod person_export;
 mod policy;
 mod presence;
+mod states;
 mod tenants;
 mod typed;
 
@@ -137,6 +138,7 @@ pub use pbxs::*;
 pub use person_export::*;
 pub use policy::*;
 pub use presence::*;
+pub use states::*;
 pub use tenants::*;
 use utoipa::ToSchema;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};

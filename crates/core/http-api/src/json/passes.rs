@@ -20,6 +20,9 @@ pub struct StoredToken {
     pub role: TokenRole,
     /// A tenant or a domain; the address of a user; empty for an operator.
     pub scope: String,
+    /// As in the request that made the token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub colleagues: bool,
     #[schema(format = DateTime)]
     pub created: String,
     pub created_by: String,
@@ -45,6 +48,9 @@ pub struct NewToken {
     /// A tenant or a domain, which may be left out if the maker has only one; the address of a user; none for an operator.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub scope: String,
+    /// For the role `user`: the token also reads the states of other people, as the phone of that user sees them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub colleagues: bool,
     /// A time, or a date in UTC, which includes its day. Without `ends` and `expires` the token has no end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends: Option<String>,
@@ -148,6 +154,7 @@ impl From<v1::Pass> for StoredToken {
             role: people::role_name(pass.role()).into(),
             name: pass.name,
             scope: if pass.address.is_empty() { pass.scope } else { pass.address },
+            colleagues: pass.sees_colleagues,
             created: date(pass.began),
             created_by: pass.origin,
             ends: (pass.ends > 0).then(|| date(pass.ends)),

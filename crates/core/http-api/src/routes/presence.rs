@@ -4,7 +4,8 @@ use serde_json::json;
 
 use crate::description::RoutePace;
 use crate::json::{
-    Dialled, FeatureCode, History, PresentityState, SetSource, SourceChanged, Sources, Watchers,
+    Dialled, FeatureCode, History, PresentityState, SeenStates, SetSource, SourceChanged, Sources,
+    WantedPeople, Watchers,
 };
 use crate::names::{CSV, NDJSON, TEXT};
 use crate::query::{CallStateQuery, EventsQuery, ExportQuery, HistoryQuery, PresenceQuery};
@@ -63,6 +64,37 @@ routes! {
         header("Last-Event-ID", "As `after`, and instead of it; browsers send it by themselves.");
         pace(RoutePace::Stream);
         returns_as(200, &["text/event-stream"], "Events, each with `id` and `data`.");
+    }
+
+    /// The statuses of many people: ?of={name}
+    ///
+    /// Up to 2,000 people, each as the token may see that person.
+    STATES: Get "/v1/states", query WantedPeople, reply SeenStates {
+        returns(200, "In the order of the request and of its lists.");
+    }
+
+    /// The statuses of more people than fit into a URL
+    ///
+    /// Changes nothing.
+    STATES_OF_MANY: Post "/v1/states", body WantedPeople, reply SeenStates {
+        example(json!({ "of": ["alice@vedette.test", "201..220", "Sales"] }));
+        returns(200, "In the order of the request and of its lists.");
+    }
+
+    /// The statuses of many people, live: ?of={name}
+    ///
+    /// Server-sent events, each with SeenStates as its data: first all people, then those who change, at most four times a
+    /// second. The last event has the type `end`, and the reason as its data.
+    STATE_EVENTS: Get "/v1/states/events", query WantedPeople, raw NotJson {
+        pace(RoutePace::Stream);
+        returns_as(200, &["text/event-stream"], "Events without ids, because each stream begins with all people.");
+    }
+
+    /// The statuses of more people than fit into a URL, live
+    STATE_EVENTS_OF_MANY: Post "/v1/states/events", body WantedPeople, raw NotJson {
+        example(json!({ "of": ["alice@vedette.test", "201..220", "Sales"] }));
+        pace(RoutePace::Stream);
+        returns_as(200, &["text/event-stream"], "As for GET.");
     }
 
     /// The past changes of a presentity, with source and time

@@ -22,7 +22,7 @@ const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
 const OTHER_ROUTERS: [(&str, usize); 6] = [
     ("api/mod.rs", 1),
     ("health.rs", 4),
-    ("lib.rs", 2),
+    ("lib.rs", 3),
     ("reflection.rs", 2),
     ("xcap.rs", 1),
     ("pages/login.rs", 1),

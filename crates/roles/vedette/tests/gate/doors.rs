@@ -7,7 +7,7 @@ use facts::Fact;
 
 use crate::grpc::Call;
 use crate::readers::Reader::*;
-use crate::readers::{OWNER, OWNERS_NUMBER};
+use crate::readers::{OWNER, OWNERS_NUMBER, SEE_COLLEAGUES};
 use crate::things::Thing::{self, *};
 use crate::things::{ADMINS, FRIENDS, KEEPERS, RECEPTION, RESTRICTED, Readers};
 use crate::{documents, http, phone};
@@ -103,7 +103,7 @@ const EVERYBODY: &str = "everybody@vedette.test";
 pub const MY_LIST: &str = "list-of-{me}";
 
 const PRESENT_USERS: Readers =
-    &[&[Owner, OwnersToken, OtherTenant, OtherTenantInDomain], FRIENDS, RESTRICTED];
+    &[&[Owner, OwnersToken, OtherTenant, OtherTenantInDomain], FRIENDS, RESTRICTED, SEE_COLLEAGUES];
 /// The request of gRPC reflection with an empty field 7, `list_services`.
 const LIST_SERVICES: &str = "\x3a\0";
 const EVENTLIST: &str = "Supported: eventlist\r\n";
@@ -111,8 +111,10 @@ const LIST_IN_BODY: &str = "Supported: eventlist\r\nRequire: recipient-list-subs
     Content-Disposition: recipient-list\r\nContent-Type: application/resource-lists+xml\r\n";
 
 pub fn all() -> Vec<Door> {
-    let mut doors =
-        [of_lists(), of_server(), of_pages_about_lists()].into_iter().flatten().collect::<Vec<_>>();
+    let mut doors = [of_lists(), of_server(), of_pages_about_lists(), of_states()]
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>();
     for uri in [OWNER, OWNERS_NUMBER] {
         doors.extend(
             [of_sip(uri), of_api(uri), of_xcap(uri), of_pages(uri), of_grpc(uri)].into_iter().flatten(),
@@ -492,6 +494,28 @@ fn of_pages_about_lists() -> Vec<Door> {
     doors
 }
 
+/// Returns the doors at which programs get the statuses of many people.
+fn of_states() -> Vec<Door> {
+    let body = r#"{"of": ["{uri}"]}"#;
+    let mut doors = vec![
+        api("POST", "/v1/states", OWNER, body, &[Status, Note, Name]),
+        api("POST", "/v1/states/events", OWNER, body, &[Status, Note]).by(Way::Stream),
+        grpc(Call::GetStates, ALL, &[Note, ListMembers]),
+        grpc(Call::WatchStates, OWNERS_NUMBER, &[Status, Note]),
+    ];
+    for (of, shows) in [
+        (OWNERS_NUMBER, &[Status, Note][..]),
+        (ALL, &[Note, ListMembers]),
+        (PARTNERS, &[]),
+        (OWNERS_LIST, &[]),
+        (EVERYBODY, &[Note, Name]),
+    ] {
+        doors.push(api("GET", "/v1/states?of={uri}", of, "", shows));
+        doors.push(api("GET", "/v1/states/events?of={uri}", of, "", shows).by(Way::Stream));
+    }
+    doors
+}
+
 fn of_grpc(uri: &str) -> Vec<Door> {
     let explain = |watcher: &str, event| Call::Explain { watcher: watcher.into(), event };
     let mut doors = vec![
@@ -535,7 +559,7 @@ impl Door {
         match &self.way {
             // Pages keep the entries of a list for 30 s, so they would not show the member that is added.
             Way::Stream(request) => ![TEAM, ALL, PARTNERS].iter().any(|list| request.path.ends_with(list)),
-            way => matches!(way, Way::Subscription(_) | Way::Grpc(Call::Watch, _)),
+            way => matches!(way, Way::Subscription(_) | Way::Grpc(Call::Watch | Call::WatchStates, _)),
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use proto::v1;
 use proto::v1::call_policy_client::CallPolicyClient;
 use proto::v1::presence_client::PresenceClient;
+use proto::v1::states_client::StatesClient;
 use tokio::runtime::Runtime;
 use tonic::transport::{Channel, Endpoint};
 
@@ -28,6 +29,8 @@ pub enum Call {
     Sources,
     Watchers,
     Watch,
+    GetStates,
+    WatchStates,
     History,
     GetDocument(&'static str),
     /// Removes the document with this name.
@@ -48,7 +51,11 @@ pub enum Call {
 impl Call {
     /// Returns the service and the method.
     pub fn method(&self) -> String {
-        let service = if matches!(self, Call::Decide { .. }) { "CallPolicy" } else { "Presence" };
+        let service = match self {
+            Call::Decide { .. } => "CallPolicy",
+            Call::GetStates | Call::WatchStates => "States",
+            _ => "Presence",
+        };
         let name: String = format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect();
         format!("{service}/{name}")
     }
@@ -68,6 +75,7 @@ impl Client {
     pub fn call(&self, call: &Call, about: &str, operator: &Client, sink: &Sink) -> bool {
         let (presentity, source) = (about.to_owned(), "portal".to_owned());
         let mut client = PresenceClient::new(self.channel.clone());
+        let mut states = StatesClient::new(self.channel.clone());
         match call.clone() {
             Call::Get => {
                 record(sink, client.get(self.request(v1::GetRequest { presentity, consistent: true })))
@@ -77,7 +85,16 @@ impl Client {
                 sink,
                 client.watchers(self.request(v1::WatchersRequest { presentity, followers_only: false })),
             ),
-            Call::Watch => self.watch(presentity, sink),
+            Call::Watch => follow(
+                sink,
+                client.watch(self.request(v1::WatchRequest { presentity, ..Default::default() })),
+            ),
+            Call::GetStates => {
+                record(sink, states.get_states(self.request(v1::StatesRequest { of: vec![presentity] })))
+            }
+            Call::WatchStates => {
+                follow(sink, states.watch_states(self.request(v1::StatesRequest { of: vec![presentity] })))
+            }
             Call::History => record(
                 sink,
                 client.history(self.request(v1::HistoryRequest { presentity, ..Default::default() })),
@@ -128,26 +145,6 @@ impl Client {
         answer.map(tonic::Response::into_inner).unwrap_or_default()
     }
 
-    /// Waits for the first state. A task records the later states.
-    fn watch(&self, presentity: String, sink: &Sink) -> bool {
-        let request = self.request(v1::WatchRequest { presentity, ..Default::default() });
-        record(sink, async {
-            let mut states = PresenceClient::new(self.channel.clone()).watch(request).await?.into_inner();
-            let (first, sink) = (states.message().await?, sink.clone());
-            sink.opened();
-            tokio::spawn(async move {
-                while let Some(state) = states.message().await.transpose() {
-                    sink.add(format!("{state:?}").as_bytes());
-                    if state.is_err() {
-                        break;
-                    }
-                }
-                sink.ended();
-            });
-            Ok(first)
-        })
-    }
-
     fn request<T>(&self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         let token = self.token.as_ref().map(|token| ("authorization", format!("Bearer {token}")));
@@ -164,4 +161,26 @@ fn record<T: Debug>(sink: &Sink, call: impl Future<Output = Result<T, tonic::Sta
     let text = format!("{answer:?}");
     sink.add(text.as_bytes());
     sink.answered(answer.is_ok(), &text)
+}
+
+/// Waits for the first state. A task records the later states.
+fn follow<T: Debug + Send + 'static>(
+    sink: &Sink,
+    call: impl Future<Output = Result<tonic::Response<tonic::Streaming<T>>, tonic::Status>>,
+) -> bool {
+    record(sink, async {
+        let mut states = call.await?.into_inner();
+        let (first, sink) = (states.message().await?, sink.clone());
+        sink.opened();
+        tokio::spawn(async move {
+            while let Some(state) = states.message().await.transpose() {
+                sink.add(format!("{state:?}").as_bytes());
+                if state.is_err() {
+                    break;
+                }
+            }
+            sink.ended();
+        });
+        Ok(first)
+    })
 }

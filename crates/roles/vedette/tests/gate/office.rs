@@ -101,7 +101,11 @@ impl Office {
             self.write("PATCH", &format!("/v1/people/{}", person.address()), json!({ "role": role }));
         }
         let made = STORED_TOKENS
-            .map(|(reader, role, scope)| (reader, self.new_token(&format!("{reader:?}"), role, scope)));
+            .map(|(reader, role, scope)| {
+let colleagues = readers::SEE_COLLEAGUES.contains(&reader);
+let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope, "colleagues": colleagues });
+(reader, self.new_token(token))
+});
         self.stored_tokens = made.into();
         self
     }
@@ -277,7 +281,7 @@ impl Office {
         );
         self.write("PATCH", "/v1/tenants/acme", json!({ "forbidden_targets": ["@marker-forbidden.test"] }));
         for name in ["marker-lobby", "marker-revoked", "shared"] {
-            self.new_token(name, "screen", "acme");
+            self.new_token(json!({ "name": name, "role": "screen", "scope": "acme" }));
         }
         self.write("DELETE", "/v1/tokens/marker-revoked", Value::Null);
         self.session.get_or_init(|| {
@@ -285,8 +289,8 @@ impl Office {
         });
     }
 
-    fn new_token(&self, name: &str, role: &str, scope: &str) -> String {
-        let made = self.write("POST", "/v1/tokens", json!({ "name": name, "role": role, "scope": scope }));
+    fn new_token(&self, token: Value) -> String {
+        let made = self.write("POST", "/v1/tokens", token);
         between(&made.body, "\"token\":\"", "\"").to_owned()
     }
 

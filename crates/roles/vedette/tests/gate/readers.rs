@@ -33,6 +33,9 @@ pub enum Reader {
     /// Has no credentials, and runs on the machine of the server (`http.open_reads`).
     LocalProgram,
     OwnersToken,
+    /// The stored tokens of [`Colleague`] and of [`AvailabilityOnly`] that see colleagues.
+    ColleaguesToken,
+    AvailabilityToken,
     TenantsToken,
     OtherTenantsToken,
     ReceptionToken,
@@ -70,6 +73,8 @@ pub const PROGRAMS: &[Reader] = &[
     Anonymous,
     LocalProgram,
     OwnersToken,
+    ColleaguesToken,
+    AvailabilityToken,
     TenantsToken,
     OtherTenantsToken,
     ReceptionToken,
@@ -80,13 +85,17 @@ pub const PROGRAMS: &[Reader] = &[
 ];
 
 /// The readers whose tokens are stored, each with its role and scope.
-pub const STORED_TOKENS: [(Reader, &str, &str); 5] = [
+pub const STORED_TOKENS: [(Reader, &str, &str); 7] = [
     (OwnersToken, "user", OWNER),
+    (ColleaguesToken, "user", "colleague@vedette.test"),
+    (AvailabilityToken, "user", "availabilityonly@vedette.test"),
     (ReceptionToken, "reception", "acme"),
     (ScreenToken, "screen", "acme"),
     (OtherTenantsReception, "reception", "globex"),
     (RevokedToken, "administrator", "acme"),
 ];
+
+pub const SEE_COLLEAGUES: &[Reader] = &[ColleaguesToken, AvailabilityToken];
 
 pub const DOMAIN: &str = "vedette.test";
 pub const OWNER: &str = "alice@vedette.test";

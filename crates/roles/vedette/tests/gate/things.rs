@@ -7,6 +7,7 @@ use Thing::*;
 use facts::Fact;
 
 use crate::readers::Reader::{self, *};
+use crate::readers::SEE_COLLEAGUES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Thing {
@@ -70,9 +71,10 @@ pub const RECEPTION: &[Reader] = &[Receptionist, ReceptionToken];
 pub const RESTRICTED: &[Reader] =
     &[AvailabilityOnly, PolitelyBlocked, Blocked, BlockedByNumber, WaitsForOwner, WaitsForBilling];
 /// The readers that belong to the owner's tenant, or did at first.
-pub const TENANT: Readers = &[KEEPERS, FRIENDS, VIEWERS, RESTRICTED, &[Removed, RevokedToken]];
+pub const TENANT: Readers =
+    &[KEEPERS, FRIENDS, VIEWERS, RESTRICTED, SEE_COLLEAGUES, &[Removed, RevokedToken]];
 /// The programs that read what a watcher without a rule sees.
-const FOLLOWERS: &[Reader] = &[LocalProgram, TenantsWebhook];
+const FOLLOWERS: &[Reader] = &[LocalProgram, TenantsWebhook, ColleaguesToken];
 
 const fn row(thing: Thing, markers: &'static [&'static str], sees: Readers, may_see: Readers) -> Row {
     Row { thing, markers, sees, may_see }
@@ -92,7 +94,7 @@ const BUSY: &[&str] = &[
 #[rustfmt::skip]
 pub const RIGHTS: &[Row] = &[
     //  thing            markers                                      sees                                                  may see
-    row(Availability,    OPEN,                                        &[KEEPERS, FRIENDS, FOLLOWERS, &[AvailabilityOnly]],  &[]),
+    row(Availability,    OPEN,                                        &[KEEPERS, FRIENDS, FOLLOWERS, &[AvailabilityOnly, AvailabilityToken]],  &[]),
     row(Status,          BUSY,                                        &[KEEPERS, FRIENDS, FOLLOWERS],                       &[]),
     row(Note,            &["marker-note", "marker-phone-note", "marker-permanent"], &[KEEPERS, FRIENDS, FOLLOWERS], &[]),
     row(MeetingTitle,    &["marker-meeting"],                         &[KEEPERS, &[LocalProgram]],                          &[FRIENDS, FOLLOWERS]),
@@ -110,7 +112,7 @@ pub const RIGHTS: &[Row] = &[
     row(Contacts,        &["marker-contact", "marker-own-list"],      &[KEEPERS],                                           &[]),
     row(CalendarUrl,     &["marker-calendar"],                        &[KEEPERS],                                           &[]),
     // A stored list is for all users of its domain, because billing gives no tenant to its address.
-    row(ListMembers,     &["marker-member"],                          &[KEEPERS, FRIENDS, RESTRICTED],                      &[VIEWERS, &[OtherTenantInDomain]]),
+    row(ListMembers,     &["marker-member"],                          &[KEEPERS, FRIENDS, RESTRICTED, SEE_COLLEAGUES],      &[VIEWERS, &[OtherTenantInDomain]]),
     row(DomainRules,     &["marker-domain-rule"],                     &[ADMINS],                                            &[]),
     row(ConnectorName,   &["marker-connector"],                       &[ADMINS],                                            &[&[Log]]),
     row(ConnectorUrl,    &["marker-url"],                             &[ADMINS, &[TenantsWebhook]],                         &[]),
@@ -118,7 +120,7 @@ pub const RIGHTS: &[Row] = &[
     row(PbxSettings,     &["marker-pbx-host"],                        &[ADMINS],                                            &[]),
     row(PbxPasswords,    &["marker-pbx-password", "marker-ami-password"], &[],                                              &[]),
     // The rules of a person hide the state, not the name.
-    row(Name,            &["marker-name"],                            &[KEEPERS, FRIENDS, VIEWERS],                         &[RESTRICTED, &[TenantsWebhook]]),
+    row(Name,            &["marker-name"],                            &[KEEPERS, FRIENDS, VIEWERS, SEE_COLLEAGUES],         &[RESTRICTED, &[TenantsWebhook]]),
     row(MailAddress,     &["marker-mail"],                            &[KEEPERS],                                           &[]),
     row(TokenName,       &["marker-lobby"],                           &[ADMINS],                                            &[]),
     row(TenantOptions,   &["marker-forbidden"],                       &[ADMINS],                                            &[]),

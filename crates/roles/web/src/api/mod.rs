@@ -24,6 +24,7 @@ pub(crate) mod policy;
 mod presence;
 mod routes;
 pub mod rules;
+mod states;
 mod uploads;
 
 use std::sync::Arc;

@@ -50,6 +50,7 @@ pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<jso
         name: new.name,
         role: role.into(),
         scope: new.scope,
+        sees_colleagues: new.colleagues,
         ..Default::default()
     };
     let (NewPass { pass, secret }, warning) = service.add_token(&caller, pass).await?;

@@ -5,7 +5,7 @@ use http_api::routes;
 use super::binding::{BoundRoute, bind};
 use super::{
     calendars, call_state, calls, cluster, connectors, description, history, imports, passes, pbxs, people,
-    person_export, policy, presence, rules,
+    person_export, policy, presence, rules, states,
 };
 use crate::events;
 
@@ -17,6 +17,10 @@ pub fn all() -> Vec<BoundRoute> {
         bind(routes::SET_SOURCE, presence::set_source),
         bind(routes::REMOVE_SOURCE, presence::remove_source),
         bind(routes::EVENTS, events::follow),
+        bind(routes::STATES, states::read),
+        bind(routes::STATES_OF_MANY, states::read_many),
+        bind(routes::STATE_EVENTS, states::follow),
+        bind(routes::STATE_EVENTS_OF_MANY, states::follow_many),
         bind(routes::HISTORY, history::history),
         bind(routes::DELETE_HISTORY, history::delete),
         bind(routes::EXPORT_HISTORY, history::export),

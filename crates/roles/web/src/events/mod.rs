@@ -2,12 +2,11 @@
 //!
 //! Each event is the present state of one presentity. Intermediate states may be skipped, the last one never, and
 //! missed ones are not stored. A client that reconnects with the id of the last event (`Last-Event-ID`, as browsers
-//! do) receives only newer states. A slow client costs one unsent event for each followed presentity, because the
-//! manager keeps only the newest state. The server disconnects a client that reads nothing. The stream ends
+//! do) receives only newer states. A slow client costs one unsent event for each followed presentity, because its
+//! feed keeps only the newest state. The server disconnects a client that reads nothing. The stream ends
 //! when its rights end, or when an address gets another owner.
 
 mod event_id;
-pub mod follower;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,7 +18,7 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use event_id::{EventId, InvalidEventId};
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
@@ -27,6 +26,7 @@ use proto::v1;
 use crate::caller::Caller;
 use crate::checks::{check_followed, with_plus};
 use crate::error::ApiError;
+use crate::follow::documents;
 use crate::json::PresentityState;
 use crate::service::Service;
 
@@ -53,18 +53,18 @@ pub async fn follow(
         Some(id) => seen.resume(id.to_str().unwrap_or_default()).unwrap_or_default(),
         None => after.map_or(Ok(()), |id| seen.resume(&id))?,
     }
-    let states =
-        service.follow(&grant, seen.positions().collect()).await?.scan(seen, |seen, (place, state)| {
-            seen.record(
-                place,
-                Position::parse(&state.position).filter(|position| *position != Position::default()),
-            );
-            std::future::ready(Some(event(seen, state)))
-        });
-    let events =
-        stream::once(std::future::ready(retry_event())).chain(states).take_until(service.revoked(grant));
+    let states = documents::follow(&service, grant, seen.positions().collect()).await?;
+    let events = states.scan(seen, |seen, next| {
+        std::future::ready(next.ok().map(|(place, state)| event(seen, place, state)))
+    });
+    Ok(response(events))
+}
+
+/// Answers a program with server-sent events.
+pub fn response(events: impl Stream<Item = Event> + Send + 'static) -> Response {
+    let events = stream::iter([retry_event()]).chain(events).map(Ok::<_, Infallible>);
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("alive");
-    Ok(([UNBUFFERED], Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive)).into_response())
+    ([UNBUFFERED], Sse::new(events).keep_alive(keep_alive)).into_response()
 }
 
 /// Returns each presentity of the query once, in order, and the id of the last event.
@@ -99,7 +99,8 @@ impl From<InvalidEventId> for ApiError {
     }
 }
 
-fn event(seen: &EventId, state: v1::PresentityState) -> Event {
+fn event(seen: &mut EventId, place: usize, state: v1::PresentityState) -> Event {
+    seen.record(place, Position::parse(&state.position).filter(|position| *position != Position::default()));
     let event = Event::default().id(seen.to_string());
     // Serialisation of this type cannot fail.
     event.clone().json_data(PresentityState::from(state)).unwrap_or(event)

@@ -14,19 +14,18 @@ use axum::http::header;
 use axum::response::IntoResponse;
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
-use proto::{Right, v1};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use super::Pages;
-use super::hub::{Feed, Tiles};
 use super::session::unix_now;
 use super::view::Shown;
 use super::visitor::{Answer, Fields, Visitor, lasts};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::follow::Outage;
+use crate::follow::board::{SeenPerson, StatusBoard};
 use crate::readers::RECHECK;
-use crate::rights::Rights;
 use crate::throttle::RequestKind;
 
 /// How long a page waits for the first statuses.
@@ -44,19 +43,7 @@ pub struct Board {
     pub shown: Vec<Shown>,
     /// The places of the people whom the visitor could not see when the board was opened.
     pub hidden: BTreeSet<usize>,
-    people: Arc<[PresentityKey]>,
-    sight: Sight,
-    feed: Feed,
-}
-
-/// What limits the view of a visitor.
-enum Sight {
-    /// The manager applies the rules of each person.
-    Rules,
-    /// A token shows the whole state of the people that it covers.
-    Token(Rights),
-    /// Open reading shows every state, and nothing of the directory.
-    Open,
+    pub statuses: StatusBoard,
 }
 
 impl Board {
@@ -66,33 +53,11 @@ impl Board {
         caller: &Caller,
         people: Arc<[PresentityKey]>,
     ) -> Result<Board, ApiError> {
-        let reader = caller.reader();
-        let sight = match (&reader, &caller.rights) {
-            (Some(_), _) => Sight::Rules,
-            (None, Some(rights)) => Sight::Token(rights.clone()),
-            (None, None) => Sight::Open,
-        };
-        if let (Sight::Open, Some(person)) = (&sight, people.first()) {
-            pages.service.authorize(Right::ReadState, caller, person).await?;
-        }
-        let feed = pages.hub.follow(reader, people.clone());
-        let (mut tiles, deadline) = (Tiles::new(), Instant::now() + PATIENCE);
-        while tiles.len() < people.len()
-            && let Ok(more) = timeout_at(deadline, feed.next()).await
-        {
-            tiles.extend(more);
-        }
-        let why = feed.outage().unwrap_or("no answer yet");
-        let (mut shown, mut hidden) = (Vec::with_capacity(people.len()), BTreeSet::new());
-        for (place, person) in people.iter().enumerate() {
-            let seen = match tiles.remove(&place) {
-                Some(tile) => sight.of(person, tile),
-                None => Some(Shown::unknown(person, why)),
-            };
-            hidden.extend(seen.is_none().then_some(place));
-            shown.push(seen.unwrap_or_else(|| not_visible(person)));
-        }
-        Ok(Board { shown, hidden, people, sight, feed })
+        let statuses = StatusBoard::open_within(PATIENCE, &pages.service, caller, people).await?;
+        let places = 0..statuses.people.len();
+        let hidden = places.clone().filter(|place| statuses.seen[*place] == SeenPerson::Hidden).collect();
+        let shown = places.map(|place| shown_at(&statuses, place)).collect();
+        Ok(Board { shown, hidden, statuses })
     }
 
     /// Answers with the event stream. With the parameter `once` the stream ends after its first event, for pages that poll. A page
@@ -110,7 +75,7 @@ impl Board {
         }
         let (now, lifetime) = (Instant::now(), visitor.session.seconds_left(unix_now()).min(LONGEST));
         let live = Live {
-            _permit: pages.hub.admit()?,
+            _permit: pages.service.streams.admit_board()?,
             pages,
             visitor,
             board: self,
@@ -124,26 +89,16 @@ impl Board {
         Ok((headers, Body::from_stream(events)).into_response())
     }
 
-    /// Stores new tiles, and returns the places that look different. `None` if the board has other people than its page.
-    fn update(&mut self, tiles: Tiles) -> Option<Vec<usize>> {
+    /// Shows these places anew, and returns those that look different. `None` if the board has other people than its page.
+    fn update(&mut self, places: Vec<usize>) -> Option<Vec<usize>> {
         let mut changed = Vec::new();
-        for (place, tile) in tiles {
-            let person = &self.people[place];
-            let mut seen = match (self.sight.of(person, tile), self.hidden.contains(&place)) {
-                (None, true) => continue,
-                (Some(_), true) => return None,
-                (seen, false) => seen.unwrap_or_else(|| not_visible(person)),
-            };
-            if seen.who != self.shown[place].who {
+        for place in places {
+            let shown = shown_at(&self.statuses, place);
+            if self.hidden.contains(&place) || shown.who != self.shown[place].who {
                 return None;
             }
-            // The managers keep no times of calls and registrations, but an open board sees them begin.
-            let former = &self.shown[place];
-            if seen.since == 0 && seen.is_known() && former.is_known() {
-                seen.since = if seen.status == former.status { former.since } else { unix_now() * 1000 };
-            }
-            if seen != *former {
-                self.shown[place] = seen;
+            if shown != self.shown[place] {
+                self.shown[place] = shown;
                 changed.push(place);
             }
         }
@@ -151,38 +106,20 @@ impl Board {
     }
 }
 
-impl Sight {
-    /// Returns what the visitor sees of a tile; `None` if the visitor may not see the person.
-    fn of(&self, person: &PresentityKey, tile: v1::Tile) -> Option<Shown> {
-        // The address may be a further address of its owner, who may belong to another tenant.
-        let owner = || match &*tile.owner {
-            "" => person.clone(),
-            owner => PresentityKey::of(owner).unwrap_or_else(|| PresentityKey::restored(owner)),
-        };
-        match (self, &*tile.subscription_state) {
-            (Sight::Rules, "active") => Some(Shown::of_tile(person, tile)),
-            (Sight::Rules, "pending") => Some(Shown::unknown(person, "not allowed yet").named(tile)),
-            (Sight::Token(rights), "unavailable") if !rights.cover(person) => None,
-            (_, "unavailable") => Some(Shown::unknown(person, "no connection")),
-            (Sight::Rules, _) => None,
-            (Sight::Token(rights), "active") => {
-                Some(owner()).filter(|owner| rights.cover(owner)).map(|owner| Shown::of_tile(&owner, tile))
-            }
-            (Sight::Token(rights), _) if !rights.cover(person) => None,
-            (Sight::Open, "active") => {
-                let owner = owner();
-                Some(Shown::of_tile(
-                    &owner,
-                    v1::Tile { status: tile.status, notes: tile.notes, ..v1::Tile::default() },
-                ))
-            }
-            _ => Some(Shown::unknown(person, "no such person")),
-        }
+fn shown_at(board: &StatusBoard, place: usize) -> Shown {
+    let unknown = |why| Shown::unknown(&board.people[place], why);
+    match &board.seen[place] {
+        SeenPerson::Visible(main, tile) => Shown::of_tile(main, tile.clone()),
+        SeenPerson::Pending(tile) => unknown("not allowed yet").named(tile.clone()),
+        SeenPerson::Hidden => unknown("not visible"),
+        SeenPerson::Foreign => unknown("no such person"),
+        SeenPerson::Unavailable => unknown("no connection"),
+        SeenPerson::Awaited => match board.outage() {
+            None => unknown("no answer yet"),
+            Some(Outage::Unreachable) => unknown("no connection"),
+            Some(Outage::TooManyBoards) => unknown("too many open boards"),
+        },
     }
-}
-
-fn not_visible(person: &PresentityKey) -> Shown {
-    Shown::unknown(person, "not visible")
 }
 
 /// The event stream of one page.
@@ -213,7 +150,7 @@ impl Live {
                     if now >= self.ends_at {
                         return None;
                     }
-                    let is_current = self.pages.service.managers.any_serving() && self.board.feed.outage().is_none();
+                    let is_current = self.pages.service.managers.any_serving() && self.board.statuses.outage().is_none();
                     if now >= self.beat_at || is_current != self.was_current {
                         (self.beat_at, self.was_current) = (now + BEAT, is_current);
                         return Some(format!("event: beat\ndata: {}\n\n", if is_current { "current" } else { "outdated" }));
@@ -227,8 +164,8 @@ impl Live {
                     }
                     self.recheck_at = Instant::now() + RECHECK;
                 }
-                tiles = self.board.feed.next() => {
-                    let changed = self.board.update(tiles)?;
+                places = self.board.statuses.changes() => {
+                    let changed = self.board.update(places)?;
                     if !changed.is_empty() {
                         return Some(event("some", changed.iter().map(|place| &self.board.shown[*place])));
                     }
@@ -242,47 +179,4 @@ fn event<'s>(name: &str, people: impl Iterator<Item = &'s Shown>) -> String {
     // Serialisation of this type cannot fail.
     let people = serde_json::to_string(&people.collect::<Vec<_>>()).unwrap_or_default();
     format!("event: {name}\ndata: {people}\n\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn seen(sight: &Sight, state: &str, owner: &str) -> Option<Shown> {
-        let tile = v1::Tile {
-            subscription_state: state.into(),
-            owner: owner.into(),
-            name: "Anna Berg".into(),
-            status: "away".into(),
-            ..v1::Tile::default()
-        };
-        sight.of(&PresentityKey::restored("201@acme.test"), tile)
-    }
-
-    #[test]
-    fn a_token_shows_a_number_only_while_it_covers_the_owner() {
-        let acme = Sight::Token(Rights::Domains(["acme.test".into()].into()));
-
-        let own = seen(&acme, "active", "anna@acme.test").unwrap();
-
-        assert_eq!((&*own.who, &*own.name, own.status), ("anna@acme.test", "Anna Berg", "away"));
-        assert_eq!(seen(&acme, "active", "sip:anna@globex.test"), None);
-    }
-
-    #[test]
-    fn open_reading_shows_no_name() {
-        let shown = seen(&Sight::Open, "active", "anna@acme.test").unwrap();
-
-        assert_eq!((&*shown.name, shown.status), ("", "away"));
-    }
-
-    #[test]
-    fn a_reader_sees_a_status_only_with_an_active_subscription() {
-        let status = |state| seen(&Sight::Rules, state, "anna@acme.test").map(|shown| shown.status);
-
-        assert_eq!(
-            ["active", "pending", "rejected", ""].map(status),
-            [Some("away"), Some("unknown"), None, None]
-        );
-    }
 }

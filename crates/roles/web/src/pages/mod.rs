@@ -12,7 +12,6 @@
 //! | `person` | "My status", and the same page about others for an operator |
 //! | `approval` | allows and blocks single watchers |
 //! | `forwarding` | where a person's calls go |
-//! | `hub` | follows each person once for all open pages |
 //! | `selection` | the people of a wallboard, from addresses and stored lists, and what the visitor sees of them |
 //! | `wall` | the wallboard, and the event stream of all live pages |
 //! | `operator` | extensions, subscriptions, the cluster, and why a watcher sees what it sees |
@@ -22,7 +21,6 @@ mod admin;
 mod approval;
 mod board;
 mod forwarding;
-mod hub;
 mod login;
 mod menu;
 mod operator;
@@ -46,8 +44,6 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use hub::Hub;
-use selection::{LIST_AGE, Lists};
 pub use session::Sessions;
 use session::unix_now;
 use sha2::{Digest, Sha256};
@@ -72,8 +68,6 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
 struct Pages {
     service: Arc<Service>,
     sessions: Sessions,
-    hub: Arc<Hub>,
-    lists: Lists,
     /// How many tenants have single sign-on.
     issuers: Recent<(), usize>,
 }
@@ -81,13 +75,7 @@ struct Pages {
 type Shared = State<Arc<Pages>>;
 
 pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
-    let pages = Arc::new(Pages {
-        hub: Hub::new(service.clone()),
-        service,
-        sessions,
-        lists: Lists::new(LIST_AGE),
-        issuers: Recent::new(login::ISSUERS_AGE),
-    });
+    let pages = Arc::new(Pages { service, sessions, issuers: Recent::new(login::ISSUERS_AGE) });
     Router::new()
         .merge(login::routes())
         .merge(person::routes())

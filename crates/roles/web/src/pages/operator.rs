@@ -24,7 +24,7 @@ use proto::{Right, v1};
 use tracing::info;
 
 use super::person::{Choice, Duration, StatusChange, choices, durations};
-use super::selection::{MAX_PEOPLE, Selection, key_of, unreadable};
+use super::selection::{MAX_PEOPLE, Selection};
 use super::view::{self, Subscription, label, status_label};
 use super::visitor::{Answer, Fields, Frame, Visitor, explained, rendered, see_other};
 use super::wall::{ShownGroup, addresses, events_path, found, groups};
@@ -33,6 +33,7 @@ use crate::api::input::accounts;
 use crate::api::policy::read_entries;
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::follow::selection::{key_of, unreadable};
 use crate::throttle::RequestKind;
 
 /// The first level at which a stored list has display names.
@@ -259,7 +260,7 @@ async fn change_list(
         Ok(Bytes::from(document))
     };
     pages.service.change_document(caller, &list, Fact::List, changed).await?;
-    pages.lists.forget(&list);
+    pages.service.streams.lists.forget(&list);
     Ok(())
 }
 

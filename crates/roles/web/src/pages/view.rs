@@ -70,10 +70,6 @@ impl Shown {
         Shown { who: who.to_string(), status: UNKNOWN, lamp: "off", label, note, ..Shown::default() }
     }
 
-    pub fn is_known(&self) -> bool {
-        self.status != UNKNOWN
-    }
-
     /// Adds what a tile has from the directory.
     pub fn named(self, v1::Tile { name, number, department, .. }: v1::Tile) -> Shown {
         Shown { name, number, department, ..self }

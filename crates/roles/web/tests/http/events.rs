@@ -13,9 +13,11 @@ use web::Config;
 
 use crate::client::Response;
 use crate::link::Fault;
-use crate::manager::TestManager;
+use crate::manager::{Setup, TestManager};
+use crate::pages::next;
 use crate::server::{Api, config, until};
 
+const FOLLOW: &str = "Readers/FollowBoard";
 const EVENTS: &str = "/v1/events?presentity=alice@vedette.test";
 
 /// Reads an event stream event by event.
@@ -186,13 +188,15 @@ async fn a_follower_continues_at_another_manager_without_older_states() {
     let (followed, other) = if one.followers().await > 0 { (one, two) } else { (two, one) };
 
     let lagging = v1::PresentityState { position: "0.1".into(), ..other.state("alice").await };
-    other.link.fail_once("Presence/Watch", Fault::Answer(vec![lagging.encode_to_vec()], Status::ok("")));
+    let tiles = vec![v1::Tile { state: Some(lagging), ..Default::default() }];
+    let lagging = v1::BoardChanges { tiles, with_states: true };
+    other.link.fail_once(FOLLOW, Fault::Answer(vec![lagging.encode_to_vec()], Status::ok("")));
     followed.link.cut().await;
     until("the other is followed", async || other.followers().await > 0).await;
     let second = other.show("alice", "busy", "").await;
 
     assert_eq!(events.position().await.as_deref(), Some(&*second));
-    assert_eq!(other.link.calls("Presence/Watch")[1].message::<v1::WatchRequest>().after, first);
+    assert_eq!(other.link.calls(FOLLOW)[1].message::<v1::FollowBoardRequest>().after, [first]);
 }
 
 #[tokio::test]
@@ -218,4 +222,37 @@ async fn a_shutdown_ends_event_streams_at_once() {
 
     assert_eq!(events.position().await, None);
     timeout(Duration::from_secs(3), api.server).await.expect("the server ends").unwrap();
+}
+
+#[tokio::test]
+async fn a_manager_that_sends_no_documents_on_its_boards_is_followed_by_watch_and_view() {
+    let (manager, api) = Api::with_manager().await;
+    let of_level_3 = v1::BoardChanges { tiles: vec![v1::Tile::default()], with_states: false };
+    manager.link.fail(FOLLOW, Fault::Answer(vec![of_level_3.encode_to_vec()], Status::ok("")));
+    let screen = crate::tokens::new_token(&api, "screen").await;
+    let mut states = Events::of(api.get(EVENTS).await);
+    let mut views = api.http.get(api.url(EVENTS)).bearer_auth(screen).send().await.unwrap();
+    assert_eq!(states.position().await.as_deref(), Some("0.0"));
+    next(&mut views, "data:").await;
+
+    let position = manager.show("alice", "away", "Lunch").await;
+
+    assert_eq!(states.position().await, Some(position));
+    assert!(next(&mut views, "data:").await.contains("Lunch"));
+}
+
+#[tokio::test]
+async fn a_manager_limits_its_following_programs_apart_from_its_boards() {
+    let adjust = |config: &mut subscription_manager::Config| {
+        config.limits.followers = 1;
+        config.limits.boards = 0;
+    };
+    let (manager, api) = Api::with_setup(Setup { adjust, ..Setup::default() }).await;
+    let first = Events::of(api.get(EVENTS).await);
+
+    assert!(api.get(EVENTS).await.text().await.unwrap().contains("limits.followers"));
+
+    drop(first);
+    until("the program has gone", async || manager.followers().await == 0).await;
+    assert_eq!(api.get(EVENTS).await.status(), StatusCode::OK);
 }

@@ -58,7 +58,10 @@ async fn reflection_lists_the_services_of_the_port_and_does_not_delay_a_shutdown
     let mut names: Vec<_> = list.service.into_iter().map(|service| service.name).collect();
     names.sort();
     let standard = ["grpc.health.v1.Health", "grpc.reflection.v1.ServerReflection"];
-    assert_eq!(names, [standard, ["vedette.v1.CallPolicy", "vedette.v1.Presence"]].concat());
+    assert_eq!(
+        names,
+        [&standard[..], &["vedette.v1.CallPolicy", "vedette.v1.Presence", "vedette.v1.States"]].concat()
+    );
     api.shutdown.cancel();
     timeout(Duration::from_secs(20), api.server).await.expect("the server ends").unwrap();
 }

@@ -25,6 +25,7 @@ mod rates;
 mod readers;
 mod rights;
 mod server;
+mod states;
 mod tokens;
 mod upgrade;
 mod writes;

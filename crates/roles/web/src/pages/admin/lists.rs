@@ -97,7 +97,7 @@ impl Editor for ListsEditor {
         if fields.get("do") == "remove" {
             policy::remove_list(visit.api(), caller, Conditional::default(), Presentity(list.clone()))
                 .await?;
-            visit.pages.lists.forget(&list);
+            visit.pages.service.streams.lists.forget(&list);
             return Ok(Outcome::done(Done::Removed, PATH, &[domain]));
         }
         if edited.is_empty()
@@ -122,7 +122,7 @@ impl Editor for ListsEditor {
         .await?
         .0
         .warning;
-        visit.pages.lists.forget(&list);
+        visit.pages.service.streams.lists.forget(&list);
         Ok(Outcome::saved(&warning, PATH, &[domain, ("list", list.as_str())]))
     }
 }

@@ -41,6 +41,7 @@ struct Token {
     name: String,
     role: TokenRole,
     scope: String,
+    sees_colleagues: bool,
     maker: String,
     began: Moment,
     ends: Option<Moment>,
@@ -91,6 +92,7 @@ impl Editor for TokensEditor {
             role: role.into(),
             scope,
             ends,
+            sees_colleagues: !fields.get("colleagues").is_empty(),
             ..Default::default()
         };
         // The page shows the end of the token in its list.
@@ -107,6 +109,7 @@ impl Token {
             role: people::role_name(pass.role()).into(),
             name: pass.name,
             scope: if pass.address.is_empty() { pass.scope } else { pass.address },
+            sees_colleagues: pass.sees_colleagues,
             maker: pass.origin,
             began: Moment::of(pass.began),
             ends: (pass.ends > 0).then(|| Moment::of(pass.ends)),

@@ -1,0 +1,51 @@
+//! The whole documents of a few presentities, for `/v1/events` and `Presence.Watch`.
+//!
+//! A stream of views begins with the present views, whatever the client has seen, because a view has no position.
+
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, StreamExt};
+use placement::PresentityKey;
+use presence::position::Position;
+use proto::v1;
+
+use super::feed::Feed;
+use super::selection::refuse_list;
+use crate::error::ApiError;
+use crate::gate::Grant;
+use crate::service::Service;
+
+/// Follows each presentity after its position. Returns the states, each with the index of its presentity. The stream has an error when
+/// its rights end or the process stops, and its reader must end it there.
+pub async fn follow(
+    service: &Arc<Service>,
+    grant: Grant,
+    after: Vec<Option<Position>>,
+) -> Result<BoxStream<'static, Result<(usize, v1::PresentityState), ApiError>>, ApiError> {
+    let permit = service.streams.admit_documents(grant.owners.len())?;
+    try_join_all(grant.owners.iter().map(|owner| refuse_list(service, owner))).await?;
+    let request = v1::FollowBoardRequest {
+        reader: grant.caller.reader().filter(|_| grant.caller.reads_views_of(&grant.addresses)),
+        presentities: grant.owners.iter().map(PresentityKey::uri).collect(),
+        with_states: true,
+        after: after.iter().map(|seen| seen.map(|seen| seen.to_string()).unwrap_or_default()).collect(),
+        program: grant.caller.address(),
+    };
+    let feed = Feed::open(service.managers.clone(), request).await?;
+    let states = stream::unfold((feed, permit), async |(feed, permit)| {
+        let tiles = feed.next().await;
+        let states = tiles.into_iter().filter_map(|(place, tile)| Some(Ok((place, tile.state?))));
+        Some((stream::iter(states), (feed, permit)))
+    });
+    let end = end(service.clone(), grant).map(Err).into_stream();
+    Ok(stream::select(end, states.flatten()).boxed())
+}
+
+async fn end(service: Arc<Service>, grant: Grant) -> ApiError {
+    let revoked = service.closing.run_until_cancelled(service.clone().revoked(grant)).await;
+    revoked.unwrap_or_else(|| {
+        ApiError::busy("this process stops", "call again with the last `position` as `after`")
+    })
+}
