@@ -21,6 +21,7 @@ const BETWEEN_SERVERS: &[&str] = &[
     "Groups",
     "Membership",
     "Raft",
+    "Routing",
     "TraceService",
 ];
 /// The rights that are decided for an address.

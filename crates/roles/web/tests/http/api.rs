@@ -300,7 +300,7 @@ async fn an_invalid_source_is_refused_with_the_reason_and_changes_nothing() {
         (json!({"status": "away", "note": "x".repeat(1_025)}), 413, "1025", "1024"),
         (json!({"status": "away", "expire": 1}), 400, "`expire`", "send"),
         (json!({"status": "confused"}), 400, "confused", ""),
-        (json!({"status": "away"}), 409, "at most 32 sources", ""),
+        (json!({"status": "away"}), 409, "maximum of 32 sources", ""),
         (json!({}), 400, "needs a status or contacts", ""),
         (json!({"note": "here"}), 400, "needs a status or contacts", ""),
         (json!({"contacts": [contact(1.2)]}), 400, "1.2", "1 the highest"),
@@ -384,7 +384,7 @@ async fn a_feature_code_sets_what_its_digit_means() {
     }
     assert_eq!(
         manager.changes().await,
-        ["alice feature-code donotdisturb", "alice feature-code custom Gone"]
+        ["alice feature-code donotdisturb Do not disturb", "alice feature-code custom Gone"]
     );
 }
 

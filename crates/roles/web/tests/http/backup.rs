@@ -32,11 +32,7 @@ async fn only_the_operator_gets_a_backup_though_reading_is_open() {
         while let Some(piece) = answer.chunk().await.unwrap() {
             backup.extend(piece);
         }
-        assert!(
-            backup.len() > 100 && backup.to_ascii_lowercase().starts_with(b"vedette"),
-            "{:?}",
-            backup.first_chunk::<16>()
-        );
+        assert!(backup.len() > 100 && backup.starts_with(b"VEDBACK1"), "{:?}", backup.first_chunk::<16>());
     }
 }
 

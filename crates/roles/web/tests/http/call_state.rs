@@ -34,7 +34,10 @@ async fn a_number_begins_a_call_and_none_ends_it() {
     assert_eq!(said(&api, &call(PASSWORD, "&number=")).await, (StatusCode::OK, "the call is over\n".into()));
     assert_eq!(said(&api, &call(PASSWORD, "")).await.0, StatusCode::OK);
 
-    assert_eq!([source.source, source.status, source.note], ["http:call-state", "on-the-phone", ""]);
+    assert_eq!(
+        [source.source, source.status, source.note],
+        ["http:call-state", "on-the-phone", "On the phone"]
+    );
     assert_eq!(manager.lifetimes(), [7_200, 60]);
     assert_eq!(manager.sources("alice").await, []);
 }
@@ -47,7 +50,7 @@ async fn the_number_is_in_the_note_if_configured() {
 
     api.get(&call(PASSWORD, &format!("&number={NUMBER}"))).await;
 
-    assert_eq!(manager.sources("alice").await[0].note, NUMBER);
+    assert_eq!(manager.sources("alice").await[0].note, format!("On the phone: {NUMBER}"));
     assert_eq!(manager.lifetimes(), [600]);
 }
 
@@ -135,6 +138,8 @@ async fn a_password_that_no_manager_has_checked_does_not_count_as_wrong() {
 
 #[tokio::test]
 async fn neither_password_nor_number_reaches_a_log_or_a_metric() {
+    // While there is only one subscriber, the thread of another test could switch a log statement off for all threads.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let log = Log::default();
     let subscriber =
         tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(log.clone()).finish();

@@ -11,14 +11,14 @@ use tonic::Status;
 use web::Config;
 
 use crate::link::Fault;
-use crate::manager::{PASSWORD, TestManager};
+use crate::manager::{PASSWORD, Setup, TestManager};
 use crate::pages::Browser;
 use crate::server::{ALICE, Api, TENANT, TOKEN, config, until};
 use crate::tokens::new_token;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn people_come_in_pages_and_as_one_table_without_formulas() {
-    let (_manager, api) = Api::with_manager().await;
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
     let rows: String = (1_000..3_500).map(|number| format!("{number},@Name,Sales\n")).collect();
     let (status, imported) = import(&api, "", TENANT, format!("extension,name,department\n{rows}")).await;
     assert_eq!(status, 200, "{}", imported["error"]);
@@ -84,7 +84,7 @@ async fn colleagues_find_names_as_their_reader_and_get_no_mail_address_role_or_s
         );
         assert!(!text(&api, "/v1/names/hiden", token).await.contains("Hidden"));
     }
-    assert!(text(&api, "/v1/names/hiden", TENANT).await.contains("did you mean Hidden"));
+    assert!(text(&api, "/v1/names/hiden", TENANT).await.contains("did you mean carol@vedette.test (Hidden)"));
 }
 
 #[tokio::test]
@@ -188,9 +188,8 @@ async fn an_export_of_histories_has_names() {
 
 #[tokio::test]
 async fn a_refused_import_lists_its_rows_and_stores_nothing() {
-    let (manager, api) = Api::with_manager().await;
-    manager.store("202", "list", "bob@vedette.test".into()).await;
-    let file = "extension,name\n201,Anna\n202,Has The Address Of A List\n";
+    let (_manager, api) = Api::with_manager().await;
+    let file = "extension,name\n201,Anna\neve@other.test,Eve\n";
 
     let (status, refused) = import(&api, "", TENANT, file.into()).await;
 
@@ -211,9 +210,9 @@ async fn a_refused_import_lists_its_rows_and_stores_nothing() {
     assert_eq!(import(&api, "", TENANT, "x".repeat((32 << 20) + 1)).await.0, 413);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_import_may_be_larger_and_slower_than_other_requests() {
-    let (manager, api) = Api::with_manager().await;
+    let (manager, api) = Api::with_setup(Setup::without_billing()).await;
     manager.link.fail("People/Import", Fault::DelayEnd(Duration::from_millis(5_100)));
     let rows = (0..1_500).map(|number| format!("{number},{}\n", "N".repeat(120)));
 
@@ -264,8 +263,8 @@ async fn a_name_needs_its_domain_after_a_tenant_is_added() {
     assert_eq!(get_bob(TOKEN).await.0, 200);
 
     let issuer = json!({ "url": "https://id.example", "client_id": "vedette", "client_secret": "s3cret" });
-    let tenant = json!({ "name": "acme", "domains": "acme.test", "issuer": issuer });
-    let tenant = api.operate(Method::POST, "/v1/tenants", tenant).await;
+    let tenant = json!({  "domains": "acme.test", "issuer": issuer });
+    let tenant = api.operate(Method::PATCH, "/v1/tenants/acme", tenant).await;
 
     assert_eq!((&tenant["domains"], tenant["issuer"].get("client_secret")), (&json!(["acme.test"]), None));
     until("the operator has two domains", async || get_bob(TOKEN).await.0 == 400).await;

@@ -134,7 +134,7 @@ async fn an_xcap_client_logs_in_by_digest_and_changes_single_elements() {
     assert_eq!(outdated.send().await.unwrap().status(), StatusCode::PRECONDITION_FAILED);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_lists_to_which_a_user_can_subscribe_are_made_from_its_documents() {
     let (manager, api) = Api::with_manager().await;
     xcap(&api, Method::PUT, LISTS, LISTS_TYPE, FRIENDS).await;
@@ -264,7 +264,7 @@ async fn a_change_by_the_api_keeps_the_name_the_lists_and_the_meaning_of_a_clien
     assert_eq!(other.status(), StatusCode::NOT_FOUND);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_list_has_two_thousand_names_for_the_clients_that_ask_for_them() {
     let manager = TestManager::start().await;
     let api = Api::start(&[&manager.address]).await;

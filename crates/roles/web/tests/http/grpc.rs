@@ -81,7 +81,8 @@ async fn every_method_reaches_a_manager() {
         .into_inner();
     assert_eq!(history.changes.len(), 3);
 
-    let expected = ["alice portal away", "alice portal removed", "alice feature-code donotdisturb"];
+    let expected =
+        ["alice portal away", "alice portal removed", "alice feature-code donotdisturb Do not disturb"];
     assert_eq!(manager.changes().await, expected);
 }
 

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth_adapter::{AccountSource, AuthAdapter};
-use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread};
+use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread, Timings};
 use proto::v1;
+use proto::v1::admin_client::AdminClient;
 use proto::v1::presence_client::PresenceClient;
 use proto::v1::readers_client::ReadersClient;
 use subscription_manager::config::RoomLimits;
@@ -62,6 +63,11 @@ impl Default for Setup {
 impl Setup {
     pub fn at_level(level: u32) -> Setup {
         Setup { level, ..Setup::default() }
+    }
+
+    /// For tests with thousands of addresses, about each of which billing would be asked.
+    pub fn without_billing() -> Setup {
+        Setup { adjust: |config| config.auth = Auth::Directory, ..Setup::default() }
     }
 
     pub fn with_globex() -> Setup {
@@ -118,7 +124,7 @@ impl TestManager {
                 data: folder.path().join(&member.name),
                 detours: detours.clone(),
                 internal_tls: InternalTls::plain(),
-                timings: Default::default(),
+                timings: if N == 1 { quick_election() } else { Timings::default() },
                 limits: Default::default(),
                 levels: Levels { supports: setup.level, raise_after: None },
                 spread: Spread { common: subscription_manager::roster_slot(), ..Spread::default() },
@@ -138,6 +144,12 @@ impl TestManager {
             tokio::spawn(manager.serve(CancellationToken::new()));
         }
         until("the managers serve", async || checks.iter().all(|ready| ready().is_ok())).await;
+        for manager in &managers {
+            until("every group has a leader", async || {
+                manager.status().await.groups.iter().all(|group| group.leader != 0)
+            })
+            .await;
+        }
         managers.try_into().ok().unwrap()
     }
 
@@ -155,6 +167,10 @@ impl TestManager {
             ..Default::default()
         };
         self.presence().publish(request).await.unwrap().into_inner().position
+    }
+
+    pub async fn status(&self) -> v1::NodeStatus {
+        AdminClient::new(self.channel.clone()).status(v1::StatusRequest {}).await.unwrap().into_inner()
     }
 
     pub async fn state(&self, user: &str) -> v1::PresentityState {
@@ -248,6 +264,12 @@ impl TestManager {
 /// Completes a name without a domain.
 fn uri(user: &str) -> String {
     if user.contains('@') { user.to_owned() } else { format!("sip:{user}@vedette.test") }
+}
+
+/// A single manager has no rival, so it need not wait for its election.
+fn quick_election() -> Timings {
+    let [heartbeat, lease, election_min, election_max] = [40, 90, 100, 110].map(Duration::from_millis);
+    Timings { heartbeat, lease, election_min, election_max, ..Timings::default() }
 }
 
 fn any_port() -> SocketAddr {

@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use crate::link::Fault;
-use crate::manager::TestManager;
+use crate::manager::{Setup, TestManager};
 use crate::server::{ALICE, Api, TOKEN, until};
 
 #[tokio::test]
 async fn a_member_is_drained_removed_and_resumed_by_its_name() {
-    let [manager, _second] = TestManager::pair().await;
+    let [manager, _second, _third] = TestManager::cluster([Setup::default(); 3]).await;
     let api = Api::start(&[&manager.address]).await;
 
     for (method, path, state) in [

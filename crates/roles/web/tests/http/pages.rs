@@ -417,7 +417,10 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
     let form = [("do", "set"), ("who", "alice@vedette.test"), ("who", "bob@vedette.test"), ("status", "dnd")];
     browser.send("/operator", "/operator/extensions", &form).await;
 
-    assert_eq!(manager.changes().await, ["alice portal donotdisturb", "bob portal donotdisturb"]);
+    assert_eq!(
+        manager.changes().await,
+        ["alice portal donotdisturb Do not disturb", "bob portal donotdisturb Do not disturb"]
+    );
     api.set_rule("alice", serde_json::json!({ "handling": "allow" })).await;
     manager.subscribe_bob().await;
     let why = browser.text("/operator/why?watcher=bob&presentity=alice").await;

@@ -245,10 +245,14 @@ async fn the_address_of_an_account_becomes_no_list_at_any_door() {
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
     assert_eq!(manager.document(BOB_URI, "list").await, "");
     grpc.set_document(list(BOB_URI, String::new())).await.expect("a list of an older release can be removed");
-    let largest = "bob@vedette.test".to_owned() + &" ".repeat(facts::Fact::MAX_BYTES - 16);
+    let largest = "x".repeat(facts::Fact::MAX_BYTES);
     let of_guest = list("sip:all@vedette.test", largest.clone()).into_inner();
     assert_eq!(grpc.set_document(of_guest).await.unwrap_err().code(), Code::OutOfRange);
-    grpc.set_document(list("sip:all@vedette.test", largest)).await.expect("the largest document fits");
+    let refused = grpc.set_document(list("sip:all@vedette.test", largest)).await.unwrap_err();
+    assert!(
+        refused.message().contains("of its entries"),
+        "the largest document reaches the check of its kind: {refused}"
+    );
 }
 
 fn grpc(api: &Api) -> PresenceClient<Channel> {

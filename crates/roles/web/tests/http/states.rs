@@ -66,10 +66,9 @@ async fn a_name_is_resolved_to_its_people_or_refused() {
     assert_eq!(get(&api, ALICE, "/v1/names/park1").await.0, 200);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn one_stream_has_two_thousand_people_and_no_more() {
-    let adjust = |config: &mut subscription_manager::Config| config.auth = subscription_manager::Auth::Open;
-    let (manager, api) = Api::with_setup(Setup { adjust, ..Setup::default() }).await;
+    let (manager, api) = Api::with_setup(Setup::without_billing()).await;
     let open = async |count: usize| {
         let of: Vec<_> = (0..count).map(|number| format!("sip:user{number}@vedette.test")).collect();
         let request = api.http.post(api.url("/v1/states/events")).bearer_auth(TENANT);

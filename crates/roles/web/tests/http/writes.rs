@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use http_client::Method;
-use proto::v1::{StatusRequest, admin_client::AdminClient};
 use serde_json::json;
 use tonic::Status;
 
@@ -22,7 +21,7 @@ async fn all_attempts_of_a_write_have_one_repeat_key_and_one_deadline() {
     let api = Api::start(&[&one.address, &other.address]).await;
     until("the log time is known", async || api.get("/readyz").await.status() == 200).await;
 
-    let before = AdminClient::new(one.channel.clone()).status(StatusRequest {}).await.unwrap().into_inner();
+    let before = one.status().await;
     let began = Instant::now();
     let (status, _) = api.ask(Method::PUT, SOURCE, TOKEN, &json!({"status": "away"})).await;
 
