@@ -3,7 +3,7 @@
 #[path = "generate/operations.rs"]
 mod operations;
 
-const FILES: [&str; 19] = [
+const FILES: [&str; 20] = [
     "auth",
     "presence",
     "call_policy",
@@ -13,6 +13,7 @@ const FILES: [&str; 19] = [
     "connectors",
     "pbxs",
     "roster",
+    "catalogue",
     "people",
     "admin",
     "health",

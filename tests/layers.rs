@@ -40,7 +40,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/core/shard", &["facts", "mutants", "people", "placement", "presence", "proto", "sip"]),
     ("crates/support/mutants", &[]),
     ("crates/core/facts", &["calendar", "call-rules", "placement", "presence", "xcap"]),
-    ("crates/core/people", &["call-rules", "notation", "placement", "proto", "sip"]),
+    ("crates/core/people", &["call-rules", "facts", "notation", "placement", "presence", "proto", "sip"]),
     (
         "crates/core/http-api",
         &["calendar", "call-rules", "facts", "notation", "people", "placement", "presence", "proto"],

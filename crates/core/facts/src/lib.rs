@@ -11,6 +11,7 @@ use call_rules::CallRules;
 use placement::PresentityKey;
 use presence::format::{STORED_DOCUMENT_BYTES, resource_lists};
 use presence::policy::Ruleset;
+use presence::position::Position;
 use serde::{Deserialize, Serialize};
 use xcap::Usage;
 
@@ -48,6 +49,13 @@ pub enum Fact {
     Reported,
     /// A MESSAGE that no phone has accepted yet. Its name is [`message_name`].
     Message,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct StoredDocument {
+    pub document: Bytes,
+    /// The position of its last change.
+    pub changed_at: Position,
 }
 
 /// A row of the table.
@@ -172,6 +180,11 @@ impl Fact {
     /// Returns whether any group may store this document, and not only the group of its key.
     pub fn is_copied(self, key: &PresentityKey) -> bool {
         self == Fact::AddressOf || key.is_domain() && self.is_public()
+    }
+
+    /// Returns whether all groups read this document, so that it belongs in the catalogue.
+    pub fn is_catalogued(self, key: &PresentityKey) -> bool {
+        matches!(self, Fact::Connector | Fact::Pbx) || key.is_domain() && self.is_public()
     }
 
     /// Returns whether a change alters what watchers see, in a group of this level.

@@ -6,6 +6,8 @@
 //! | file | what |
 //! |---|---|
 //! | `roster` | the replicated records, and the changes of them |
+//! | `documents` | the rules of domains, the connectors and the PBXs, which the catalogue has beside the people |
+//! | `layered` | the rule that the settings win over the catalogue |
 //! | `search` | people by name and department, and the lists that follow from them |
 //! | `words` | when a name or a number matches a search |
 //! | `served` | the tenants and domains of the roster together with those of the settings |
@@ -19,8 +21,10 @@
 
 mod account;
 mod audit;
+mod documents;
 mod holders;
 mod import;
+mod layered;
 mod makers;
 mod passes;
 mod person;
@@ -35,13 +39,15 @@ mod words;
 
 pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
 pub use audit::{PersonChange, audit_entry};
+pub use documents::CatalogueDocuments;
 pub use import::{ImportPlan, RowAction};
+pub use layered::Layered;
 pub use makers::Maker;
 pub use passes::{pass_id, role_name, role_of};
 pub use person::{Editor, number, shown};
 use placement::PresentityKey;
 use proto::v1;
-pub use roster::{Roster, RosterNews, RosterRefusal, names};
+pub use roster::{RightsVersion, Roster, RosterNews, RosterRefusal, names};
 pub use search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
 pub use served::{Configured, Served};
 pub use supply::Supply;

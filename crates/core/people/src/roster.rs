@@ -4,6 +4,7 @@
 //! record takes three times the memory.
 
 mod dates;
+mod rights;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
@@ -16,7 +17,9 @@ use prost::Message as _;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, Identity, Pass, PassKind, Person, Tenant};
 
+pub use self::rights::RightsVersion;
 use crate::account::is_blocked;
+use crate::documents::CatalogueDocuments;
 use crate::domain_of;
 use crate::search::sort_key;
 
@@ -27,6 +30,8 @@ type SharedMap<K, V> = Map<K, V, 8>;
 pub struct Roster {
     /// The number of commands that have changed the roster.
     version: u64,
+    rights: RightsVersion,
+    documents: Arc<CatalogueDocuments>,
     /// By main address, further addresses and logins.
     names: SharedMap<PresentityKey, Encoded>,
     /// By [`sort_key`].
@@ -77,6 +82,20 @@ impl Roster {
 
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    /// Two rosters with the same pointer have the same documents.
+    pub fn documents(&self) -> &Arc<CatalogueDocuments> {
+        &self.documents
+    }
+
+    /// A change that readers can notice needs [`Self::raise_version`] too.
+    pub fn documents_mut(&mut self) -> &mut CatalogueDocuments {
+        Arc::make_mut(&mut self.documents)
+    }
+
+    pub fn raise_version(&mut self) {
+        self.version += 1;
     }
 
     /// Applies all changes, or none. `now` is the calendar time in milliseconds.

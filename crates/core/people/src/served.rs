@@ -11,7 +11,7 @@ use proto::v1::{self, ConnectorRights, Person, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
 use crate::roster::{names, since};
-use crate::{BadChange, PeopleQuery, Roster, covers, domain_of};
+use crate::{BadChange, Layered, PeopleQuery, Roster, covers, domain_of};
 
 /// Clones share their data.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +19,8 @@ pub struct Served {
     configured: Arc<Configured>,
     pub roster: Roster,
     domains: Arc<[String]>,
+    /// The domains that each tenant claims.
+    claims: Arc<Layered<Vec<String>>>,
     /// The name of the tenant of each domain, and the domains of each tenant.
     tenant_names: Arc<BTreeMap<String, String>>,
     tenant_domains: Arc<BTreeMap<String, Vec<String>>>,
@@ -352,19 +354,21 @@ impl Served {
     }
 
     fn is_in_settings(&self, name: &str) -> bool {
-        self.configured.tenants.iter().any(|tenant| tenant.name == name)
+        self.claims.is_in_settings(name)
     }
 
     fn index(&mut self) {
+        let claim = |tenant: &Tenant| (tenant.name.clone(), tenant.domains.clone());
+        self.claims = Arc::new(Layered {
+            in_settings: self.configured.tenants.iter().map(claim).collect(),
+            stored: self.roster.tenants().values().map(claim).collect(),
+        });
         let (mut names, mut domains) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-        let added = self.roster.tenants().values().filter(|tenant| !self.is_in_settings(&tenant.name));
+        // A domain that several tenants of the settings share belongs to the first tenant in the file.
+        let in_settings = self.configured.tenants.iter().map(|tenant| (&tenant.name, &tenant.domains));
+        let tenants = in_settings.chain(self.claims.added());
+        let of_tenants = tenants.flat_map(|(name, domains)| domains.iter().map(move |domain| (domain, name)));
         let alone = self.configured.domains.iter().map(|domain| (domain, domain));
-        let of_tenants = self
-            .configured
-            .tenants
-            .iter()
-            .chain(added)
-            .flat_map(|tenant| tenant.domains.iter().map(move |domain| (domain, &tenant.name)));
         for (domain, name) in of_tenants.chain(alone) {
             let is_shared = names.contains_key(domain)
                 && self

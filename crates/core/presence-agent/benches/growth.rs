@@ -119,7 +119,7 @@ impl Manager {
     }
 
     fn boot(&mut self, node: u64, incarnation: u64) {
-        self.commit(vec![Kind::Boot(v1::Boot { node, incarnation, level: 1, from_slot: 0 })]);
+        self.commit(vec![Kind::Boot(v1::Boot { node, incarnation, level: 1, ..v1::Boot::default() })]);
     }
 
     fn owns(&self, node: u64) -> bool {

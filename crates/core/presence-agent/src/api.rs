@@ -35,6 +35,9 @@ pub struct ApiTicket(pub u64);
 pub enum ApiRequest {
     SetSource(SetSource),
     SetDocument(SetDocument),
+    /// A change of a document that has moved to the catalogue or is frozen for the move. Only for the catalogue's group.
+    #[serde(skip)]
+    SetInCatalogue(SetDocument),
     /// Only for the group of [`people::roster_key`].
     #[serde(skip)]
     ChangeRoster(ChangeRoster),
@@ -111,6 +114,7 @@ impl ApiRequest {
             | Self::Watchers(key)
             | Self::History(key) => Some(key),
             Self::ChangeRoster(_)
+            | Self::SetInCatalogue(_)
             | Self::Admit(..)
             | Self::Glance(..)
             | Self::Lists
@@ -126,14 +130,18 @@ impl ApiRequest {
     }
 
     pub fn is_write(&self) -> bool {
-        matches!(self, Self::SetSource(_) | Self::SetDocument(_) | Self::ChangeRoster(_))
+        matches!(
+            self,
+            Self::SetSource(_) | Self::SetDocument(_) | Self::SetInCatalogue(_) | Self::ChangeRoster(_)
+        )
     }
 
     pub fn deadline_mut(&mut self) -> Option<&mut Timestamp> {
         match self {
             Self::SetSource(SetSource { write, .. })
             | Self::SetDocument(SetDocument { write, .. })
-            | Self::ChangeRoster(ChangeRoster { write, .. }) => write.deadline.as_mut(),
+            | Self::ChangeRoster(ChangeRoster { write, .. })
+            | Self::SetInCatalogue(SetDocument { write, .. }) => write.deadline.as_mut(),
             _ => None,
         }
     }

@@ -109,6 +109,22 @@ const LEASE_CHECK: Duration = Duration::from_millis(50);
 /// At this number of commands without an outcome the visits wait, so that requests find room in the log's queue.
 const MAX_PROPOSED: usize = 256;
 
+/// Outputs the connectors and PBXs in this group, while the catalogue does not have those of all groups.
+pub(crate) fn report_unmoved(cx: &mut Context<'_>) {
+    if cx.config.served.roster.documents().unmoved_slots() == 0 {
+        return;
+    }
+    let mut settings = proto::v1::StoredSettings::default();
+    for (key, _, stored) in cx.shard.catalogued() {
+        if let Some(name) = facts::connector_name(key) {
+            settings.connectors.insert(name.to_owned(), stored.document.clone());
+        } else if let Some(domain) = facts::pbx_domain(key) {
+            settings.pbxs.insert(domain.to_owned(), stored.document.clone());
+        }
+    }
+    cx.outbox.push(Output::Job(JobOutput::Unmoved(Box::new(settings))));
+}
+
 impl Jobs {
     pub fn new(config: &Config) -> Jobs {
         Jobs {
@@ -192,12 +208,7 @@ impl Jobs {
                 self.wake_voicemail(user.clone(), cx);
             }
             Effect::DocumentChanged(user, Fact::Message) => self.mailboxes.handle_change(cx, user),
-            Effect::DocumentChanged(key, Fact::Connector) => {
-                cx.outbox.push(Output::Job(JobOutput::ConnectorChanged(key.clone())));
-            }
-            Effect::DocumentChanged(key, Fact::Pbx) => {
-                cx.outbox.push(Output::Job(JobOutput::PbxChanged(key.clone())));
-            }
+            Effect::DocumentChanged(_, Fact::Connector | Fact::Pbx) => report_unmoved(cx),
             Effect::DocumentChanged(key, fact) => self.changed(key, Some(*fact), cx),
             _ => {}
         }

@@ -79,6 +79,9 @@ pub enum Capability {
     Makers,
     /// A write has the version of the catalogue at which it was admitted, and is refused after a later erasure.
     Admissions,
+    /// The documents of domains, the connectors and the PBXs are frozen in their groups and move to the catalogue, whose version each
+    /// group records.
+    Catalogue,
 }
 
 impl Level {
@@ -142,7 +145,7 @@ impl Capability {
             | SharedQuotas
             | LateRefreshes
             | MovedPhones => Level::THIRD,
-            TwoClocks | Makers | Admissions => Level::FOURTH,
+            TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
         }
     }
 }

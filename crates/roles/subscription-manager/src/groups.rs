@@ -4,6 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod api_link;
 pub(crate) mod boards;
 pub(crate) mod demux;
+pub(crate) mod documents;
 pub(crate) mod driver;
 pub(crate) mod relay;
 pub(crate) mod restore;

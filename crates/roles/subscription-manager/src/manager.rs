@@ -21,8 +21,6 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tracing::{error, info, warn};
 
-use crate::compat::known_connectors::KnownConnectors;
-use crate::compat::known_pbxs::KnownPbxs;
 use crate::config::{Auth, Config};
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::boards::Boards;
@@ -35,6 +33,7 @@ use crate::history::gaps::GapFiller;
 use crate::history::reader::RecordReader;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
+use crate::links::integrations::Integrations;
 use crate::services::ManagerServices;
 
 /// A manager whose ports are bound and whose data folder is locked.
@@ -223,8 +222,7 @@ impl ActiveManager {
         let internal_tls = self.config.node.internal_tls.clone();
         let flow_key = self.config.secret.derive("flow");
         let links = Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone());
-        let connectors = KnownConnectors::new(self.config.connectors.clone());
-        let pbxs = KnownPbxs::new(self.config.pbxs.clone());
+        let integrations = Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone());
         let (collected, work) = watch::channel(Vec::new());
         let (adopted, is_adopted) = watch::channel(false);
         let record = recorder.clone().map(|recorder| RecordReader::new(recorder, is_adopted));
@@ -245,8 +243,7 @@ impl ActiveManager {
             demux: self.demux.clone(),
             links: links.clone(),
             splits: self.node.splits(),
-            connectors: connectors.clone(),
-            pbxs: pbxs.clone(),
+            integrations: integrations.clone(),
             work,
         });
         let (supplied, supply) = watch::channel(None);
@@ -295,8 +292,7 @@ impl ActiveManager {
             shortage,
             auth: self.auth.clone(),
             demux: self.demux.clone(),
-            connectors,
-            pbxs,
+            integrations,
             recorder,
             rosters,
             boards,

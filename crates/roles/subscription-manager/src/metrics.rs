@@ -16,7 +16,9 @@ use sip::Method;
 
 metric_list! {
     gauge WORK_FAILING = "vedette_work_failing"
-        "Work in the background whose last attempt at this manager failed, by `kind` (billing, backup, connector, pbx, calendars) and `name`; what was ordered through the API is summed under the name (tenants).";
+        "Work in the background whose last attempt at this manager failed, by `kind` (billing, backup, catalogue, connector, pbx, calendars) and `name`; what was ordered through the API is summed under the name (tenants).";
+    gauge UNMOVED_SLOTS = "vedette_manager_catalogue_unmoved_slots"
+        "Slots whose rules of domains, connectors and PBXs are not in the catalogue; 0 within seconds after the cluster reaches level 4.";
     gauge WORK_LAST_SUCCESS = "vedette_work_last_success_timestamp_seconds"
         "The time of the last success of that work at this manager, in seconds since 1970; 0 if there was none.";
     gauge PEER_UP = "vedette_manager_peer_up"

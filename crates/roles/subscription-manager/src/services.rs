@@ -33,8 +33,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use self::admin::{AdminService, ClusterControls};
+use self::connectors::ConnectorsService;
 use self::history::HistoryService;
 use self::logins::LoginsService;
+use self::pbxs::PbxsService;
 use self::people::PeopleService;
 use self::presence::PresenceService;
 use self::readers::ReadersService;
@@ -110,8 +112,8 @@ impl ManagerServices {
             )
             .add_service(LoginsServer::new(self.logins.clone()))
             .add_service(RecordServer::new(self.history.clone()))
-            .add_service(ConnectorsServer::new(self.link.clone()))
-            .add_service(PbxsServer::new(self.link.clone()))
+            .add_service(ConnectorsServer::new(ConnectorsService { link: self.link.clone() }))
+            .add_service(PbxsServer::new(PbxsService { link: self.link.clone() }))
             .add_service(AdminServer::new(self.admin.clone()))
             .add_service(BackupHealthServer::new(self.admin.clone()))
             .add_service(GroupsServer::new(self.link.clone()).max_decoding_message_size(relay::MAX_MESSAGE))

@@ -25,6 +25,16 @@ pub enum Mutant {
     RulesIgnored,
     /// The record of an erased person is removed before the other groups have erased the person.
     ErasureEndsEarly,
+    /// A group at level 4 accepts changes of the documents that move to the catalogue.
+    NoFreeze,
+    /// The catalogue marks slots as moved without copying their documents.
+    MarkBeforeCopy,
+    /// A group at level 4 reads the rules of a domain in the catalogue before they have moved.
+    AbsenceIsNoRules,
+    /// A write that narrows rights is answered before the other groups have recorded it.
+    AnsweredBeforeRecorded,
+    /// A manager serves a group with an older catalogue than the group has recorded.
+    OldCatalogueSends,
     /// A write is applied after its deadline.
     NoDeadline,
     /// A change of the catalogue gets its deadline at the agent, however long ago its door sent it.

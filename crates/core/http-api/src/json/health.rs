@@ -76,6 +76,7 @@ text_enum! {
         Backup = "backup",
         Billing = "billing",
         Calendars = "calendars",
+        Catalogue = "catalogue",
         Clock = "clock",
         Connector = "connector",
         Pbx = "pbx",

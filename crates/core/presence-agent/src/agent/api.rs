@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use facts::Fact;
-use placement::{NodeId, PresentityKey, Slot};
+use placement::{NodeId, PresentityKey};
 use presence::compositor::Composed;
 use presence::format::pidf::Basic;
 use presence::package::{self, Package};
@@ -33,7 +33,13 @@ impl Agent {
             _ if !self.is_serving() => self.unavailable(),
             _ if self.has_moved_api(&request) => super::splits::MOVED,
             ApiRequest::SetSource(change) => return self.set_source(ticket, change, now),
-            ApiRequest::SetDocument(change) => return self.set_document(ticket, change, now),
+            ApiRequest::SetDocument(change) => {
+                let place = self.place_of(&change.key, change.fact);
+                return self.set_document(ticket, change, place, now);
+            }
+            ApiRequest::SetInCatalogue(change) => {
+                return self.set_document(ticket, change, v1::DocumentPlace::Catalogue, now);
+            }
             ApiRequest::ChangeRoster(change) => return self.change_roster(ticket, change, now),
             ApiRequest::Admit(reader, address) => return self.admit(ticket, &reader, &address, now),
             ApiRequest::Glance(reader, watches) => ApiReply::Glanced(self.glance(&reader, &watches, now)),
@@ -198,10 +204,10 @@ impl Agent {
 
     /// Returns a document about a presentity or a domain, with the position of its last change.
     pub fn document(&self, key: &PresentityKey, fact: Fact) -> Option<(Bytes, Position)> {
-        if fact == Fact::CallRules {
+        if fact == Fact::CallRules && !key.is_domain() {
             return decision::stored_rules(&self.shard, key);
         }
-        let stored = self.shard.presentity(key)?.documents.get(fact)?;
+        let stored = self.shard.current_document(&self.config.served.roster, key, fact)?;
         Some((stored.document.clone(), stored.changed_at))
     }
 
@@ -282,9 +288,15 @@ impl Agent {
     fn stored_in(&self, domain: &str) -> Vec<PresentityKey> {
         const NAMED: usize = 5;
         let stored = self.shard.presentities().filter(|(key, state)| {
-            key.domain() == domain && (state.has_own_documents() || !state.history.changes().is_empty())
+            key.domain() == domain
+                && !key.is_domain()
+                && (state.has_own_documents() || !state.history.changes().is_empty())
         });
-        stored.map(|(key, _)| key.clone()).take(NAMED).collect()
+        let own_key = PresentityKey::of_domain(domain);
+        let has_documents =
+            Fact::all().any(|fact| fact.is_public() && self.document(&own_key, fact).is_some());
+        let keys = has_documents.then_some(own_key).into_iter().chain(stored.map(|(key, _)| key.clone()));
+        keys.take(NAMED).collect()
     }
 
     fn belongings(&self, key: &PresentityKey, now: Now) -> ApiReply {
@@ -306,14 +318,6 @@ impl Agent {
     /// Returns whether there is any state of a presentity besides its watchers.
     pub fn holds(&self, key: &PresentityKey) -> bool {
         self.shard.presentity(key).is_some_and(Presentity::has_state)
-    }
-
-    /// Returns the documents with this name of the presentities in a slot.
-    pub fn documents_named(&self, slot: Slot, fact: Fact) -> Vec<(PresentityKey, Bytes)> {
-        let named = |(key, presentity): (&PresentityKey, &Presentity)| {
-            Some((key.clone(), presentity.documents.get(fact)?.document.clone()))
-        };
-        self.shard.presentities_in(slot).filter_map(named).collect()
     }
 
     /// Returns the managers that own subscriptions.

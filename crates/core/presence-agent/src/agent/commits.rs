@@ -124,6 +124,14 @@ impl Agent {
                 self.note_refusal(&refusal);
                 self.reply(ticket, ApiReply::Refused(refusal));
             }
+            (Waiting::Api(ticket), Outcome::InCatalogue(position)) => {
+                self.catalogue.replies.hold(&mut context!(self, now), ticket, ApiReply::Done(position))
+            }
+            (Waiting::Api(ticket), Outcome::RosterAt(version))
+                if version == self.shard.roster().rights().version =>
+            {
+                self.catalogue.replies.hold(&mut context!(self, now), ticket, ApiReply::RosterAt(version))
+            }
             (Waiting::Api(ticket), Outcome::RosterAt(version)) => {
                 self.reply(ticket, ApiReply::RosterAt(version))
             }
@@ -155,6 +163,10 @@ impl Agent {
                 self.answer_subscribe(client, &subscribe, lifetime.0, now);
             }
             (Intent::Subscribe(subscribe), Outcome::Done) if subscribe.kind == SubscribeKind::Fetch => {
+                // The NOTIFY of a fetch waits for no lease.
+                if self.lacks_catalogue() {
+                    return self.refuse(client, &Refusal::Unavailable, now);
+                }
                 let command = subscribe.command(
                     &client.request,
                     client.repeat_key(),

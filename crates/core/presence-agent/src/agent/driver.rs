@@ -53,6 +53,11 @@ pub trait Shell {
         priority: Priority,
     ) -> Option<Authorisation>;
 
+    /// Returns whether another group has no majority that this manager reaches.
+    fn is_lost(&self, _group: GroupId) -> bool {
+        false
+    }
+
     /// Performs any other output.
     fn perform(&mut self, agent: &mut Agent, output: Output);
 
@@ -68,6 +73,11 @@ pub trait Shell {
 impl Agent {
     pub fn handle(&mut self, input: Input, now: Now) {
         let Some(input) = self.keep_while_opening(input) else { return };
+        let Some(input) = self.keep_for_catalogue(input, now) else { return };
+        self.dispatch(input, now);
+    }
+
+    pub(super) fn dispatch(&mut self, input: Input, now: Now) {
         match input {
             Input::Request { link, message, main } => self.handle_request_for(link, message, main, now),
             Input::Response(message) => self.handle_response(&message, now),
@@ -87,6 +97,7 @@ impl Agent {
 
     /// Performs all outputs, also those that the answers of the shell cause. Call it after each input or batch of inputs.
     pub fn drive(&mut self, shell: &mut impl Shell) {
+        self.catalogue.replies.release(&self.config, &mut self.outbox, |group| shell.is_lost(group));
         while let Some(output) = self.poll_output() {
             match output {
                 Output::Propose { ticket, command } => {

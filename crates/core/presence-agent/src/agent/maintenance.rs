@@ -122,8 +122,14 @@ impl Maintenance {
 impl Agent {
     pub(super) fn propose_boot(&mut self, from_slot: u16) {
         let Config { node, incarnation, level, .. } = &self.config;
-        let (level, from_slot) = (Level::new(*level).recorded(), from_slot.into());
-        let boot = v1::Boot { node: node.0, incarnation: *incarnation, level, from_slot };
+        let level = Level::new(*level);
+        let boot = v1::Boot {
+            node: node.0,
+            incarnation: *incarnation,
+            level: level.recorded(),
+            from_slot: from_slot.into(),
+            is_only_group: level.has(Capability::Catalogue) && self.config.slots.groups().len() == 1,
+        };
         self.outbox.propose(Waiting::Boot, Kind::Boot(boot));
     }
 
@@ -137,6 +143,7 @@ impl Agent {
         }
         self.maintenance.note_lease(now);
         self.report_caches(now);
+        self.tick_catalogue(leading.is_some(), now);
         self.maintenance.moved_phones.tick(&mut context!(self, now), leading.is_some());
         let present = leading.map(|leading| {
             self.propose_expiry(now, leading.term);
@@ -158,7 +165,7 @@ impl Agent {
         }
         self.notifier.tick(cx);
         self.addresses.tick(cx, self.authoriser.is_billing_silent(now.monotonic));
-        self.roster_copies.set_erased(cx.config, cx.config.group, cx.shard.erased());
+        self.roster_copies.report(cx.config, cx.shard);
         let erases = leading.is_some() && now.has_lease() && !is_taking_over;
         self.erasure.tick(cx, erases, self.roster_copies.erased_elsewhere(cx.config));
         self.ownership.propose_reached(cx);
@@ -206,6 +213,7 @@ impl Agent {
     fn take_over_silent(&mut self, Leading { term, silences, withdrawn }: Leading<'_>) -> Vec<NodeId> {
         let recorded = |node| self.shard.node(node).map_or(0, |state| state.incarnation);
         let silence = |node: NodeId| match silences.iter().find(|of| of.node == node) {
+            _ if self.shard.is_lagging(node) => Duration::MAX,
             _ if node == self.config.node => Duration::ZERO,
             Some(of) if of.incarnation <= recorded(node) => of.lasted,
             _ => Duration::MAX,
@@ -294,6 +302,10 @@ impl Agent {
                 self.notifier.lists_mut().handle_read(&mut context!(self, now), is_committed)
             }
             Waiting::Erasure => self.erasure.handle_result(&mut context!(self, now), is_committed),
+            Waiting::CatalogueVersion => {
+                self.catalogue.version.handle_result(&mut context!(self, now), is_committed)
+            }
+            Waiting::CatalogueMove => self.catalogue.mover.handle_result(&mut context!(self, now), outcome),
             Waiting::Reach => self.ownership.reported(),
             Waiting::MoveSubscriptions => self.ownership.moved(),
             Waiting::Job(command) => self.jobs.handle_result(&mut context!(self, now), command, outcome),

@@ -16,6 +16,7 @@
 mod api;
 mod authorisation;
 mod boards;
+mod catalogue;
 mod commits;
 pub mod driver;
 mod limits;
@@ -49,6 +50,7 @@ use crate::features::accounts::AccountCounts;
 use crate::features::addresses::Addresses;
 use crate::features::calls::decision::Decisions;
 use crate::features::calls::{Calls, dial};
+use crate::features::catalogue::CatalogueDuties;
 use crate::features::erasure::Erasure;
 use crate::features::ownership::Ownership;
 use crate::features::roster_copies::RosterCopies;
@@ -74,10 +76,12 @@ pub struct Agent {
     maintenance: Maintenance,
     /// The requests that wait while this group is new.
     opening: Option<splits::Opening>,
+    delayed: catalogue::DelayedRequests,
     // The features.
     account_counts: AccountCounts,
     addresses: Addresses,
     calls: Calls,
+    catalogue: CatalogueDuties,
     decisions: Decisions,
     ownership: Ownership,
     roster_copies: RosterCopies,
@@ -113,7 +117,7 @@ struct Status {
 macro_rules! context {
     ($agent:ident, $now:expr) => {
         $crate::context::Context {
-            now: $now,
+            now: $crate::agent::catalogue::leased(&$agent.shard, &$agent.config, $now),
             config: &$agent.config,
             shard: &$agent.shard,
             keys: &$agent.keys,
@@ -143,6 +147,8 @@ impl Agent {
             notifier: Notifier::new(&config),
             maintenance: Maintenance::new(now.monotonic),
             opening: None,
+            delayed: Vec::new(),
+            catalogue: CatalogueDuties::default(),
             account_counts: AccountCounts::default(),
             addresses: Addresses::default(),
             calls: Calls::new(config.limits.calls),
@@ -186,6 +192,7 @@ impl Agent {
         self.run_maintenance(now, leading);
         self.finish_input(now);
         self.end_opening(now);
+        self.resume_delayed(now);
     }
 
     /// Handles the response of a phone to a request of this agent.
@@ -245,6 +252,7 @@ impl Agent {
             Status { draining: true, .. } => Some("Manager Shuts Down"),
             _ if self.maintenance.is_cut_off() => Some("No Majority Of Managers"),
             Status { booted: false, .. } => Some("Manager Starts"),
+            _ if self.catalogue.version.lags() && self.lacks_catalogue() => Some("Catalogue Is Outdated"),
             _ => None,
         }
     }
@@ -309,7 +317,11 @@ impl Agent {
 
     /// Returns whether no request and no delivery of a kept message is pending.
     pub fn is_idle(&self) -> bool {
-        self.outbox.pending.requests() == 0 && self.jobs.is_idle() && !self.is_opening()
+        self.outbox.pending.requests() == 0
+            && self.jobs.is_idle()
+            && !self.is_opening()
+            && self.delayed.is_empty()
+            && self.catalogue.replies.is_empty()
     }
 
     /// Returns whether this agent has stopped; see [`Output::Stop`].

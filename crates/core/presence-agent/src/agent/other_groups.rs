@@ -43,6 +43,11 @@ impl Agent {
         self.shard.erased()
     }
 
+    /// Returns the version of the catalogue that this group has recorded.
+    pub fn recorded_catalogue(&self) -> u64 {
+        self.shard.catalogue().version
+    }
+
     /// Reads all presentities.
     pub fn deleted_histories(&self) -> Vec<(PresentityKey, Position)> {
         self.shard.deleted_histories()

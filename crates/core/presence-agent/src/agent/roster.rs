@@ -57,7 +57,11 @@ impl Agent {
                 }
                 self.finish_input(now);
             }
+            RosterMessage::Frozen(group, frozen) => {
+                self.catalogue.mover.handle_frozen(&mut context!(self, now), group, frozen)
+            }
             RosterMessage::Erased(group, progress) => {
+                self.catalogue.replies.handle_progress(&self.config, group, progress);
                 self.roster_copies.handle_progress(&self.config, group, progress)
             }
         }
@@ -104,6 +108,7 @@ impl Agent {
         if !self.status.booted {
             return;
         }
+        self.follow_catalogue(&before, now);
         self.notifier.lists_mut().handle_roster(&self.config.served, news);
         // Billing's answers do not depend on the people.
         if has_other_tenants || self.config.has_accounts && news.concerns_all {
@@ -123,6 +128,7 @@ impl Agent {
             && (has_roster || self.status.booted);
         if self.status.booted {
             self.notifier.scan(&mut context!(self, now));
+            crate::jobs::report_unmoved(&mut context!(self, now));
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::features::audit;
 use crate::features::calls::{dial, feature_keys};
 use crate::requests::common::at_most;
 use crate::requests::feature_code::SOURCE;
-use crate::shard::{Capability, MAX_PART, in_parts};
+use crate::shard::{Capability, CommandRefusal, MAX_PART, in_parts};
 
 impl Agent {
     /// Changes a source. With credentials, only if billing accepts them and they belong to the presentity, which the user may know by
@@ -176,7 +176,13 @@ impl Agent {
     }
 
     /// Sets or removes a document about a presentity or a domain. The document has passed [`Fact::check`].
-    pub(crate) fn set_document(&mut self, ticket: ApiTicket, change: SetDocument, now: Now) {
+    pub(crate) fn set_document(
+        &mut self,
+        ticket: ApiTicket,
+        change: SetDocument,
+        place: v1::DocumentPlace,
+        now: Now,
+    ) {
         let SetDocument { key, fact, document, replaces, write } = change;
         let needed = match fact {
             _ if document.len() > MAX_PART => Capability::DocumentParts,
@@ -195,6 +201,9 @@ impl Agent {
         }
         if !self.shard.level().has(needed) {
             return self.reply(ticket, ApiReply::NeedsLevel(needed));
+        }
+        if place == v1::DocumentPlace::Catalogue && !self.shard.roster().documents().has_moved(&key, fact) {
+            return self.reply(ticket, ApiReply::Refused(CommandRefusal::Frozen));
         }
         if fact.is_public() && self.may_be_further_address(&key, now) {
             return self.reply(ticket, ApiReply::Unavailable(Cause::Billing));
@@ -217,8 +226,8 @@ impl Agent {
             return self.reply(ticket, ApiReply::Short(bound));
         }
 
-        if fact == Fact::Rules {
-            self.addresses.note_rules(&context!(self, now), &key, &document);
+        if fact == Fact::Rules && place == v1::DocumentPlace::Group {
+            self.addresses.note_rules(&context!(self, now), &key, self.shard.document(&key, fact), &document);
         }
         let deadline = write.deadline.unwrap_or(now.write_deadline());
         let audit = write
@@ -231,6 +240,7 @@ impl Agent {
             document,
             replaces: replaces.0,
             admitted_at: self.admitted_at(&write),
+            place: place.into(),
             audit: audit.unwrap_or_default(),
             ..v1::SetDocument::default()
         };

@@ -56,6 +56,8 @@ pub(crate) enum Waiting {
     MoveSubscriptions,
     Job(JobCommand),
     Erasure,
+    CatalogueVersion,
+    CatalogueMove,
     /// The copy of a presentity of another group, with its fingerprint.
     Import(PresentityKey, u64),
     /// The result has no consequence.

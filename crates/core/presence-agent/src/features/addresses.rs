@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use facts::Fact;
+use facts::{Fact, StoredDocument};
 use placement::PresentityKey;
 use presence::package;
 use presence::policy::Ruleset;
@@ -51,8 +51,13 @@ impl Addresses {
 
     /// Asks for the owners of the addresses that new rules name and the stored rules do not. Billing need not name the further
     /// addresses of a watcher.
-    pub fn note_rules(&mut self, cx: &Context<'_>, owner: &PresentityKey, rules: &[u8]) {
-        let stored = cx.shard.document(owner, Fact::Rules);
+    pub fn note_rules(
+        &mut self,
+        cx: &Context<'_>,
+        owner: &PresentityKey,
+        stored: Option<&StoredDocument>,
+        rules: &[u8],
+    ) {
         let [old, new] = [stored.map_or(&[][..], |stored| &stored.document), rules]
             .map(|rules| Ruleset::parse(rules).unwrap_or_default());
         let known: BTreeSet<_> = old.named_watchers().collect();

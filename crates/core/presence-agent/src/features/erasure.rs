@@ -3,11 +3,12 @@
 //! 1. The leader reads the lists and rules of all presentities, and stores those that name the people without them. It repeats that
 //!    until a whole pass changes nothing.
 //! 2. `Erase` removes the state of the people in this group.
-//! 3. When all groups have done so, the leader of the roster's group removes the records, and the addresses are free.
+//! 3. When all groups have done so, the leader of the roster's group removes the people from the catalogue's documents, and then
+//!    the records. The addresses are free.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::Fact;
+use facts::{Fact, StoredDocument};
 use placement::{PresentityKey, Slot};
 use proto::v1;
 use proto::v1::command::Kind;
@@ -17,7 +18,7 @@ use super::new_repeat_key;
 use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Presentity, in_parts};
+use crate::shard::{Capability, Presentity, in_parts};
 
 #[derive(Debug, Default)]
 pub(crate) struct Erasure {
@@ -44,7 +45,8 @@ const LOOK: usize = 32;
 impl Erasure {
     /// `elsewhere`: at the group of the roster, the version up to which the other groups have erased.
     pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool, elsewhere: Option<u64>) {
-        if !leads {
+        // Frozen documents cannot be changed. An erasure makes the group remove them as soon as they have moved.
+        if !leads || cx.shard.has_frozen() {
             self.pass = None;
         } else if self.proposed == 0 && !self.finish(cx, elsewhere) {
             self.step(cx);
@@ -58,19 +60,31 @@ impl Erasure {
         }
     }
 
-    /// Returns whether it has proposed to remove records.
+    /// Returns whether it has proposed a part of step 3.
     fn finish(&mut self, cx: &mut Context<'_>, elsewhere: Option<u64>) -> bool {
         let elsewhere = elsewhere.map(|upto| if broken(Mutant::ErasureEndsEarly) { u64::MAX } else { upto });
         let upto = elsewhere.unwrap_or(0).min(cx.shard.erased());
-        let is_due = cx.shard.roster().leaving().any(|(_, since)| since <= upto);
-        if is_due {
-            let (changes, repeat_key) = (vec![people::change(FinishErasures(upto))], new_repeat_key(cx));
+        let roster = cx.shard.roster();
+        let due = roster.leaving().filter(|(_, since)| *since <= upto);
+        let people: Vec<_> = due.filter_map(|(address, _)| roster.person(address.as_str())).collect();
+        let is_moving = cx.shard.level().has(Capability::Catalogue) && roster.documents().unmoved_slots() > 0;
+        if people.is_empty() || is_moving {
+            return false;
+        }
+        let names = people.iter().flat_map(people::names).map(PresentityKey::restored).collect();
+        let changed =
+            roster.documents().iter().find_map(|(key, fact, stored)| without(cx, key, fact, stored, &names));
+        let repeat_key = new_repeat_key(cx);
+        if let Some(set) = changed {
+            self.store(cx, v1::SetDocument { place: v1::DocumentPlace::Catalogue.into(), repeat_key, ..set });
+        } else {
+            let changes = vec![people::change(FinishErasures(upto))];
             self.propose(
                 cx,
                 Kind::ChangeRoster(v1::ChangeRoster { changes, repeat_key, ..Default::default() }),
             );
         }
-        is_due
+        true
     }
 
     fn step(&mut self, cx: &mut Context<'_>) {
@@ -108,22 +122,17 @@ impl Erasure {
         names: &BTreeSet<PresentityKey>,
     ) -> usize {
         for (name, stored) in presentity.documents.iter() {
-            let without =
-                |fact: Fact| fact.without(&stored.document, key.domain(), |user| names.contains(user));
-            let Some(document) = Fact::of_stored(name).and_then(without) else { continue };
-            let set = v1::SetDocument {
-                presentity: key.to_string(),
-                name: name.to_owned(),
-                document,
-                replaces: stored.changed_at.0,
-                deadline: cx.now.write_deadline().0,
-                ..v1::SetDocument::default()
-            };
-            for command in in_parts(set, cx.outbox.next_upload()) {
-                self.propose(cx, command);
+            if let Some(set) = Fact::of_stored(name).and_then(|fact| without(cx, key, fact, stored, names)) {
+                self.store(cx, set);
             }
         }
         presentity.documents.iter().map(|(_, stored)| stored.document.len()).sum()
+    }
+
+    fn store(&mut self, cx: &mut Context<'_>, set: v1::SetDocument) {
+        for command in in_parts(set, cx.outbox.next_upload()) {
+            self.propose(cx, command);
+        }
     }
 
     fn propose(&mut self, cx: &mut Context<'_>, command: Kind) {
@@ -153,4 +162,23 @@ impl Pass {
         }
         (pass.upto > 0).then_some(pass)
     }
+}
+
+/// Returns the command that removes names from a document; `None` if the document has none of the names.
+fn without(
+    cx: &Context<'_>,
+    key: &PresentityKey,
+    fact: Fact,
+    stored: &StoredDocument,
+    names: &BTreeSet<PresentityKey>,
+) -> Option<v1::SetDocument> {
+    let document = fact.without(&stored.document, key.domain(), |user| names.contains(user))?;
+    Some(v1::SetDocument {
+        presentity: key.to_string(),
+        name: fact.name().to_owned(),
+        document,
+        replaces: stored.changed_at.0,
+        deadline: cx.now.write_deadline().0,
+        ..v1::SetDocument::default()
+    })
 }

@@ -5,6 +5,7 @@ pub(crate) mod accounts;
 pub(crate) mod addresses;
 pub(crate) mod audit;
 pub(crate) mod calls;
+pub(crate) mod catalogue;
 pub(crate) mod erasure;
 pub(crate) mod messages;
 pub(crate) mod moved_phones;

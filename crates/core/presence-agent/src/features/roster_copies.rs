@@ -3,26 +3,30 @@
 //! A message replaces an unsent one, and a roster shares its records with its copies, so a message costs little.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use people::{Roster, RosterNews};
 use placement::{GroupId, Slot};
 use proto::v1::ErasureProgress;
 
 use crate::config::Config;
+use crate::shard::{FrozenDocuments, Shard};
 
 #[derive(Debug)]
 pub enum RosterMessage {
     Roster(Box<Roster>, RosterNews),
     Erased(GroupId, ErasureProgress),
+    Frozen(GroupId, Arc<FrozenDocuments>),
 }
 
 #[derive(Debug)]
 pub(crate) struct RosterCopies {
     /// The group that stores the roster.
     home: GroupId,
-    /// At that group: the progress of each other group. Elsewhere: the own progress, as last reported.
+    /// At that group: the progress of each other group.
     erased: BTreeMap<GroupId, u64>,
     unsent: BTreeMap<GroupId, RosterMessage>,
+    reported: ErasureProgress,
     pub has_roster: bool,
 }
 
@@ -34,6 +38,7 @@ impl RosterCopies {
             home,
             erased: others.map(|group| (group, 0)).collect(),
             unsent: BTreeMap::new(),
+            reported: ErasureProgress::default(),
             has_roster: false,
         }
     }
@@ -73,18 +78,26 @@ impl RosterCopies {
     /// Ignores the report of a group that has split without the knowledge of this manager: the new group may still have the people. The
     /// relay repeats the report when the split is known.
     pub fn handle_progress(&mut self, config: &Config, group: GroupId, progress: ErasureProgress) {
-        if config.slots.slots_of(group).count() <= progress.slots as usize {
-            self.set_erased(config, group, progress.upto);
+        if config.slots.slots_of(group).count() <= progress.slots as usize
+            && let Some(known) = self.erased.get_mut(&group)
+        {
+            *known = progress.upto.max(*known);
         }
     }
 
-    /// Takes the progress of a group, and reports that of this group to the group of the roster.
-    pub fn set_erased(&mut self, config: &Config, group: GroupId, upto: u64) {
-        let Some(known) = self.erased.get_mut(&group).filter(|known| **known < upto) else { return };
-        *known = upto;
-        if group == config.group {
-            let slots = config.slots.slots_of(group).count() as u32;
-            self.unsent.insert(self.home, RosterMessage::Erased(group, ErasureProgress { upto, slots }));
+    /// Reports the progress of this group to the group of the roster.
+    pub fn report(&mut self, config: &Config, shard: &Shard) {
+        let slots = config.slots.slots_of(config.group).count() as u32;
+        let progress = ErasureProgress { upto: shard.erased(), catalogue: shard.catalogue().version, slots };
+        if !self.is_home(config) && std::mem::replace(&mut self.reported, progress) != progress {
+            self.unsent.insert(self.home, RosterMessage::Erased(config.group, progress));
+        }
+    }
+
+    /// An offer is repeated, so it replaces no other message.
+    pub fn offer(&mut self, config: &Config, frozen: Arc<FrozenDocuments>) {
+        if !self.is_home(config) {
+            self.unsent.entry(self.home).or_insert(RosterMessage::Frozen(config.group, frozen));
         }
     }
 
@@ -117,7 +130,7 @@ mod tests {
         let mut copies = RosterCopies::new(&config);
 
         let erased = [256, 512].map(|slots| {
-            copies.handle_progress(&config, other, ErasureProgress { upto: 7, slots });
+            copies.handle_progress(&config, other, ErasureProgress { upto: 7, slots, catalogue: 0 });
             copies.erased_elsewhere(&config)
         });
 

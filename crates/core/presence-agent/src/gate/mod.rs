@@ -362,7 +362,9 @@ impl Gate<'_> {
         presentity: &str,
         state: Option<&Presentity>,
     ) -> Option<Permit> {
-        if watcher == presentity || !self.shard.may_have_rules(state) {
+        let catalogue = &self.config.served.roster;
+        let may_have_rules = self.shard.may_have_rules(state) || catalogue.documents().has_rules();
+        if watcher == presentity || !may_have_rules {
             return None;
         }
         let further = addresses.iter().chain(self.shard.further_addresses(watcher));
@@ -378,6 +380,7 @@ impl Gate<'_> {
         };
         self.caches.rules.permit(
             self.shard,
+            catalogue,
             &watcher,
             (&PresentityKey::restored(presentity), state),
             self.shard.calendar_time(self.now),

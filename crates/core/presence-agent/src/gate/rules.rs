@@ -8,8 +8,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use facts::Fact;
+use facts::{Fact, StoredDocument};
 use limits::Cache;
+use people::Roster;
 use placement::PresentityKey;
 use presence::policy::{self, Handling, Permissions, Ruleset};
 use presence::position::Position;
@@ -33,9 +34,17 @@ pub(super) struct Rules {
 struct Parsed {
     /// The positions of the rules and of the resource lists.
     changed_at: [Position; 2],
+    log: Log,
     rules: Readable,
     /// The presentity's sphere when its rules were last applied.
     sphere: Option<String>,
+}
+
+/// Where rules are stored. A group's outdated copy may have the same position as the rules in the catalogue.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Log {
+    Group,
+    Catalogue,
 }
 
 /// Stored rules; `None` if they cannot be parsed.
@@ -106,16 +115,23 @@ impl Rules {
     pub fn permit(
         &mut self,
         shard: &Shard,
+        catalogue: &Roster,
         watcher: &Watcher<'_>,
         presentity: (&PresentityKey, Option<&Presentity>),
         now: Timestamp,
     ) -> Option<Permit> {
         let (key, state) = presentity;
-        let own = state.and_then(|state| self.parsed(key, state, now));
+        let own = state.and_then(|state| self.parsed(key, Log::Group, |fact| state.documents.get(fact), now));
         let is_from_client = own.iter().flatten().any(|rules| rules.is_from_client());
         let permit = own.and_then(|rules| self.decide(key, rules, watcher, presentity, now)).or_else(|| {
             let domain = PresentityKey::of_domain(key.domain());
-            let rules = self.parsed(&domain, shard.presentity(&domain)?, now)?;
+            let log = if catalogue.documents().has_moved(&domain, Fact::Rules) {
+                Log::Catalogue
+            } else {
+                Log::Group
+            };
+            let rules =
+                self.parsed(&domain, log, |fact| shard.current_document(catalogue, &domain, fact), now)?;
             self.decide(&domain, rules, watcher, presentity, now)
         });
         let (handling, shows) = (Handling::Confirm, Permissions::default());
@@ -150,11 +166,18 @@ impl Rules {
     }
 
     /// Returns the rules of a presentity or domain, if it has any.
-    fn parsed(&mut self, key: &PresentityKey, state: &Presentity, now: Timestamp) -> Option<Readable> {
-        let (document, lists) = (state.documents.get(Fact::Rules)?, state.documents.get(Fact::ResourceLists));
+    fn parsed<'a>(
+        &mut self,
+        key: &PresentityKey,
+        log: Log,
+        stored: impl Fn(Fact) -> Option<&'a StoredDocument>,
+        now: Timestamp,
+    ) -> Option<Readable> {
+        let document = stored(Fact::Rules)?;
+        let lists = stored(Fact::ResourceLists);
         let changed_at = [document.changed_at, lists.map(|lists| lists.changed_at).unwrap_or_default()];
         if let Some(known) = self.parsed.get(key) {
-            if known.changed_at == changed_at {
+            if known.changed_at == changed_at && known.log == log {
                 return Some(known.rules.clone());
             }
             if let Some(at) = known.rules.as_ref().and_then(|replaced| replaced.next_change(now)) {
@@ -164,7 +187,7 @@ impl Rules {
         let lists = lists.map_or(&[][..], |lists| &lists.document);
         let rules = facts::rules_with_lists(&document.document, lists).map(Arc::new);
         self.unreadable.extend(rules.is_none().then(|| key.clone()));
-        self.parsed.insert(key.clone(), Parsed { changed_at, rules: rules.clone(), sphere: None });
+        self.parsed.insert(key.clone(), Parsed { changed_at, log, rules: rules.clone(), sphere: None });
         Some(rules)
     }
 

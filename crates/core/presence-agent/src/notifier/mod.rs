@@ -258,6 +258,7 @@ impl Notifier {
             Effect::DocumentChanged(ref key, Fact::List | Fact::OwnLists | Fact::AddressOf) => {
                 self.lists.handle_stored(cx, key)
             }
+            Effect::CatalogueRecorded { has_new_rules: true } => self.handle_domain_rules(cx),
             Effect::AddressesChanged(ref user) => self.handle_addresses(cx, user),
             Effect::NotifyDue(id) => {
                 self.own(cx, id, Position::default());

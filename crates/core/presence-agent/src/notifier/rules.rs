@@ -16,9 +16,7 @@ impl Notifier {
     /// Applies the changed rules of a presentity or a domain to the watchers.
     pub fn handle_rules(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
         if key.is_domain() {
-            self.rules_walk = Some(Bound::Unbounded);
-            self.lists.handle_all_changed(cx.config);
-            return cx.outbox.tick_now();
+            return self.handle_domain_rules(cx);
         }
         for &id in cx.shard.presentity(key).into_iter().flat_map(|presentity| &presentity.watchers) {
             if self.deliveries.has(id) {
@@ -27,6 +25,13 @@ impl Notifier {
         }
         self.lists.handle_change(key);
         self.request_rechecks(cx);
+    }
+
+    /// Applies the changed rules of any domain to all watchers.
+    pub fn handle_domain_rules(&mut self, cx: &mut Context<'_>) {
+        self.rules_walk = Some(Bound::Unbounded);
+        self.lists.handle_all_changed(cx.config);
+        cx.outbox.tick_now();
     }
 
     /// Applies the rules again to the subscriptions of a user whose further addresses have changed.
@@ -45,7 +50,7 @@ impl Notifier {
         for key in cx.gate.take_due_rules() {
             self.handle_rules(cx, &key);
         }
-        let Some(from) = self.rules_walk.take() else { return };
+        let Some(from) = self.rules_walk.take_if(|_| !lacks_rules(cx)) else { return };
         let next: Vec<_> = self.deliveries.ids_from(from).take(WALK_PER_STEP).collect();
         self.rules_walk = next.last().map(|last| Bound::Excluded(*last));
         for id in next {
@@ -56,6 +61,9 @@ impl Notifier {
 
     /// Applies the rules to a subscription of this node. `have_changed`: the watcher may see more or less than before.
     pub(super) fn apply_rules(&mut self, cx: &mut Context<'_>, id: SubscriptionId, have_changed: bool) {
+        if lacks_rules(cx) {
+            return;
+        }
         let subscription = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
         let Some(subscription) = subscription.filter(|subscription| !subscription.dialog.is_list()) else {
             return;
@@ -81,4 +89,10 @@ impl Notifier {
             _ => {}
         }
     }
+}
+
+/// Returns whether the group has recorded rules that this manager lacks. The old rules might reject a watcher whom the new rules allow.
+/// All subscriptions are compared when the new rules arrive.
+fn lacks_rules(cx: &Context<'_>) -> bool {
+    cx.shard.catalogue().rules_version > cx.config.served.roster.version()
 }

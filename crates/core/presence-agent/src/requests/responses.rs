@@ -152,6 +152,7 @@ fn refusal_status(refusal: &CommandRefusal) -> (u16, Option<&'static str>) {
         CommandRefusal::OutdatedId
         | CommandRefusal::Late
         | CommandRefusal::Moved
+        | CommandRefusal::Frozen
         | CommandRefusal::Erased => (503, None),
         CommandRefusal::Malformed(_) | CommandRefusal::Roster(_) => (400, None),
     }

@@ -20,10 +20,8 @@ pub enum JobOutput {
     Term(Option<u64>),
     /// Reads the URL of a calendar, and answers with [`JobInput::CalendarRead`].
     ReadCalendar(Box<CalendarOrder>),
-    /// A stored connector changed; see [`facts::connector_key`].
-    ConnectorChanged(PresentityKey),
-    /// A stored PBX changed; see [`facts::pbx_key`].
-    PbxChanged(PresentityKey),
+    /// All connectors and PBXs that this group stores itself, as groups do below level 4.
+    Unmoved(Box<proto::v1::StoredSettings>),
     /// Delivers a state, but only while this node leads in the present term and has the lease.
     Report { connector: String, report: Report },
     /// The number of states that wait for room at a connector, for operators.

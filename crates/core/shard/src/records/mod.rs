@@ -18,5 +18,6 @@ pub(crate) use outcome::Moment;
 pub use outcome::{CommandRefusal, Outcome};
 pub use presentity::{Presentity, Source};
 pub use shared_text::SharedValues;
+pub(crate) use stored_documents::is_change;
 pub use stored_documents::{StoredDocument, StoredDocuments};
 pub use subscription::{Ended, Subscription, SubscriptionId};

@@ -43,6 +43,8 @@ pub enum Outcome {
     Registered,
     /// The version of the roster after the command.
     RosterAt(u64),
+    /// The position of a document in the catalogue.
+    InCatalogue(Position),
     /// Applied without a result besides its position.
     Done,
     Refused(CommandRefusal),
@@ -84,6 +86,9 @@ pub enum CommandRefusal {
     /// Never a response: the request is passed to that group.
     #[error("a split has moved the presentity to another group")]
     Moved,
+    /// The request is passed to the catalogue.
+    #[error("the document is being moved to the catalogue")]
+    Frozen,
     #[error("the command is malformed: {0}")]
     Malformed(#[serde(skip, default = "reason_elsewhere")] &'static str),
 }

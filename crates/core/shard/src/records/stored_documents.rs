@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use facts::Fact;
+pub use facts::StoredDocument;
 use presence::position::Position;
 use proto::v1;
 
@@ -16,13 +17,6 @@ use crate::bound::Bound;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoredDocuments(Option<Box<BTreeMap<String, StoredDocument>>>);
 
-#[derive(Clone, Debug, PartialEq)]
-pub struct StoredDocument {
-    pub document: Bytes,
-    /// The position of its last change.
-    pub changed_at: Position,
-}
-
 impl StoredDocuments {
     /// The most bytes of all messages of a group.
     pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
@@ -34,13 +28,8 @@ impl StoredDocuments {
     /// Sets or removes a document. Returns whether that changed anything.
     pub(crate) fn set(&mut self, set: v1::SetDocument, moment: Moment) -> Result<bool, CommandRefusal> {
         let stored = self.named(&set.name);
-        // A repeated command. The name of a message identifies its request, but a copy has another time.
-        let is_copy = stored.is_some() && !set.document.is_empty() && is_message(&set.name);
-        if is_copy || stored.map_or(&[][..], |stored| &stored.document) == set.document {
+        if !is_change(stored, &set)? {
             return Ok(false);
-        }
-        if stored.map_or(0, |stored| stored.changed_at.0) != set.replaces {
-            return Err(CommandRefusal::DocumentChanged);
         }
         let (max, bound) = match is_message(&set.name) {
             true => (Self::MAX_MESSAGES, Bound::Messages),
@@ -99,7 +88,7 @@ impl StoredDocuments {
         }
     }
 
-    fn remove(&mut self, name: &str) {
+    pub(crate) fn remove(&mut self, name: &str) {
         if let Some(stored) = &mut self.0 {
             stored.remove(name);
             if stored.is_empty() {
@@ -107,6 +96,22 @@ impl StoredDocuments {
             }
         }
     }
+}
+
+/// Returns whether a command changes the stored document. Refuses a change that was made from another document.
+pub(crate) fn is_change(
+    stored: Option<&StoredDocument>,
+    set: &v1::SetDocument,
+) -> Result<bool, CommandRefusal> {
+    // A repeated command. The name of a message identifies its request, but a copy has another time.
+    let is_copy = stored.is_some() && !set.document.is_empty() && is_message(&set.name);
+    if is_copy || stored.map_or(&[][..], |stored| &stored.document) == set.document {
+        return Ok(false);
+    }
+    if stored.map_or(0, |stored| stored.changed_at.0) != set.replaces {
+        return Err(CommandRefusal::DocumentChanged);
+    }
+    Ok(true)
 }
 
 fn is_message(name: &str) -> bool {

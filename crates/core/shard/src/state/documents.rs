@@ -99,6 +99,9 @@ impl Shard {
         if self.has_erased_since(set.admitted_at, &key) {
             return Applied::refused(CommandRefusal::Erased);
         }
+        if fact.is_some_and(|fact| self.is_frozen(&key, fact)) {
+            return Applied::refused(CommandRefusal::Frozen);
+        }
         let (is_removal, max) = (set.document.is_empty(), StoredDocuments::MAX_MESSAGE_BYTES);
         if fact == Some(Fact::Message)
             && !is_removal
@@ -144,6 +147,7 @@ impl Shard {
         if key.is_domain() {
             self.indexes.domains.set(key.domain(), changed_at);
         }
+        self.index_catalogued(key);
         self.indexes.addresses.set(key, main)
     }
 }
@@ -227,7 +231,7 @@ impl Uploads {
     }
 
     /// Puts the earlier parts before the last part of a document. Returns false if they are missing.
-    fn complete(&mut self, set: &mut v1::SetDocument, now: Timestamp) -> bool {
+    pub fn complete(&mut self, set: &mut v1::SetDocument, now: Timestamp) -> bool {
         self.drop_late(now);
         if set.upload == 0 {
             return true;

@@ -65,8 +65,10 @@ impl Founding {
                 header.nodes.clear();
                 header.checksums.clear();
                 header.uploads.clear();
+                // The backup may have an older catalogue than this group has recorded, and no manager would ever serve the group.
+                header.catalogue = None;
             }
-            Kind::Roster(_) => {}
+            Kind::Roster(_) | Kind::Catalogue(_) => {}
             Kind::Slot(slot) => {
                 for presentity in &mut slot.presentities {
                     presentity.sources.retain(|source| !source.name.starts_with(OBSERVED_CALL));

@@ -37,6 +37,8 @@ pub(super) struct Indexes {
     /// The accounts that have gained or lost a live subscription, until the command has been applied.
     counted: Vec<(u64, i64)>,
     pub domains: Domains,
+    /// The keys with documents that belong in the catalogue.
+    pub catalogued: BTreeSet<PresentityKey>,
     pub addresses: super::documents::Addresses,
     /// The users with messages.
     mailboxes: BTreeSet<PresentityKey>,
@@ -161,31 +163,35 @@ impl Indexes {
 
 /// The domains with documents, each with the position of their last change.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Domains(BTreeMap<String, Position>);
+pub(super) struct Domains {
+    in_group: BTreeMap<String, Position>,
+    /// Where the group last recorded changed rules of the catalogue, of any domain.
+    pub in_catalogue: Position,
+}
 
 impl Domains {
     pub fn set(&mut self, domain: &str, changed_at: Option<Position>) {
         match changed_at {
-            Some(at) => drop(self.0.insert(domain.to_owned(), at)),
-            None => drop(self.0.remove(domain)),
+            Some(at) => drop(self.in_group.insert(domain.to_owned(), at)),
+            None => drop(self.in_group.remove(domain)),
         }
     }
 
     /// Returns when the documents of a presentity's domain changed last.
     pub fn changed_at(&self, presentity: &str) -> Position {
-        if self.0.is_empty() {
-            return Position::default();
+        if self.in_group.is_empty() {
+            return self.in_catalogue;
         }
         let domain = presentity.rsplit_once('@').map_or("", |(_, domain)| domain);
-        self.0.get(domain).copied().unwrap_or_default()
+        self.in_group.get(domain).copied().unwrap_or_default().max(self.in_catalogue)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.in_group.is_empty()
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.in_group.keys().map(String::as_str)
     }
 }
 

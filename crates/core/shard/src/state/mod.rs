@@ -1,6 +1,8 @@
 //! [`Shard`], and the commands that change a presentity. The other commands, the indexes and the snapshots have a file each.
 
 mod calendar_time;
+mod catalogue;
+mod catalogue_move;
 mod checksums;
 mod documents;
 mod founding;
@@ -18,6 +20,8 @@ mod subscriptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use catalogue::RecordedCatalogue;
+pub use catalogue_move::FrozenDocuments;
 use checksums::Checksums;
 use documents::Uploads;
 pub use documents::{DomainDocuments, MAX_PART, in_parts};
@@ -67,6 +71,7 @@ pub struct Shard {
     is_strict: bool,
     uploads: Uploads,
     roster: Roster,
+    catalogue: RecordedCatalogue,
     erased: u64,
     /// See [`Shard::expires_from`].
     expires_from: Timestamp,
@@ -97,6 +102,10 @@ pub enum Effect {
     /// The history of a presentity has a new entry.
     Recorded(PresentityKey, HistoryEntry),
     RosterChanged(RosterNews),
+    /// The group has recorded a newer version of the catalogue.
+    CatalogueRecorded {
+        has_new_rules: bool,
+    },
     NotifyDue(SubscriptionId),
     SubscriptionEnded(SubscriptionId),
     /// Billing changed its decision.
@@ -165,7 +174,14 @@ impl Shard {
             Kind::SetSource(source) if self.is_outdated(source.term) => Applied::done(),
             Kind::SetSource(source) => self.set_source(source, moment),
             Kind::Register(register) => self.register(register, moment),
-            Kind::SetDocument(set) => self.set_document(set, moment),
+            Kind::SetDocument(set) => match set.place() {
+                v1::DocumentPlace::Group => self.set_document(set, moment),
+                v1::DocumentPlace::Catalogue => self.set_in_catalogue(set, moment),
+                v1::DocumentPlace::Copy => self.copy_to_catalogue(set, moment),
+            },
+            Kind::MarkMoved(mark) => self.mark_moved(&mark, moment),
+            Kind::RecordCatalogue(record) => self.record_catalogue(record, moment),
+            Kind::ReportLag(report) => self.report_lag(report),
             Kind::Upload(upload) => {
                 self.uploads.add(upload, moment.now).map_or_else(Applied::refused, |()| Applied::done())
             }
@@ -181,6 +197,7 @@ impl Shard {
                 // A restored backup has no nodes either, but it has records.
                 self.is_strict |=
                     self.level >= Level::THIRD && self.is_new() && self.slots.values().next().is_none();
+                self.skip_empty_move(&boot);
                 self.boot(&boot)
             }
             Kind::Delivered(delivered) => self.delivered(delivered),

@@ -13,6 +13,7 @@ use presence::repeat::RequestId;
 use proto::v1;
 use proto::v1::roster_change::Kind;
 
+use super::catalogue::Narrowed;
 use super::{Applied, Effect, Shard};
 use crate::level::Capability;
 use crate::records::{CommandRefusal, HistoryEntry, Moment, Outcome, SubscriptionId};
@@ -51,12 +52,16 @@ impl Shard {
         if !command.changes.is_empty() {
             let ends_erasures =
                 command.changes.iter().any(|change| matches!(change.kind, Some(Kind::FinishErasures(_))));
+            let may_narrow = command.changes.iter().any(|change| self.roster.may_narrow(change));
             let mut roster = self.roster.without_ended(self.deletion_time(moment.now).0);
             match self.apply_to_roster(&mut roster, command.changes, moment.date.0) {
                 Ok(news) => effects.push(Effect::RosterChanged(news)),
                 Err(refusal) => return Applied::refused(refusal),
             }
             self.roster = roster;
+            if may_narrow && self.level.has(Capability::Catalogue) {
+                self.note_narrowed(Narrowed::Other, moment);
+            }
             // Earlier entries of the log have the records of the erased people.
             effects.extend(ends_erasures.then(|| self.delete_history(&key, moment)));
         }

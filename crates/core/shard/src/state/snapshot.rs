@@ -83,6 +83,7 @@ impl Shard {
             is_strict: self.is_strict,
             uploads: self.uploads.records(),
             erased: self.erased,
+            catalogue: self.catalogue_header(),
             expires_from: self.expires_from.0,
             moved: self.moved_records(),
             births: self.births.clone(),
@@ -101,6 +102,7 @@ impl Shard {
                 }
                 Kind::Slot(part) => shard.restore_part(part)?,
                 Kind::Roster(part) => shard.roster.restore(part)?,
+                Kind::Catalogue(part) => shard.restore_catalogue_part(part)?,
             }
         }
         // The records of one presentity may be in several chunks.
@@ -118,6 +120,7 @@ impl Shard {
         self.level = Level::new(header.level);
         self.is_strict = header.is_strict;
         self.erased = header.erased;
+        self.restore_catalogue_header(header.catalogue.unwrap_or_default());
         self.expires_from = Timestamp(header.expires_from);
         self.restore_moved(header.moved);
         self.births = header.births;
@@ -169,21 +172,21 @@ impl ShardSnapshot {
     pub fn chunks(self) -> impl Iterator<Item = Bytes> + Send {
         let (level, raises_epochs) = (Level::new(self.header.level), self.raises_epochs);
         let header = std::iter::once_with(|| encoded(Kind::Header(self.header)));
+        let catalogue = super::catalogue::parts(&self.roster).map(Kind::Catalogue);
         // Listing the parts reads all people, so it waits for the thread that encodes.
         let roster = std::iter::once(self.roster).flat_map(people::Roster::into_parts);
-        header.chain(roster.map(|part| encoded(Kind::Roster(part)))).chain(self.slots.into_states().flat_map(
-            move |(slot, mut state)| {
-                if raises_epochs {
-                    Arc::make_mut(&mut state)
-                        .subscriptions
-                        .values_mut()
-                        .for_each(|each| Arc::make_mut(each).epoch += 1);
-                }
-                let mut chunks = Vec::new();
-                write_slot(slot, &state, level, &mut chunks);
-                chunks
-            },
-        ))
+        let parts = roster.map(Kind::Roster).chain(catalogue).map(encoded);
+        header.chain(parts).chain(self.slots.into_states().flat_map(move |(slot, mut state)| {
+            if raises_epochs {
+                Arc::make_mut(&mut state)
+                    .subscriptions
+                    .values_mut()
+                    .for_each(|each| Arc::make_mut(each).epoch += 1);
+            }
+            let mut chunks = Vec::new();
+            write_slot(slot, &state, level, &mut chunks);
+            chunks
+        }))
     }
 
     /// Returns the histories that have entries. It is as costly as encoding the snapshot.

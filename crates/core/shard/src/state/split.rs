@@ -70,7 +70,9 @@ impl Shard {
             Kind::Publish(publish) => &publish.presentity,
             Kind::SetSource(source) => &source.presentity,
             Kind::Register(register) => &register.aor,
-            Kind::SetDocument(set) if !is_copy(set) => &set.presentity,
+            Kind::SetDocument(set) if set.place() == v1::DocumentPlace::Group && !is_copy(set) => {
+                &set.presentity
+            }
             Kind::MovePresentity(moves) => &moves.to,
             _ => return false,
         };
@@ -99,6 +101,7 @@ impl Shard {
             self.remove_from_indexes(*slot);
             self.slots.swap(&mut removed, *slot);
         }
+        self.indexes.catalogued.retain(|key| !moves.contains_key(&Slot::of(key)));
         for (key, name, stored) in copies {
             let slot = Slot::of(&key);
             let lacking = if moves.contains_key(&slot) { &mut self.slots } else { &mut removed };

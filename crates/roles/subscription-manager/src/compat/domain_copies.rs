@@ -1,4 +1,4 @@
-//! Keeps the documents of domains, such as their default rules, equal in all groups, because an agent sees no other group.
+//! Below level 4: keeps the documents of domains, such as their default rules, equal in all groups, because an agent sees no other group.
 //!
 //! The original is in the group of the domain's key. Its writer makes the copies at once. The leader of the roster's group compares all
 //! copies, and so completes a write whose manager has failed, or that a group without a majority has missed.
@@ -11,53 +11,74 @@ use facts::Fact;
 use futures_util::future::join_all;
 use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use presence::position::Position;
-use presence_agent::api::{ApiReply, ApiRequest, DomainDocuments, SetDocument, Write};
-use presence_agent::shard::CommandRefusal;
+use presence_agent::api::{ApiReply, ApiRequest, SetDocument, Write};
+use presence_agent::shard::{CommandRefusal, DomainDocuments};
 use tls::LogLimit;
 use tonic::{Code, Status};
 use tracing::warn;
 
-use crate::groups::api_link::{ATTEMPTS, ApiLink, call, done};
+/// What the copying needs of the manager.
+pub trait CopyingManager {
+    fn slots(&self) -> Result<SlotTable, Status>;
+    fn is_upgraded(&self) -> bool;
+    fn leads_catalogue(&self) -> bool;
+    /// Returns the groups that are not lost, and whether no split is adding another group.
+    async fn reachable_groups(&self) -> Result<(Vec<GroupId>, bool), Status>;
+    async fn request(&self, group: GroupId, request: ApiRequest) -> Result<ApiReply, Status>;
+    /// Returns a document with every change that the group has committed.
+    async fn read(
+        &self,
+        group: GroupId,
+        key: &PresentityKey,
+        fact: Fact,
+    ) -> Result<(Bytes, Position), Status>;
+    fn failure(reply: ApiReply) -> Status;
+}
 
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
+/// How often a copy is tried while others change the document too.
+const ATTEMPTS: usize = 5;
 
 /// Copies a document that was just stored in the group `written`. A lost group gets its copy when it returns. Returns the position
 /// of the original if a split has moved it to another group.
-pub async fn spread(
-    link: &ApiLink,
+pub async fn spread<M: CopyingManager>(
+    link: &M,
     written: GroupId,
-    key: &PresentityKey,
-    fact: Fact,
-    document: &Bytes,
-    write: Write,
+    change: SetDocument,
 ) -> Result<Option<Position>, Status> {
-    let (api, original) = (link.api()?, group_of_original(link, written, key).await?);
+    let SetDocument { ref key, fact, .. } = change;
+    let original = group_of_original(link, written, key).await?;
     let mut position = None;
     if original != written {
-        position =
-            Some(link.change_document(original, key, fact, write, |_, _| Ok(document.clone())).await?.0);
+        let (_, replaces) = link.read(original, key, fact).await?;
+        let write = Write { actor: None, ..change.write.clone() };
+        let again = SetDocument { replaces, write, ..change.clone() };
+        match link.request(original, ApiRequest::SetDocument(again)).await? {
+            ApiReply::Done(stored_at) => position = Some(stored_at),
+            reply => return Err(M::failure(reply)),
+        }
     }
-    let lost: Vec<_> = api.demux.ids().into_iter().filter(|group| api.demux.is_lost(*group)).collect();
-    let (groups, is_complete) = api.all_groups().await;
-    let copies =
-        groups.into_iter().filter(|group| !lost.contains(group)).map(|group| copy(link, group, key, fact));
+    let (groups, is_complete) = link.reachable_groups().await?;
+    let copies = groups.into_iter().map(|group| copy(link, group, key, fact));
     join_all(copies).await.into_iter().collect::<Result<(), _>>()?;
     is_complete.then_some(position).ok_or_else(|| Status::unavailable("a group is being split"))
 }
 
-/// Never returns while the manager is a member.
-pub async fn keep_equal(link: ApiLink) {
+/// Returns when the upgrade is finished.
+pub async fn keep_equal(link: impl CopyingManager) {
     static LOGGED: LogLimit<GroupId> = LogLimit::new();
-    let (mut known, mut is_equal) = (BTreeMap::<GroupId, DomainDocuments>::new(), false);
-    while let Ok(api) = link.api() {
+    let mut known = BTreeMap::<GroupId, DomainDocuments>::new();
+    let mut is_equal = false;
+    while !link.is_upgraded() {
         tokio::time::sleep(COMPARE_EVERY).await;
-        let groups = api.demux.ids();
-        if groups.len() == 1 || api.demux.group(api.home()).is_none_or(|home| home.leading().is_none()) {
+        let Ok(slots) = link.slots() else { return };
+        let groups = slots.groups();
+        if groups.len() == 1 || !link.leads_catalogue() {
             known.clear();
             continue;
         }
         let ask = |group: &GroupId| {
-            link.call(*group, ApiRequest::DomainDocuments(known.get(group).map(|known| known.version)))
+            link.request(*group, ApiRequest::DomainDocuments(known.get(group).map(|known| known.version)))
         };
         for (reply, group) in join_all(groups.iter().map(ask)).await.into_iter().zip(groups) {
             match reply {
@@ -69,7 +90,7 @@ pub async fn keep_equal(link: ApiLink) {
                 _ => drop(known.remove(&group)),
             }
         }
-        let outdated = if is_equal { Vec::new() } else { outdated(&known, &api.demux.slots()) };
+        let outdated = if is_equal { Vec::new() } else { outdated(&known, &slots) };
         is_equal = outdated.is_empty();
         for (group, key, fact) in outdated {
             if let Err(status) = copy(&link, group, &key, fact).await
@@ -99,18 +120,19 @@ fn outdated(
 }
 
 /// Gives a group the present original. The copy is read first and replaced only if it is unchanged, so a slow writer restores no older document.
-async fn copy(link: &ApiLink, group: GroupId, key: &PresentityKey, fact: Fact) -> Result<(), Status> {
-    let read = async |group| {
-        link.catch_up(group).await?;
-        link.document(group, key.clone(), fact).await
-    };
+async fn copy<M: CopyingManager>(
+    link: &M,
+    group: GroupId,
+    key: &PresentityKey,
+    fact: Fact,
+) -> Result<(), Status> {
     for _ in 0..ATTEMPTS {
-        let original = link.api()?.demux.group_of(key);
+        let original = link.slots()?.group_of(Slot::of(key));
         if group == original {
             return Ok(());
         }
-        let (stored, replaces) = read(group).await?;
-        let (document, _) = read(original).await?;
+        let (stored, replaces) = link.read(group, key, fact).await?;
+        let (document, _) = link.read(original, key, fact).await?;
         if group_of_original(link, original, key).await? != original {
             continue;
         }
@@ -118,18 +140,25 @@ async fn copy(link: &ApiLink, group: GroupId, key: &PresentityKey, fact: Fact) -
             return Ok(());
         }
         let change = SetDocument { key: key.clone(), fact, document, replaces, write: Write::internal() };
-        match link.call(group, ApiRequest::SetDocument(change)).await? {
+        match link.request(group, ApiRequest::SetDocument(change)).await? {
             ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
-            reply => return done(reply).map(drop),
+            ApiReply::Done(_) => return Ok(()),
+            reply => return Err(M::failure(reply)),
         }
     }
     Err(Status::unavailable("other requests change this document at the same time; retry"))
 }
 
 /// Returns `assumed`, unless a split has moved the key. Every group accepts requests about the documents, so only another request shows that.
-async fn group_of_original(link: &ApiLink, assumed: GroupId, key: &PresentityKey) -> Result<GroupId, Status> {
-    let _ = call!(link, assumed, ApiRequest::HasState(key.clone()), HasState(has_state));
-    Ok(link.api()?.demux.group_of(key))
+async fn group_of_original<M: CopyingManager>(
+    link: &M,
+    assumed: GroupId,
+    key: &PresentityKey,
+) -> Result<GroupId, Status> {
+    match link.request(assumed, ApiRequest::HasState(key.clone())).await? {
+        ApiReply::HasState(_) => Ok(link.slots()?.group_of(Slot::of(key))),
+        reply => Err(M::failure(reply)),
+    }
 }
 
 #[cfg(test)]

@@ -16,15 +16,15 @@ use presence_agent::shard::CommandRefusal;
 use tokio::sync::{oneshot, watch};
 use tonic::{Code, Status};
 
-use crate::compat::known_connectors::KnownConnectors;
-use crate::compat::known_pbxs::KnownPbxs;
 use crate::config::LinkLimits;
 use crate::groups::addresses;
 use crate::groups::boards::Boards;
 use crate::groups::demux::Demux;
+use crate::groups::documents;
 use crate::groups::driver::Input;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
+use crate::links::integrations::Integrations;
 
 /// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
 macro_rules! call {
@@ -67,8 +67,7 @@ pub struct Api {
     pub demux: Demux,
     pub links: Links,
     pub splits: Splits,
-    pub connectors: KnownConnectors,
-    pub pbxs: KnownPbxs,
+    pub integrations: Integrations,
     pub work: watch::Receiver<Vec<proto::v1::Work>>,
 }
 
@@ -195,7 +194,7 @@ impl ApiLink {
             let document = change(&stored, replaces)?;
             let write = write.clone();
             let request = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
-            match self.call(group, ApiRequest::SetDocument(request)).await? {
+            match documents::store(self, group, request).await? {
                 ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
                 reply => return Ok((done(reply)?, document)),
             }
@@ -275,9 +274,9 @@ pub fn done(reply: ApiReply) -> Result<Position, Status> {
 /// Returns the gRPC status of a reply that is not the expected one.
 pub fn failure(reply: ApiReply) -> Status {
     match reply {
-        ApiReply::Refused(passing @ (CommandRefusal::Late | CommandRefusal::Moved)) => {
-            Status::unavailable(format!("{passing}; retry"))
-        }
+        ApiReply::Refused(
+            passing @ (CommandRefusal::Late | CommandRefusal::Frozen | CommandRefusal::Moved),
+        ) => Status::unavailable(format!("{passing}; retry")),
         ApiReply::Refused(erased @ CommandRefusal::Erased) => {
             RefusalCause::Erased.mark(Status::unavailable(erased.to_string()))
         }

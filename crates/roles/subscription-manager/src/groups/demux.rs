@@ -55,6 +55,8 @@ pub struct DriverHandle {
     is_opening: AtomicBool,
     /// See [`presence_agent::Agent::erased`].
     pub erased: AtomicU64,
+    /// The version of the catalogue that the group has recorded.
+    pub catalogue: AtomicU64,
     /// Until the driver starts.
     unread: Mutex<Option<mpsc::Receiver<Input>>>,
     group: OnceLock<Group>,
@@ -291,6 +293,7 @@ impl DriverHandle {
             serves,
             is_ready,
             is_opening,
+            catalogue: AtomicU64::default(),
             erased: AtomicU64::new(0),
             unread,
             group: OnceLock::new(),

@@ -27,8 +27,6 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use self::shell::{Clock, ManagerShell};
-use crate::compat::known_connectors::KnownConnectors;
-use crate::compat::known_pbxs::KnownPbxs;
 use crate::config::Config;
 use crate::groups::boards::Boards;
 use crate::groups::demux::{Demux, Routes};
@@ -36,6 +34,7 @@ use crate::groups::relay::holder::RelaySender;
 use crate::history::writer::RecordWriter;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
+use crate::links::integrations::Integrations;
 use crate::links::jobs::{Delivered, JobLink};
 use crate::links::pbxs::{FromAmi, PbxHealth, PbxLink};
 use crate::links::spans::Tracer;
@@ -111,8 +110,7 @@ pub struct Neighbours {
     pub shortage: watch::Receiver<Option<Bound>>,
     pub auth: Option<AuthLink>,
     pub demux: Demux,
-    pub connectors: KnownConnectors,
-    pub pbxs: KnownPbxs,
+    pub integrations: Integrations,
     pub recorder: Option<Recorder>,
     pub rosters: watch::Sender<Option<RosterState>>,
     pub boards: Boards,
@@ -147,8 +145,7 @@ impl Driver {
             shortage,
             auth,
             demux,
-            connectors,
-            pbxs,
+            integrations,
             recorder,
             rosters,
             boards,
@@ -169,8 +166,9 @@ impl Driver {
         reached.mark_changed();
         let shell = ManagerShell {
             clock,
-            jobs: JobLink::new(group.clone(), connectors),
-            pbxs: PbxLink::new(group.clone(), &known.slots, pbxs, own.inputs.clone()),
+            jobs: JobLink::new(group.clone(), integrations.clone()),
+            pbxs: PbxLink::new(group.clone(), &known.slots, integrations.clone(), own.inputs.clone()),
+            integrations,
             group,
             routes: known,
             relays: BTreeMap::new(),
@@ -219,9 +217,7 @@ impl Driver {
                 lag_check = self.allow_notifies();
             }
             self.perform();
-            for input in
-                self.shell.jobs.inputs(&self.agent).into_iter().chain(self.shell.pbxs.inputs(&self.agent))
-            {
+            for input in self.shell.jobs.inputs().into_iter().chain(self.shell.pbxs.inputs()) {
                 self.agent.handle(driver::Input::Job(input), self.now());
             }
             if self.agent.is_stopped() {
@@ -438,8 +434,6 @@ impl Driver {
             self.shell.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
             self.shell.record.restore(index, self.agent.born_at(), deleted);
         }
-        self.shell.jobs.forget_stored();
-        self.shell.pbxs.forget_stored();
         self.perform();
         self.shell
             .boards
@@ -544,6 +538,7 @@ impl Driver {
         self.shell.own.set_serving(self.agent.is_serving() || self.agent.is_opening());
         self.shell.own.set_opening(self.agent.is_opening());
         self.shell.own.erased.store(self.agent.erased(), Ordering::Release);
+        self.shell.own.catalogue.store(self.agent.recorded_catalogue(), Ordering::Release);
         self.note_readiness();
     }
 }

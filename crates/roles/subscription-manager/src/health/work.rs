@@ -5,10 +5,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 use metrics::gauge;
+use presence_agent::shard::{Capability, Level};
 use proto::v1::{Health, Work};
 use tokio::sync::watch;
 
 use crate::groups::api_link::{Api, ApiLink};
+use crate::groups::documents;
 use crate::groups::driver::Input;
 use crate::health::backups::BackupHealth;
 use crate::health::clocks::ClockHealth;
@@ -42,6 +44,7 @@ pub async fn collect(
             all.push(work("billing", "", billing.clone()));
         }
         all.extend(supply.borrow().clone().map(|health| work("people", "", health)));
+        all.extend(catalogue(api));
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
         all.extend(backups.work());
@@ -58,16 +61,34 @@ pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
+/// Returns nothing while the catalogue is complete and has a majority, and during the start of this manager.
+fn catalogue(api: &Api) -> Option<Work> {
+    let version = api.roster.borrow().as_ref()?.served.roster.version();
+    if api.members.is_standby() || !Level::new(api.directory.borrow().level).has(Capability::Catalogue) {
+        return None;
+    }
+    let reason = if api.demux.serves(api.home()) {
+        let lost = documents::unmoved_groups(api).into_iter().find(|group| api.demux.is_lost(*group))?;
+        format!(
+            "group {lost} has no majority, so its rules of domains, connectors and PBXs cannot move to the catalogue"
+        )
+    } else {
+        format!(
+            "the catalogue has no majority: version {version} applies, and people, rules of domains, connectors and PBXs cannot be changed"
+        )
+    };
+    Some(work("catalogue", "", failing(reason)))
+}
+
 async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
     let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::Deliveries))).await;
     let running = groups.into_iter().flatten().flatten().map(|(name, delivered)| (name, delivered.health));
-    let stopped = api
-        .connectors
-        .stored()
-        .into_iter()
-        .filter_map(|(name, known)| Some((name, failing(known.connector.err()?))));
+    let entries = api.integrations.entries();
+    let stored = entries.connectors.stored.iter();
+    let stopped =
+        stored.filter_map(|(name, entry)| Some((name.clone(), failing(entry.runnable.clone().err()?))));
     let of = |(name, health): (String, Health)| Work {
-        is_of_tenant: !api.connectors.is_in_file(&name),
+        is_of_tenant: !entries.connectors.is_in_settings(&name),
         ..work("connector", &name, health)
     };
     running.chain(stopped).map(of).collect()
@@ -76,11 +97,12 @@ async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
 async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
     let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::PbxHealth))).await;
     let groups: Vec<_> = groups.into_iter().flatten().collect();
-    let of_domain = api.pbxs.all().into_iter().map(|(domain, known)| {
-        let mut health = known.checked.err().map(failing).unwrap_or_default();
-        let links = groups.iter().filter_map(|group| group.get(&domain)).flatten();
+    let entries = api.integrations.entries();
+    let of_domain = entries.pbxs.iter().map(|(domain, entry)| {
+        let mut health = entry.runnable.clone().err().map(failing).unwrap_or_default();
+        let links = groups.iter().filter_map(|group| group.get(domain)).flatten();
         links.flat_map(|link| &link.health).for_each(|of_link| health.add(of_link));
-        Work { is_of_tenant: known.stored.is_some(), ..work("pbx", &domain, health) }
+        Work { is_of_tenant: !entries.pbxs.is_in_settings(domain), ..work("pbx", domain, health) }
     });
     of_domain.collect()
 }

@@ -1,30 +1,26 @@
 //! The I/O of the agent's jobs: the tasks that deliver reports to connectors (crate `connectors`).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cluster::Group;
-use connectors::{Description, Outcomes, State};
-use facts::Fact;
-use placement::Slot;
+use connectors::{Connector, Description, Outcomes, State};
 use presence::time::Timestamp;
-use presence_agent::Agent;
 use presence_agent::jobs::{JobInput, JobOutput, Report, Room};
 use proto::v1::Health;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::compat::known_connectors::{Known, KnownConnectors, Runnable};
 use crate::groups::driver::Input;
 use crate::links::calendars::read_calendar;
+use crate::links::integrations::{IntegrationEntries, Integrations};
 
 /// The link of one group. Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct JobLink {
     group: Group,
-    known: KnownConnectors,
-    changes: watch::Receiver<BTreeMap<String, Known>>,
-    /// Whether `known` has the stored connectors of this group.
-    is_complete: bool,
+    integrations: Integrations,
+    changes: watch::Receiver<Arc<IntegrationEntries>>,
     /// The term of the running connectors.
     term: Option<u64>,
     /// By name. Empty unless this manager leads.
@@ -58,19 +54,12 @@ pub struct Delivered {
 const QUEUE: usize = 256;
 
 impl JobLink {
-    pub fn new(group: Group, known: KnownConnectors) -> JobLink {
-        JobLink {
-            group,
-            changes: known.follow(),
-            known,
-            is_complete: false,
-            term: None,
-            running: BTreeMap::new(),
-        }
+    pub fn new(group: Group, integrations: Integrations) -> JobLink {
+        JobLink { group, changes: integrations.changes(), integrations, term: None, running: BTreeMap::new() }
     }
 
     /// Performs an output of the agent. The result of a calendar goes to `driver`.
-    pub fn perform(&mut self, output: JobOutput, agent: &Agent, driver: &mpsc::Sender<Input>) {
+    pub fn perform(&mut self, output: JobOutput, driver: &mpsc::Sender<Input>) {
         match output {
             JobOutput::Term(term) => {
                 self.term = term;
@@ -78,14 +67,10 @@ impl JobLink {
                 self.changes.mark_changed();
             }
             JobOutput::ReadCalendar(order) => {
-                tokio::spawn(read_calendar(self.known.calendar_client(), order, driver.clone()));
+                let client = self.integrations.connector_settings.calendars().cloned();
+                tokio::spawn(read_calendar(client, order, driver.clone()));
             }
-            JobOutput::ConnectorChanged(key) => {
-                let document = agent.document(&key, Fact::Connector).unwrap_or_default().0;
-                if let Some(name) = facts::connector_name(&key) {
-                    self.known.set(self.group.id(), name, document);
-                }
-            }
+            JobOutput::Unmoved(settings) => self.integrations.set_unmoved(self.group.id(), *settings),
             JobOutput::Report { connector, report } => {
                 if let Some(running) = self.running.get_mut(&connector) {
                     running.room.reports = running.room.reports.saturating_sub(1);
@@ -93,8 +78,8 @@ impl JobLink {
                     let _ = running.states.try_send(state(report));
                 }
             }
-            // See `pbx_link`.
-            JobOutput::PbxChanged(_) | JobOutput::PbxHealth { .. } => {}
+            // See `PbxLink`.
+            JobOutput::PbxHealth { .. } => {}
             JobOutput::Waiting { connector, states } => {
                 self.running.get_mut(&connector).into_iter().for_each(|running| running.in_agent = states);
             }
@@ -102,14 +87,7 @@ impl JobLink {
     }
 
     /// Returns what the agent does not know yet: the changes of connectors, and their room.
-    pub fn inputs(&mut self, agent: &Agent) -> Vec<JobInput> {
-        if !self.is_complete && agent.is_serving() {
-            self.is_complete = true;
-            let stored = Slot::all().flat_map(|slot| agent.documents_named(slot, Fact::Connector));
-            let named = stored
-                .filter_map(|(key, document)| Some((facts::connector_name(&key)?.to_owned(), document)));
-            self.known.set_all(self.group.id(), named.collect());
-        }
+    pub fn inputs(&mut self) -> Vec<JobInput> {
         let mut inputs = Vec::new();
         if let Some(term) = self.term.filter(|_| self.changes.has_changed().unwrap_or_default()) {
             self.follow_connectors(term, &mut inputs);
@@ -123,11 +101,6 @@ impl JobLink {
             }
         }
         inputs
-    }
-
-    /// The state of the group was replaced by a snapshot, so its stored connectors are read again.
-    pub fn forget_stored(&mut self) {
-        self.is_complete = false;
     }
 
     /// Returns the deliveries of each running connector.
@@ -148,28 +121,33 @@ impl JobLink {
 
     /// Starts new and changed connectors, and stops removed ones. The others continue.
     fn follow_connectors(&mut self, term: u64, inputs: &mut Vec<JobInput>) {
-        self.changes.mark_unchanged();
-        let mut wanted = self.known.runnable();
+        let entries = self.changes.borrow_and_update().clone();
         self.running.retain(|name, running| {
-            let is_same = wanted.get(name).is_some_and(|wanted| wanted.document == running.document);
-            match is_same {
-                true => drop(wanted.remove(name)),
-                false => inputs.push(JobInput::RemoveConnector(name.clone())),
+            let is_same =
+                entries.connectors.get(name).is_some_and(|entry| entry.document == running.document);
+            if !is_same {
+                inputs.push(JobInput::RemoveConnector(name.clone()));
             }
             is_same
         });
-        for (name, runnable) in wanted {
-            inputs.push(JobInput::SetConnector {
-                name: name.clone(),
-                domains: runnable.connector.domains().to_vec(),
-            });
-            self.running.insert(name, Running::start(runnable, self.group.clone(), term));
+        for (name, entry) in entries.connectors.iter() {
+            if let Ok(connector) = &entry.runnable
+                && !self.running.contains_key(name)
+            {
+                inputs.push(JobInput::SetConnector {
+                    name: name.clone(),
+                    domains: connector.domains().to_vec(),
+                });
+                let running =
+                    Running::start(connector.clone(), entry.document.clone(), self.group.clone(), term);
+                self.running.insert(name.clone(), running);
+            }
         }
     }
 }
 
 impl Running {
-    fn start(Runnable { connector, document }: Runnable, group: Group, term: u64) -> Running {
+    fn start(connector: Connector, document: Bytes, group: Group, term: u64) -> Running {
         let (states, received) = mpsc::channel(QUEUE);
         let (descriptions, description) = watch::channel(Description::default());
         let (stop, connections) = (CancellationToken::new(), connector.connections());

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use ami::{CallRefusal, Wish};
 use cluster::Group;
-use facts::Fact;
 use metrics::{counter, gauge};
 use pbx::metrics::{DOWN, SUBSCRIPTIONS};
 use pbx::{AmiEvent, AmiLink, CallOrder, CheckedPbx, Resolved};
@@ -17,9 +16,9 @@ use tls::LogLimit;
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
-use crate::compat::known_pbxs::{KnownPbx, KnownPbxs};
 use crate::groups::driver::Input;
 use crate::health::work;
+use crate::links::integrations::{IntegrationEntries, Integrations, LocatedPbx};
 use crate::metrics::FULL;
 
 /// Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
@@ -30,10 +29,8 @@ pub struct PbxLink {
     /// The agent does not know the present share yet.
     has_new_share: bool,
     driver: mpsc::Sender<Input>,
-    known: KnownPbxs,
-    changes: watch::Receiver<BTreeMap<String, KnownPbx>>,
-    /// Whether `known` has the stored PBXs of this group.
-    is_complete: bool,
+    integrations: Integrations,
+    changes: watch::Receiver<Arc<IntegrationEntries>>,
     /// The term in which this manager leads.
     term: Option<u64>,
     /// The PBXs that the agent knows, by domain.
@@ -77,17 +74,21 @@ pub struct FromAmi {
 pub type PbxHealth = BTreeMap<String, [v1::PbxLink; 2]>;
 
 impl PbxLink {
-    pub fn new(group: Group, slots: &SlotTable, known: KnownPbxs, driver: mpsc::Sender<Input>) -> PbxLink {
-        let mut changes = known.follow();
+    pub fn new(
+        group: Group,
+        slots: &SlotTable,
+        integrations: Integrations,
+        driver: mpsc::Sender<Input>,
+    ) -> PbxLink {
+        let mut changes = integrations.changes();
         changes.mark_changed();
         PbxLink {
             slots: slots.slots_of(group.id()).count() as u32,
             has_new_share: false,
             group,
             driver,
-            known,
+            integrations,
             changes,
-            is_complete: false,
             term: None,
             used: BTreeMap::new(),
             connectors: BTreeMap::new(),
@@ -113,15 +114,6 @@ impl PbxLink {
                     .values_mut()
                     .for_each(|used| (used.sip, used.ami, used.history) = Default::default());
                 self.changes.mark_changed();
-            }
-            JobOutput::PbxChanged(key) => {
-                if let Some(domain) = facts::pbx_domain(key) {
-                    self.known.set(
-                        self.group.id(),
-                        domain,
-                        agent.document(key, Fact::Pbx).unwrap_or_default().0,
-                    );
-                }
             }
             JobOutput::PbxHealth { domain, health } => {
                 if let Some(used) = self.used.get_mut(domain) {
@@ -164,14 +156,7 @@ impl PbxLink {
     }
 
     /// Returns what the agent does not know yet: the changes of PBXs, and the room of their connectors.
-    pub fn inputs(&mut self, agent: &Agent) -> Vec<JobInput> {
-        if !self.is_complete && agent.is_serving() {
-            self.is_complete = true;
-            let stored = Slot::all().flat_map(|slot| agent.documents_named(slot, Fact::Pbx));
-            let named =
-                stored.filter_map(|(key, document)| Some((facts::pbx_domain(&key)?.to_owned(), document)));
-            self.known.set_all(self.group.id(), named.collect());
-        }
+    pub fn inputs(&mut self) -> Vec<JobInput> {
         let mut inputs = Vec::new();
         if std::mem::take(&mut self.has_new_share) {
             inputs.extend(self.used.iter().map(|(domain, used)| JobInput::SetPbx {
@@ -195,11 +180,6 @@ impl PbxLink {
             room.reports < ami.link.wishes.max_capacity()
         });
         inputs
-    }
-
-    /// The state of the group was replaced by a snapshot, so its stored PBXs are read again.
-    pub fn forget_stored(&mut self) {
-        self.is_complete = false;
     }
 
     pub fn handle_ami(&mut self, FromAmi { domain, run, event }: FromAmi) -> Option<JobInput> {
@@ -283,19 +263,21 @@ impl PbxLink {
 
     /// Changed settings take effect when their first lookup has ended.
     fn follow_pbxs(&mut self, inputs: &mut Vec<JobInput>) {
-        let all = self.changes.borrow_and_update().clone();
-        let is_gone = |domain: &&String| all.get(*domain).is_none_or(|known| known.checked.is_err());
+        let entries = self.changes.borrow_and_update().clone();
+        let is_gone = |domain: &&String| entries.pbx(domain).is_none();
         for domain in self.used.keys().filter(is_gone).cloned().collect::<Vec<_>>() {
             self.stop_ami(&domain, inputs);
             self.used.remove(&domain);
             inputs.push(JobInput::SetPbx { domain, pbx: None });
         }
-        for (domain, known) in all {
-            let (Ok(checked), Some(resolved)) = (known.checked, known.resolved) else { continue };
-            let before = self.used.get(&domain);
+        for (domain, entry) in entries.pbxs.iter() {
+            let Ok(LocatedPbx { checked, resolved: Some(resolved), .. }) = entry.runnable.clone() else {
+                continue;
+            };
+            let before = self.used.get(domain);
             if before.is_none_or(|used| !Arc::ptr_eq(&used.checked, &checked) || used.resolved != resolved) {
                 if before.is_some_and(|used| !used.checked.has_same_ami(&checked)) {
-                    self.stop_ami(&domain, inputs);
+                    self.stop_ami(domain, inputs);
                 }
                 inputs.push(JobInput::SetPbx {
                     domain: domain.clone(),
@@ -303,18 +285,18 @@ impl PbxLink {
                 });
                 let (sip, ami, history) = self
                     .used
-                    .remove(&domain)
+                    .remove(domain)
                     .map(|used| (used.sip, used.ami, used.history))
                     .unwrap_or_default();
                 let sip = if checked.server.is_some() { sip } else { RemoteHealth::default() };
                 self.used.insert(domain.clone(), Used { checked, resolved, sip, ami, history });
             }
-            self.start_ami(&domain, inputs);
+            self.start_ami(domain, inputs);
         }
     }
 
     fn for_job(&self, pbx: &CheckedPbx, resolved: &Resolved) -> Pbx {
-        let limits = &self.known.common.limits;
+        let limits = &self.integrations.pbx_settings.limits;
         let remote = pbx.server.as_ref().map(|_| Remote {
             servers: resolved.servers.clone(),
             from: pbx.from.clone(),
@@ -342,7 +324,7 @@ impl PbxLink {
         let wrap = move |event| Input::Ami(FromAmi { domain: name.clone(), run, event });
         let link = AmiLink::start(
             used.checked.clone(),
-            &self.known.common,
+            &self.integrations.pbx_settings,
             move || group.leads_with_lease(term),
             self.driver.clone(),
             wrap,

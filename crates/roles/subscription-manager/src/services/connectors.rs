@@ -1,7 +1,6 @@
 //! Connectors over gRPC, for the HTTP role: it knows whose token a client has, and this manager which URLs an operator permits.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use connectors::guard::Forbidden;
@@ -19,43 +18,40 @@ use proto::v1::{
 };
 use tonic::{Code, Request, Response, Status};
 
-use crate::compat::known_connectors::{Known, KnownConnectors};
 use crate::groups::api_link::{ApiLink, refused};
+use crate::groups::documents;
 use crate::groups::driver::Input;
+use crate::links::integrations::{IntegrationEntries, Integrations};
 use crate::links::jobs::Delivered;
 use crate::metrics::FULL;
 use crate::services::writes::{for_tenant, write_of};
 
-/// How long a listing waits for the changes that other managers have acknowledged.
-const CATCH_UP: Duration = Duration::from_millis(500);
+pub struct ConnectorsService {
+    pub link: ApiLink,
+}
 
 #[tonic::async_trait]
-impl Connectors for ApiLink {
+impl Connectors for ConnectorsService {
     async fn list(&self, request: Request<ListConnectorsRequest>) -> Result<Response<ConnectorList>, Status> {
         let rights = request.into_inner().rights.unwrap_or_default();
-        let (api, mut delivered) = (self.api()?, BTreeMap::new());
-        // Without a majority the answer has what this manager knows.
-        let _ = tokio::time::timeout(
-            CATCH_UP,
-            join_all(api.demux.ids().into_iter().map(|group| self.catch_up(group))),
-        )
-        .await;
-        let groups = api.demux.ids().into_iter().map(|group| self.ask(group, Input::Deliveries));
+        let (api, mut delivered) = (self.link.api()?, BTreeMap::new());
+        documents::catch_up_integrations(&self.link).await?;
+        let groups = api.demux.ids().into_iter().map(|group| self.link.ask(group, Input::Deliveries));
         for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
             add(delivered.entry(name).or_default(), of_group);
         }
-        Ok(Response::new(ConnectorList { connectors: listed(&api.connectors, &rights, &delivered) }))
+        Ok(Response::new(ConnectorList { connectors: listed(&api.integrations, &rights, &delivered) }))
     }
 
     async fn set(&self, request: Request<SetConnectorRequest>) -> Result<Response<Connector>, Status> {
         let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
         let SetConnectorRequest { rights, name, settings } = request.into_inner();
-        let (api, rights) = (self.api()?, rights.unwrap_or_default());
-        if api.connectors.is_in_file(&name) {
+        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
+        if api.integrations.entries().connectors.is_in_settings(&name) {
             let error = format!("the settings file of the managers has a connector {name:?}, which wins");
             return Err(refused(Code::FailedPrecondition, error, "choose another name, or remove it there"));
         }
-        let _turn = api.connectors.changes.lock().await;
+        let _turn = api.integrations.turn.lock().await;
         let replace = |stored: &Bytes, _| {
             let before = StoredConnector::read(stored);
             if !stored.is_empty() && !before.as_ref().is_some_and(|before| opens(&rights, before)) {
@@ -77,14 +73,14 @@ impl Connectors for ApiLink {
     ) -> Result<Response<ConnectorRemoved>, Status> {
         let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
         let RemoveConnectorRequest { rights, name } = request.into_inner();
-        let (api, rights) = (self.api()?, rights.unwrap_or_default());
+        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
         self.change_connector(&name, write, |stored, _| {
             if StoredConnector::read(stored)
                 .map_or(rights.is_operator && !stored.is_empty(), |stored| opens(&rights, &stored))
             {
                 return Ok(Bytes::new());
             }
-            if rights.is_operator && api.connectors.is_in_file(&name) {
+            if rights.is_operator && api.integrations.entries().connectors.is_in_settings(&name) {
                 let error = format!("the connector {name:?} is in the settings file of the managers");
                 return Err(refused(Code::FailedPrecondition, error, "remove it there"));
             }
@@ -96,7 +92,7 @@ impl Connectors for ApiLink {
     }
 }
 
-impl ApiLink {
+impl ConnectorsService {
     /// Changes a stored connector. `change` makes the new document from the present one, again if another change came between.
     async fn change_connector(
         &self,
@@ -105,8 +101,8 @@ impl ApiLink {
         change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
     ) -> Result<Bytes, Status> {
         let key = facts::connector_key(name);
-        let group = self.api()?.demux.group_of(&key);
-        let (_, document) = self.change_document(group, &key, Fact::Connector, write, change).await?;
+        let group = documents::group_of(self.link.api()?, &key, Fact::Connector);
+        let (_, document) = self.link.change_document(group, &key, Fact::Connector, write, change).await?;
         Ok(document)
     }
 }
@@ -134,7 +130,7 @@ fn checked(
         let error = format!("`domains`: {foreign:?} is not served here; use {served}");
         return Err(Status::invalid_argument(error));
     }
-    api.connectors.check(&stored).map_err(|bad| match bad {
+    api.integrations.connector_settings.stored(&stored).map_err(|bad| match bad {
         BadConnectors::Settings(BadSettings { flaw: Flaw::Url(Forbidden::Address(address)), .. }) => {
             let hint = match rights.is_operator {
                 true => "use another one, or add its network to `manager.connector_networks`",
@@ -146,7 +142,7 @@ fn checked(
         BadConnectors::NoCa => Status::failed_precondition(bad.to_string()),
         bad => Status::invalid_argument(bad.to_string()),
     })?;
-    if let Some(full) = full(&api.connectors.stored(), &typed, api.limits.connectors) {
+    if let Some(full) = full(&api.integrations.entries(), &typed, api.limits.connectors) {
         counter!(FULL, "bound" => "connectors").increment(1);
         let error = format!("there are {} connectors for {full}, the limit", api.limits.connectors);
         let hint = "remove one, or ask the operator to raise `limits.connectors`";
@@ -156,11 +152,8 @@ fn checked(
 }
 
 /// Returns the domain, or all domains, for which there are too many connectors to add this one.
-fn full(stored: &BTreeMap<String, Known>, new: &Settings, max: usize) -> Option<String> {
-    let others = || {
-        let others = stored.iter().filter(|(name, _)| **name != new.name);
-        others.filter_map(|(_, known)| known.stored.as_ref()?.settings().ok())
-    };
+fn full(entries: &IntegrationEntries, new: &Settings, max: usize) -> Option<String> {
+    let others = || entries.stored_connectors().filter(|other| other.name != new.name);
     let domains = |settings: &Settings| -> Vec<String> {
         settings.domains.iter().map(|domain| connectors::normalized(domain)).collect()
     };
@@ -180,18 +173,18 @@ fn opens(rights: &ConnectorRights, stored: &StoredConnector) -> bool {
 }
 
 fn listed(
-    known: &KnownConnectors,
+    integrations: &Integrations,
     rights: &ConnectorRights,
     delivered: &BTreeMap<String, Delivered>,
 ) -> Vec<Connector> {
-    let in_file = known.in_file().filter(|_| rights.is_operator);
+    let in_file = integrations.connector_settings.iter().filter(|_| rights.is_operator);
     let in_file =
         in_file.map(|(settings, _)| shown(settings, true, String::new(), delivered.get(&settings.name)));
-    let stored = known.stored();
-    let stored = stored.iter().filter_map(|(name, known_one)| {
-        let stored = known_one.stored.as_ref().filter(|stored| opens(rights, stored))?;
-        let is_hidden = known.is_in_file(name);
-        let problem = match &known_one.connector {
+    let entries = integrations.entries();
+    let stored = entries.connectors.stored.iter().filter_map(|(name, entry)| {
+        let stored = StoredConnector::read(&entry.document).filter(|stored| opens(rights, stored))?;
+        let is_hidden = entries.connectors.is_in_settings(name);
+        let problem = match &entry.runnable {
             _ if is_hidden => "the settings file of the managers has a connector with this name".to_owned(),
             Err(reason) => reason.clone(),
             Ok(_) => String::new(),
@@ -235,10 +228,8 @@ fn bad_request(bad: BadRequest) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use placement::GroupId;
-
     use super::*;
-    use crate::compat::known_connectors::tests::known;
+    use crate::links::integrations::tests::{known, store_connector};
 
     fn operator() -> ConnectorRights {
         ConnectorRights { is_operator: true, domains: Vec::new() }
@@ -249,7 +240,7 @@ mod tests {
         ConnectorRights { is_operator: false, domains }
     }
 
-    fn add(known: &KnownConnectors, name: &str, domains: &[&str]) {
+    fn add(known: &Integrations, name: &str, domains: &[&str]) {
         let sent = serde_json::json!({
             "kind": "webhook",
             "url": "https://a.test",
@@ -257,7 +248,7 @@ mod tests {
             "domains": domains,
         });
         let stored = StoredConnector::new(name, sent.to_string().as_bytes(), None, Author::Operator);
-        known.set(GroupId(1), name, stored.ok().unwrap().document().into());
+        store_connector(known, name, &stored.ok().unwrap().document());
     }
 
     #[test]
@@ -301,7 +292,7 @@ mod tests {
         let full = |name: &str, domains: &[&str]| {
             let sent = serde_json::json!({ "kind": "http", "url": "https://a.test", "domains": domains });
             let new = StoredConnector::new(name, sent.to_string().as_bytes(), None, Author::Operator);
-            full(&known.stored(), &new.ok().unwrap().settings().unwrap(), 2)
+            full(&known.entries(), &new.ok().unwrap().settings().unwrap(), 2)
         };
 
         assert_eq!(full("d", &["globex.test", "ACME.test"]).as_deref(), Some("acme.test"));

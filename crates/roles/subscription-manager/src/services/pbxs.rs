@@ -1,6 +1,6 @@
 //! PBXs over gRPC, for the HTTP role: it knows whose token a client has, and this manager which addresses a tenant may use.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use ami::{CallKind, CallRefusal};
 use bytes::Bytes;
@@ -17,50 +17,48 @@ use proto::v1::{
     SetPbxRequest, StartCallRequest,
 };
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
-use crate::compat::known_pbxs::KnownPbx;
 use crate::groups::addresses;
 use crate::groups::api_link::{Api, ApiLink, failure, refused};
+use crate::groups::documents;
 use crate::groups::driver::Input;
+use crate::links::integrations::{Integration, LocatedPbx};
 use crate::links::pbxs::{PbxHealth, names_in};
 use crate::metrics::FULL;
 use crate::services::views::ReaderViews;
 use crate::services::writes::{time_left, write_of};
 
-/// How long a listing waits for the changes that other managers have acknowledged.
-const CATCH_UP: Duration = Duration::from_millis(500);
+pub struct PbxsService {
+    pub link: ApiLink,
+}
 
 #[tonic::async_trait]
-impl Pbxs for ApiLink {
+impl Pbxs for PbxsService {
     async fn list(&self, request: Request<ListPbxsRequest>) -> Result<Response<PbxList>, Status> {
         let ListPbxsRequest { rights, domain } = request.into_inner();
-        let (api, rights) = (self.api()?, rights.unwrap_or_default());
+        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
         let only = (!domain.is_empty()).then(|| opened(&rights, &domain)).transpose()?;
-        // Without a majority the answer has what this manager knows.
-        let _ =
-            timeout(CATCH_UP, join_all(api.demux.ids().into_iter().map(|group| self.catch_up(group)))).await;
+        documents::catch_up_integrations(&self.link).await?;
         let groups =
-            join_all(api.demux.ids().into_iter().map(|group| self.ask(group, Input::PbxHealth))).await;
+            join_all(api.demux.ids().into_iter().map(|group| self.link.ask(group, Input::PbxHealth))).await;
         let groups: Vec<_> = groups.into_iter().flatten().collect();
-        let is_listed = |(domain, known): &(String, KnownPbx)| {
-            only.as_ref().is_none_or(|only| only == domain)
-                && (rights.is_operator || known.stored.is_some() && rights.domains.contains(domain))
+        let entries = api.integrations.entries();
+        let is_listed = |domain: &String| {
+            let is_own = rights.domains.contains(domain) && !entries.pbxs.is_in_settings(domain);
+            only.as_ref().is_none_or(|only| only == domain) && (rights.is_operator || is_own)
         };
-        let pbxs = api
-            .pbxs
-            .all()
-            .into_iter()
-            .filter(is_listed)
-            .map(|(domain, known)| listed(domain, &known, &groups, has_level(api)));
+        // API servers search the list by domain.
+        let sorted: BTreeMap<_, _> = entries.pbxs.iter().filter(|(domain, _)| is_listed(domain)).collect();
+        let pbxs = sorted.into_iter().map(|(domain, entry)| listed(domain, entry, &groups, has_level(api)));
         Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32 }))
     }
 
     async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {
         let write = write_of(&request);
         let SetPbxRequest { rights, domain, settings } = request.into_inner();
-        let (api, rights) = (self.api()?, rights.unwrap_or_default());
+        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
         let domain = opened(&rights, &domain)?;
         if !has_level(api) {
             return Err(failure(ApiReply::NeedsLevel(Capability::PbxSources)));
@@ -72,11 +70,11 @@ impl Pbxs for ApiLink {
             )));
         }
         let author = if rights.is_operator { PbxAuthor::Operator } else { PbxAuthor::Tenant };
-        let _turn = api.pbxs.changes.lock().await;
+        let _turn = api.integrations.turn.lock().await;
         let replace = |before: &Bytes| {
             let stored = StoredPbx::new(&domain, &settings, StoredPbx::read(before).as_ref(), author);
-            let document =
-                stored.and_then(|stored| api.pbxs.common.check(&stored).map(|_| stored.document()));
+            let document = stored
+                .and_then(|stored| api.integrations.pbx_settings.check(&stored).map(|_| stored.document()));
             let document = document.map_err(|bad| bad_request(&bad, author))?;
             if document.len() > Fact::Pbx.max_bytes() {
                 let error = format!("the settings have more than {} bytes", Fact::Pbx.max_bytes());
@@ -86,7 +84,8 @@ impl Pbxs for ApiLink {
                     "shorten `always`; watched names need no entry there",
                 ));
             }
-            if before.is_empty() && !api.pbxs.has_room() {
+            let added = api.integrations.entries().pbxs.added().count();
+            if before.is_empty() && added >= api.integrations.pbx_settings.limits.stored {
                 counter!(FULL, "bound" => "pbxs").increment(1);
                 let hint = "remove one, or ask the operator to raise `limits.pbxs`";
                 return Err(refused(Code::FailedPrecondition, "the limit of PBXs is reached".into(), hint));
@@ -102,7 +101,7 @@ impl Pbxs for ApiLink {
         let write = write_of(&request);
         let RemovePbxRequest { rights, domain } = request.into_inner();
         let rights = rights.unwrap_or_default();
-        let (api, domain) = (self.api()?, opened(&rights, &domain)?);
+        let (api, domain) = (self.link.api()?, opened(&rights, &domain)?);
         let remove = |stored: &Bytes| {
             if stored.is_empty() {
                 refuse_if_in_file(api, &domain)?;
@@ -127,10 +126,11 @@ impl Pbxs for ApiLink {
     }
 
     async fn start_call(&self, request: Request<StartCallRequest>) -> Result<Response<CallStarted>, Status> {
-        let api = self.api()?;
+        let api = self.link.api()?;
         let deadline = Instant::now() + time_left(&write_of(&request), api).unwrap_or_default();
         let StartCallRequest { user, number, is_pickup } = request.into_inner();
         let owner = self
+            .link
             .resolve(addresses::presentity(&user, &api.domains()?).map_err(Status::invalid_argument)?)
             .await?;
         if owner.is_denied {
@@ -141,7 +141,7 @@ impl Pbxs for ApiLink {
         let picked = addresses::presentity(&format!("sip:{}@{domain}", number.trim()), &api.domains()?)
             .ok()
             .filter(|_| is_pickup);
-        let views = ReaderViews { link: self.clone(), reader: BoardReader::User(owner.main.clone()) };
+        let views = ReaderViews { link: self.link.clone(), reader: BoardReader::User(owner.main.clone()) };
         if let Some(picked) = picked
             && views.view(picked.clone()).await?.0 != proto::v1::SubscriptionState::Active
         {
@@ -157,7 +157,7 @@ impl Pbxs for ApiLink {
             (if is_pickup { CallKind::PickUp } else { CallKind::Dial }, oneshot::channel());
         let order = CallOrder { names, kind, number, deadline, reply };
         if api.demux.driver(group).is_none()
-            || !self.ask(group, |is_taken| Input::Call(domain, order, is_taken)).await?
+            || !self.link.ask(group, |is_taken| Input::Call(domain, order, is_taken)).await?
         {
             return Err(Status::aborted("this manager does not lead the group of the user"));
         }
@@ -166,7 +166,7 @@ impl Pbxs for ApiLink {
     }
 }
 
-impl ApiLink {
+impl PbxsService {
     async fn change_pbx(
         &self,
         domain: &str,
@@ -174,8 +174,8 @@ impl ApiLink {
         change: impl Fn(&Bytes) -> Result<Bytes, Status>,
     ) -> Result<Bytes, Status> {
         let key = facts::pbx_key(domain);
-        let group = self.api()?.demux.group_of(&key);
-        Ok(self.change_document(group, &key, Fact::Pbx, write, |stored, _| change(stored)).await?.1)
+        let group = documents::group_of(self.link.api()?, &key, Fact::Pbx);
+        Ok(self.link.change_document(group, &key, Fact::Pbx, write, |stored, _| change(stored)).await?.1)
     }
 }
 
@@ -197,42 +197,32 @@ fn has_level(api: &Api) -> bool {
 }
 
 fn refuse_if_in_file(api: &Api, domain: &str) -> Result<(), Status> {
-    if api.pbxs.common.in_file().contains_key(domain) {
+    if api.integrations.entries().pbxs.is_in_settings(domain) {
         let error = format!("the PBX of {domain} is in the settings file of the managers, which wins");
         return Err(refused(Code::FailedPrecondition, error, "the operator changes or removes it there"));
     }
     Ok(())
 }
 
-fn listed(domain: String, known: &KnownPbx, groups: &[PbxHealth], has_level: bool) -> Pbx {
-    let (mut pbx, problem) = match &known.checked {
-        Ok(checked) if has_level => (shown(&checked.settings), String::new()),
-        Ok(checked) => (
-            shown(&checked.settings),
-            "it needs level 3; finish the upgrade with `vedette ctl upgrade finish`".to_owned(),
-        ),
-        Err(problem) => {
-            let stored = known.stored.as_ref().and_then(|(_, document)| StoredPbx::read(document));
-            (
-                shown(&stored.map_or_else(
-                    || PbxSettings { domain: domain.clone(), ..PbxSettings::default() },
-                    |stored| stored.settings(),
-                )),
-                problem.clone(),
-            )
-        }
+fn listed(domain: &str, entry: &Integration<LocatedPbx>, groups: &[PbxHealth], has_level: bool) -> Pbx {
+    let stored = StoredPbx::read(&entry.document);
+    let mut pbx = match (&entry.runnable, &stored) {
+        (Ok(located), _) => shown(&located.checked.settings),
+        (Err(_), Some(stored)) => shown(&stored.settings()),
+        (Err(_), None) => shown(&PbxSettings { domain: domain.to_owned(), ..PbxSettings::default() }),
     };
-    for of_group in groups.iter().filter_map(|health| health.get(&domain)) {
+    let problem = match &entry.runnable {
+        Ok(_) if has_level => String::new(),
+        Ok(_) => "it needs level 3; finish the upgrade with `vedette ctl upgrade finish`".to_owned(),
+        Err(problem) => problem.clone(),
+    };
+    for of_group in groups.iter().filter_map(|health| health.get(domain)) {
         for (sum, link) in [&mut pbx.sip, &mut pbx.ami].into_iter().zip(of_group) {
             sum.iter_mut().for_each(|sum| sum.add(link));
         }
     }
-    let by_operator = known
-        .stored
-        .as_ref()
-        .and_then(|(_, document)| StoredPbx::read(document))
-        .is_some_and(|stored| stored.by_operator());
-    Pbx { is_in_file: known.stored.is_none(), by_operator, problem, ..pbx }
+    let by_operator = stored.is_some_and(|stored| stored.by_operator());
+    Pbx { is_in_file: entry.document.is_empty(), by_operator, problem, ..pbx }
 }
 
 fn shown(settings: &PbxSettings) -> Pbx {

@@ -17,6 +17,7 @@ use tonic::{Request, Response, Status};
 
 use crate::groups::addresses;
 use crate::groups::api_link::{Api, ApiLink, call, done};
+use crate::groups::documents;
 use crate::services::boards;
 use crate::services::codec;
 use crate::services::history::HistoryService;
@@ -190,41 +191,22 @@ impl PresenceService {
         Ok(Response::new(PublishResponse { position: position.to_string() }))
     }
 
-    /// The position of a domain's document is that of its original; see [`crate::compat::domain_copies`].
     async fn store_document(
         &self,
         request: SetDocumentRequest,
         write: Write,
     ) -> Result<Response<Document>, Status> {
-        let api = self.link.api()?;
         let SetDocumentRequest { presentity, name, document, replaces } = request;
         let (fact, Owner { main: key, addresses, .. }, own) = self.fact(&presentity, &name).await?;
         let document = fact.check(document, &facts::Owner { key: &key, addresses: &addresses });
         let document = document.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let replaces = codec::position(&replaces).map_err(Status::invalid_argument)?.unwrap_or_default();
 
-        let change = SetDocument {
-            key: key.clone(),
-            fact,
-            document: document.clone(),
-            replaces,
-            write: write.clone(),
-        };
-        let position = done(self.link.call(own, ApiRequest::SetDocument(change)).await?)?;
+        let change = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
+        let position = done(documents::store(&self.link, own, change).await?)?;
         // The same document again keeps its position, by which the client names it.
         let stored = self.link.document(own, key.clone(), fact).await.unwrap_or_default();
-        let mut position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
-        if key.is_domain() && api.demux.ids().len() > 1 {
-            let write = Write { actor: None, ..write };
-            let spread =
-                crate::compat::domain_copies::spread(&self.link, own, &key, fact, &document, write).await;
-            let moved = spread.map_err(|_| {
-                Status::deadline_exceeded(
-                    "the document does not apply to the whole domain yet; send it again",
-                )
-            })?;
-            position = moved.unwrap_or(position);
-        }
+        let position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
 
@@ -236,7 +218,7 @@ impl PresenceService {
             .resolve(addresses::owner(owner, &api.domains()?).map_err(Status::invalid_argument)?)
             .await?;
         let fact = Fact::of_public(name).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        let group = api.demux.group_of(&owner.main);
+        let group = documents::group_of(api, &owner.main, fact);
         Ok((fact, owner, group))
     }
 }

@@ -45,7 +45,7 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Counts = Counts(()),
 } to_wire {
     // Every manager has a replica of the catalogue.
-    Self::ChangeRoster(_) => return Err(WireFault::Unsendable("a change of the catalogue")),
+    Self::ChangeRoster(_) | Self::SetInCatalogue(_) => return Err(WireFault::Unsendable("a change of the catalogue")),
 } from_wire {
     Wire::AllLists(()) => Self::Lists,
 }}
@@ -107,6 +107,7 @@ oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {
     QuotaUsedUp(limit) = QuotaUsedUp(limit),
     DocumentChanged = DocumentChanged(()),
     Late = Late(()),
+    Frozen = Frozen(()),
     CallEnded = CallEnded(()),
     OutdatedId = OutdatedId(()),
     Moved = Moved(()),
@@ -118,7 +119,6 @@ oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {
 } from_wire {
     Wire::Malformed(()) => Self::Malformed(REFUSED_ELSEWHERE),
     Wire::Erased(()) => return Err(WireFault::Unknown("refusal")),
-    Wire::Frozen(()) => return Err(WireFault::Unknown("refusal")),
 }}
 
 oneof! { Decision, v1::WireDecision, v1::wire_decision::Kind {

@@ -153,7 +153,7 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
     }
     let api = cluster.start_api();
 
-    let (stopped, lost) = kill_a_majority_beside_the_domain(&mut cluster);
+    let (stopped, lost) = kill_the_majority_of_a_group(&mut cluster);
 
     until("a search that finds the users who are served", || {
         let served = users.iter().filter(|user| !cluster.ctl(&["presence", user]).is_null()).count();
@@ -190,23 +190,18 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
     }
 }
 
-/// Kills two holders of a group, such that the group with the rules of the domain keeps its majority. Only a trial shows which that is.
-/// Returns the number of the group, and the holders.
-fn kill_a_majority_beside_the_domain(cluster: &mut Cluster) -> (String, [Number; 2]) {
+/// Kills two of the three replicas of a group. Returns the number of the group, and the managers.
+fn kill_the_majority_of_a_group(cluster: &mut Cluster) -> (String, [Number; 2]) {
     let groups = cluster.ctl(&["group"]);
     let number = |name: &serde_json::Value| name.as_str().unwrap()["manager-".len()..].parse().unwrap();
     for group in groups["groups"].as_array().unwrap() {
         let [first, _, last] = &group["managers"].as_array().unwrap()[..] else { continue };
         let pair = [first, last].map(number);
         pair.into_iter().for_each(|manager| cluster.kill(manager));
-        // The first answers may be those of an election.
-        if (0..3).any(|_| !cluster.ctl(&["policy", "vedette.test"]).is_null()) {
-            return (group["group"].to_string(), pair);
-        }
-        pair.into_iter().for_each(|manager| cluster.start_manager(manager));
-        until("the domain", || !cluster.ctl(&["policy", "vedette.test"]).is_null());
+        until("the rules of the domain", || !cluster.ctl(&["policy", "vedette.test"]).is_null());
+        return (group["group"].to_string(), pair);
     }
-    panic!("every loss stops the group of the domain: {groups}");
+    panic!("no group has three replicas: {groups}");
 }
 
 /// Waits until each manager has its part of the 18 copies of six groups. Each step has its own time.

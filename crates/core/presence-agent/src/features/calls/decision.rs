@@ -160,8 +160,7 @@ impl Question {
         let billing = if billing.is_unknown { &outsider } else { billing };
         let state = cx.gate.admit(user, called.as_str(), package::presence(), billing);
         // A user whom a rule restricts could hide their number, and would see more than as a watcher.
-        let is_hidden =
-            is_outsider && has_rules(cx.shard, &called) && !cx.gate.has_rule_for(user, called.as_str());
+        let is_hidden = is_outsider && has_rules(cx, &called) && !cx.gate.has_rule_for(user, called.as_str());
         let watcher = (state == Some(SubscriptionState::Active) && !is_hidden)
             .then_some((user, &billing.addresses[..]));
         let aliases = billing.identity.iter().chain(&billing.addresses).chain(account);
@@ -282,9 +281,11 @@ fn decide(
 }
 
 /// Returns whether the user or the domain has rules about watchers.
-fn has_rules(shard: &Shard, user: &PresentityKey) -> bool {
+fn has_rules(cx: &Context<'_>, user: &PresentityKey) -> bool {
     let owners = [user, &PresentityKey::of_domain(user.domain())];
-    owners.into_iter().any(|owner| shard.document(owner, Fact::Rules).is_some())
+    owners
+        .into_iter()
+        .any(|owner| cx.shard.current_document(&cx.config.served.roster, owner, Fact::Rules).is_some())
 }
 
 /// Returns the address of a caller. A number is a user of the called domain.
@@ -337,6 +338,7 @@ mod tests {
         manager.agent.set_document(
             TICKET,
             SetDocument { key, fact, document, replaces: Position(0), write: Default::default() },
+            proto::v1::DocumentPlace::Group,
             now(),
         );
         manager.perform();

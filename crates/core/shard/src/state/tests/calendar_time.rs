@@ -79,7 +79,11 @@ fn the_end_of_a_token_needs_one_entry() {
 
 fn at_level(level: u32) -> Shard {
     let mut shard = Shard::default();
-    shard.apply(Kind::Boot(v1::Boot { node: 1, incarnation: 1, level, from_slot: 0 }), at(1), Timestamp(0));
+    shard.apply(
+        Kind::Boot(v1::Boot { node: 1, incarnation: 1, level, ..v1::Boot::default() }),
+        at(1),
+        Timestamp(0),
+    );
     shard
 }
 

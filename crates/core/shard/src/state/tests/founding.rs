@@ -58,7 +58,11 @@ fn a_publication_that_ran_out_meanwhile_can_be_refreshed_for_two_minutes() {
         Kind::Publish(v1::Publish { repeat_key: vec![repeat; 20].into(), ..publish })
     };
     let mut lost = Shard::default();
-    lost.apply(Kind::Boot(v1::Boot { node: 1, incarnation: 1, level: 3, from_slot: 0 }), at(1), Timestamp(0));
+    lost.apply(
+        Kind::Boot(v1::Boot { node: 1, incarnation: 1, level: 3, ..v1::Boot::default() }),
+        at(1),
+        Timestamp(0),
+    );
     let tag = tag_of(&lost.apply(with_branch(1, "", "open"), at(2), Timestamp(0)));
     let is_refreshed = |seconds| {
         let mut new = founded(&lost);

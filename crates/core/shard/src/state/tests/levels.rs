@@ -6,7 +6,7 @@ use super::*;
 use crate::Level;
 
 fn raise(level: u32) -> Kind {
-    Kind::Boot(v1::Boot { node: 1, incarnation: 1, level, from_slot: 0 })
+    Kind::Boot(v1::Boot { node: 1, incarnation: 1, level, ..v1::Boot::default() })
 }
 
 #[test]

@@ -142,14 +142,14 @@ fn the_epochs_of_many_subscriptions_rise_in_several_commands_before_the_manager_
         shard.apply(Kind::Subscribe(request), at(2 + u64::from(n)), Timestamp(0));
     }
     shard.apply(
-        Kind::Boot(v1::Boot { node: 1, incarnation: 2, level: 2, from_slot: 0 }),
+        Kind::Boot(v1::Boot { node: 1, incarnation: 2, level: 2, ..v1::Boot::default() }),
         at(1),
         Timestamp(0),
     );
     let (mut from_slot, mut commands) = (0, 0);
 
     while shard.node(NodeId(2)).unwrap().incarnation == 1 {
-        let boot = v1::Boot { node: 2, incarnation: 2, level: 2, from_slot };
+        let boot = v1::Boot { node: 2, incarnation: 2, level: 2, from_slot, ..v1::Boot::default() };
         let applied = shard.apply(Kind::Boot(boot), at(60 + commands), Timestamp(0));
         commands += 1;
         if let [Effect::EpochsRaised { node: NodeId(2), incarnation: 2, next_slot }] = applied.effects[..] {

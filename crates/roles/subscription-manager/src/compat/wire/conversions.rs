@@ -47,7 +47,7 @@ variants! { api::ApiRequest, frozen::ApiRequest {
     Document(presentity, name) = Document(presentity, name),
     Counts = Counts,
 } to_wire {
-    Self::ChangeRoster(_) => return Err(WireFault::Unsendable("a change of the catalogue")),
+    Self::ChangeRoster(_) | Self::SetInCatalogue(_) => return Err(WireFault::Unsendable("a change of the catalogue")),
 }}
 
 variants! { api::BoardReader, frozen::BoardReader {
@@ -109,6 +109,8 @@ variants! { CommandRefusal, frozen::CommandRefusal {
     Moved = Moved,
 } to_wire {
     Self::Malformed(_) => Wire::Malformed,
+    // Nothing was stored, and the repeat of the write finds the catalogue.
+    Self::Frozen => Wire::Late,
     Self::TagUnmatched(_) | Self::Register(_) | Self::Roster(_) => {
         return Err(WireFault::Unsendable("the refusal of a local command"));
     }

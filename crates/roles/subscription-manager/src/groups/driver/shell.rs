@@ -27,6 +27,7 @@ use crate::groups::relay::holder::RelaySender;
 use crate::history::writer::RecordWriter;
 use crate::links::billing::{self, AuthLink};
 use crate::links::dispatchers::Links;
+use crate::links::integrations::Integrations;
 use crate::links::jobs::JobLink;
 use crate::links::pbxs::PbxLink;
 use crate::links::refusals;
@@ -52,6 +53,7 @@ pub struct ManagerShell {
     pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
     pub boards: Boards,
     pub rosters: watch::Sender<Option<RosterState>>,
+    pub integrations: Integrations,
     pub jobs: JobLink,
     pub pbxs: PbxLink,
     pub record: RecordWriter,
@@ -87,6 +89,10 @@ impl Shell for ManagerShell {
         None
     }
 
+    fn is_lost(&self, group: GroupId) -> bool {
+        self.demux.is_lost(group)
+    }
+
     fn perform(&mut self, agent: &mut Agent, output: Output) {
         match output {
             Output::Respond { link, bytes } => {
@@ -110,7 +116,10 @@ impl Shell for ManagerShell {
                 // The new group reports no changes before it has started.
                 self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
-            Output::Roster(state) => drop(self.rosters.send_replace(Some(*state))),
+            Output::Roster(state) => {
+                self.integrations.set_catalogue(state.served.roster.documents());
+                self.rosters.send_replace(Some(*state));
+            }
             Output::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
             Output::Changed(key) => self.boards.handle_change(&key),
             Output::Unreadable(key, fact) => unreadable(&key, fact),
@@ -119,7 +128,7 @@ impl Shell for ManagerShell {
             }
             Output::Job(output) => {
                 self.pbxs.perform(&output, agent);
-                self.jobs.perform(output, agent, &self.own.inputs);
+                self.jobs.perform(output, &self.own.inputs);
             }
             Output::PeerHealth { peer, health, is_news } => {
                 crate::links::peers::show(self.group.id(), &peer, &health, is_news)

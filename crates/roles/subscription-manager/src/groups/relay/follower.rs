@@ -55,7 +55,7 @@ pub struct Relay {
     accounts: RemoteAccounts,
     /// Deleted histories for which the record had no room.
     deleted: Vec<(Box<str>, u64)>,
-    erased: u64,
+    erased: proto::v1::ErasureProgress,
     passed: PassedRequests,
     /// The result of [`Self::find_successor`], which the next stream tries first.
     successor: Option<(NodeId, Channel)>,
@@ -93,7 +93,7 @@ impl Relay {
             members,
             accounts: RemoteAccounts::new(&accounts, group),
             deleted: Vec::new(),
-            erased: 0,
+            erased: Default::default(),
             passed: PassedRequests::new(limits.passed_requests, Instant::now()),
             successor: None,
         }
@@ -231,7 +231,7 @@ impl Relay {
     fn follow_routes(&mut self) {
         self.routes.mark_unchanged();
         // The agent of the roster may be new, or may have ignored a report from after a split.
-        self.erased = 0;
+        self.erased = Default::default();
     }
 
     fn pass(&mut self, connection: &mut Connection, input: Input) -> Result<(), Status> {
@@ -280,14 +280,14 @@ impl Relay {
     }
 
     async fn take(&mut self, connection: &mut Connection, kind: Option<Kind>) -> Result<(), Status> {
-        let Neighbours { recorder, connectors, pbxs, .. } = &self.neighbours;
+        let Neighbours { recorder, integrations, .. } = &self.neighbours;
         match kind {
             Some(Kind::News(news)) => self.spread(decode(&news)?).await,
-            Some(Kind::Erased(progress)) if progress.upto > self.erased => {
+            Some(Kind::Erased(progress)) if progress != self.erased => {
                 let home = self.routes.borrow().home().cloned();
                 let report = Input::Agent(driver::Input::Roster(RosterMessage::Erased(self.group, progress)));
                 if home.is_some_and(|home| home.inputs.try_send(report).is_ok()) {
-                    self.erased = progress.upto;
+                    self.erased = progress;
                 }
             }
             Some(Kind::Record(part)) => {
@@ -295,10 +295,7 @@ impl Relay {
                 applied.deleted.append(&mut self.deleted);
                 self.deleted = recorder.as_ref().map(|recorder| recorder.apply(applied)).unwrap_or_default();
             }
-            Some(Kind::Settings(settings)) => {
-                connectors.set_all(self.group, settings.connectors.into_iter().collect());
-                pbxs.set_all(self.group, settings.pbxs.into_iter().collect());
-            }
+            Some(Kind::Settings(settings)) => integrations.set_unmoved(self.group, settings),
             Some(answer)
                 if as_503(&answer)
                     .is_some_and(|refusal| !self.passed.may_refuse(&refusal, Instant::now())) => {}

@@ -1,6 +1,6 @@
 //! The gRPC service `Groups`: serves the relays of other managers from a group at this one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -9,15 +9,14 @@ use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
 use placement::directory::{MAX_GROUPS, MAX_MEMBERS};
-use placement::{GroupId, PresentityKey, Slot};
+use placement::{GroupId, PresentityKey};
 use presence_agent::api::{ApiReply, ApiRequest, Cause};
 use presence_agent::{GroupMessage, LinkId, driver};
 use proto::v1::from_holder::Kind;
 use proto::v1::groups_server::Groups;
 use proto::v1::to_holder::Kind as Asked;
 use proto::v1::{
-    ErasureProgress, FollowGroup, FromHolder, GroupCall, GroupServed, PassedMessage, PassedName,
-    StoredSettings, ToHolder,
+    ErasureProgress, FollowGroup, FromHolder, GroupCall, GroupServed, PassedMessage, PassedName, ToHolder,
 };
 use sip::Message;
 use tokio::sync::{mpsc, oneshot};
@@ -221,16 +220,16 @@ impl Followed {
         outgoing: &mpsc::Sender<Result<FromHolder, Status>>,
     ) -> Result<(), Status> {
         let api = self.link.api()?;
-        let (mut connectors, mut pbxs, mut sent) = (api.connectors.follow(), api.pbxs.follow(), None);
-        connectors.mark_changed();
+        let mut integrations = api.integrations.changes();
+        integrations.mark_changed();
+        let mut sent = None;
         let (mut beat, mut had_lease) = (tokio::time::interval(BEAT), Instant::now());
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             // A change of the settings precedes the reply to it.
             let kind = tokio::select! {
                 biased;
-                Ok(()) = connectors.changed() => None,
-                Ok(()) = pbxs.changed() => None,
+                Ok(()) = integrations.changed() => None,
                 _ = beat.tick() => {
                     let group = api.demux.group(GroupId(self.begin.group));
                     if group.is_some_and(|group| group.lease_until(u64::MAX).is_some()) {
@@ -241,8 +240,9 @@ impl Followed {
                     }
                     // In this order, so that the slots are not older than the progress.
                     let upto = self.driver.erased.load(Ordering::Acquire);
+                    let catalogue = self.driver.catalogue.load(Ordering::Acquire);
                     let slots = api.demux.slots().slots_of(GroupId(self.begin.group)).count() as u32;
-                    Some(Kind::Erased(ErasureProgress { upto, slots }))
+                    Some(Kind::Erased(ErasureProgress { upto, slots, catalogue }))
                 }
                 Some(message) = unsent.recv() => Some(match message {
                     Unsent::News(news) => Kind::News(encode(&news)?),
@@ -250,7 +250,7 @@ impl Followed {
                 }),
             };
             let changed_settings = || {
-                let settings = self.settings(api);
+                let settings = api.integrations.stored_settings(&self.begin.slots);
                 (sent.replace(settings.clone()).as_ref() != Some(&settings))
                     .then_some(Kind::Settings(settings))
             };
@@ -259,19 +259,6 @@ impl Followed {
             {
                 return Ok(());
             }
-        }
-    }
-
-    /// Goes by the slots that the relay knows, so that nothing vanishes there during a split.
-    fn settings(&self, api: &Api) -> StoredSettings {
-        let slots = BTreeSet::from_iter(self.begin.slots.iter().copied());
-        let is_meant = |key: PresentityKey| slots.contains(&Slot::of(&key).number().into());
-        let connectors =
-            api.connectors.stored().into_iter().filter(|(name, _)| is_meant(facts::connector_key(name)));
-        let pbxs = api.pbxs.all().into_iter().filter(|(domain, _)| is_meant(facts::pbx_key(domain)));
-        StoredSettings {
-            connectors: connectors.map(|(name, known)| (name, known.document)).collect(),
-            pbxs: pbxs.filter_map(|(domain, known)| Some((domain, known.stored?.1))).collect(),
         }
     }
 }

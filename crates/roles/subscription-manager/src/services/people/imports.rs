@@ -191,12 +191,9 @@ async fn of_pbx(
     let wanted = connectors::normalized(domain.trim());
     let is_meant =
         |domain: &String| people::covers(rights, domain) && (wanted.is_empty() || wanted == *domain);
-    let pbxs = api
-        .pbxs
-        .all()
-        .into_iter()
-        .filter(|(domain, _)| is_meant(domain))
-        .filter_map(|(_, known)| known.checked.ok());
+    let entries = api.integrations.entries();
+    let domains = entries.pbxs.iter().map(|(domain, _)| domain).filter(|domain| is_meant(domain));
+    let pbxs = domains.filter_map(|domain| entries.pbx(domain));
     let pbx = match <[_; 1]>::try_from(pbxs.filter(|pbx| pbx.has_ami()).collect::<Vec<_>>()) {
         Ok([pbx]) => pbx,
         Err(none) if none.is_empty() => {
@@ -212,7 +209,7 @@ async fn of_pbx(
         }
     };
     let domain = pbx.settings.domain.clone();
-    let listed = pbx::list_extensions(pbx, &api.pbxs.common).await;
+    let listed = pbx::list_extensions(pbx, &api.integrations.pbx_settings).await;
     let listed = listed.map_err(|why| {
         refusal(BadChangeKind::Conflict.because(
             format!("the PBX did not list its extensions: {why}"),

@@ -111,7 +111,7 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
     api.editor(&served, &rights).address(main.as_str()).map_err(refusal)?;
     let (phones, messages) =
         call!(link, group, ApiRequest::Belongings(main.clone()), Belongings(phones, messages));
-    let pbx = api.pbxs.all().remove(main.domain()).and_then(|known| known.checked.ok());
+    let pbx = api.integrations.entries().pbx(main.domain());
     let calls = pbx.as_ref().and_then(|pbx| pbx.settings.ami.as_ref()?.calls.as_ref());
     let person = served.roster.person(main.as_str()).or_else(|| served.roster.person(address.as_str()));
     let options = served.options_of(main.domain()).cloned().unwrap_or_default();
@@ -277,6 +277,6 @@ pub async fn erase(
         address: main.to_string(),
         has_account: (owner.is_account || owner.is_blocked) && owner.main == main && !api.has_accounts,
         is_unchecked: api.auth.is_some() && !owner.is_account && !owner.is_denied,
-        has_pbx: api.pbxs.all().contains_key(main.domain()),
+        has_pbx: api.integrations.entries().pbxs.get(main.domain()).is_some(),
     })
 }

@@ -61,12 +61,12 @@ async fn check_empty(link: &ApiLink, domain: &str) -> Result<(), Status> {
             }
         })
         .collect();
-    if api.pbxs.all().contains_key(domain) {
+    let entries = api.integrations.entries();
+    if entries.pbxs.get(domain).is_some() {
         things.push("a PBX".to_owned());
     }
-    for (name, known) in api.connectors.stored() {
-        let domains = known.stored.and_then(|stored| stored.settings().ok()).map(|settings| settings.domains);
-        if domains.into_iter().flatten().any(|own| connectors::normalized(&own) == domain) {
+    for connectors::Settings { name, domains, .. } in entries.stored_connectors() {
+        if domains.iter().any(|own| connectors::normalized(own) == domain) {
             things.push(format!("the connector {name}"));
         }
     }

@@ -3,6 +3,7 @@
 //! The offices are spread over three groups, and each has a tenant with people, credentials, a PBX and an audit log.
 
 use std::net::UdpSocket;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde_json::json;
@@ -30,6 +31,7 @@ fn the_data_folder_is_complete_after_the_upgrade_a_snapshot_and_a_restart() {
     let server = fixture.start();
 
     finish_upgrade(&server);
+    wait_for_the_move(&server);
     // A backup takes a snapshot.
     back_up(&server, &fixture.path("new.backup"));
     server.kill();
@@ -45,6 +47,7 @@ fn the_backup_is_complete() {
 
     restore(&fixture.path("vedette.backup"), &fixture.path("data"));
     let server = fixture.start();
+    wait_for_the_move(&server);
 
     assert_contents(&fixture, &server);
     // Dialogs do not continue from a backup that is older than 24 days; see `Founding`.
@@ -60,6 +63,37 @@ fn the_data_folder_is_complete_in_a_new_cluster_that_is_restored_from_it() {
     let server = fixture.start();
 
     assert_contents(&fixture, &server);
+}
+
+#[test]
+fn the_rules_of_a_domain_keep_their_etag_and_can_be_changed_during_the_move() {
+    let fixture = unpack();
+    let server = fixture.start();
+    let path = "/v1/rules/@vedette.test";
+    let condition = format!("If-Match: {}\r\n", http::get(&server, path).header("ETag"));
+    let handling = |watcher: &str, user: &str| {
+        let path = format!("/v1/explain?watcher={watcher}@vedette.test&presentity={user}@vedette.test");
+        http::get(&server, &path).json()["handling"].clone()
+    };
+    let rules =
+        json!({ "rules": [{ "id": "new", "watchers": ["sip:grace2@vedette.test"], "handling": "block" }] });
+
+    finish_upgrade(&server);
+    let changed = http::request(&server, "PUT", path, &condition, &rules.to_string());
+
+    assert_eq!(changed.status(), "200", "{changed:?}");
+    for user in ["alice1", "alice2", "carol1", "carol2"] {
+        assert_eq!([handling("grace1", user), handling("grace2", user)], ["allow", "block"], "{user}");
+    }
+    assert_eq!(http::request(&server, "PUT", path, &condition, r#"{"rules": []}"#).status(), "412");
+}
+
+fn wait_for_the_move(server: &Server) {
+    let deadline = Instant::now() + http::MAX_WAIT;
+    while !http::get(server, "/metrics").body.contains("vedette_manager_catalogue_unmoved_slots 0") {
+        assert!(Instant::now() < deadline, "the documents do not move to the catalogue");
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 fn unpack() -> Fixture {

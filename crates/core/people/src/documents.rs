@@ -1,0 +1,85 @@
+//! The documents that all groups read: those of domains, the connectors and the PBXs.
+//!
+//! Below level 4 each is in the group of its key. The catalogue counts for a key only after the slot of the key is marked as moved.
+//! The marks name slots and not groups, so a split changes no mark.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use facts::{Fact, StoredDocument};
+use placement::{PresentityKey, Slot};
+use presence::position::Position;
+
+#[derive(Clone, Debug, Default)]
+pub struct CatalogueDocuments {
+    stored: BTreeMap<(Fact, PresentityKey), StoredDocument>,
+    /// The number of domains with rules.
+    rules: usize,
+    moved: BTreeSet<Slot>,
+    /// No document had a higher position in its former group.
+    former_position: Position,
+}
+
+impl CatalogueDocuments {
+    /// Returns whether the catalogue counts for this document. If not, its absence here says nothing.
+    pub fn has_moved(&self, key: &PresentityKey, fact: Fact) -> bool {
+        fact.is_catalogued(key) && (self.unmoved_slots() == 0 || self.moved.contains(&Slot::of(key)))
+    }
+
+    pub fn moved_slots(&self) -> &BTreeSet<Slot> {
+        &self.moved
+    }
+
+    pub fn unmoved_slots(&self) -> usize {
+        usize::from(Slot::COUNT) - self.moved.len()
+    }
+
+    pub fn has_rules(&self) -> bool {
+        self.rules > 0
+    }
+
+    /// Returns a document, or a copy that does not count yet.
+    pub fn get(&self, key: &PresentityKey, fact: Fact) -> Option<&StoredDocument> {
+        self.stored.get(&(fact, key.clone()))
+    }
+
+    /// Returns all documents and copies.
+    pub fn iter(&self) -> impl Iterator<Item = (&PresentityKey, Fact, &StoredDocument)> {
+        self.stored.iter().map(|((fact, key), stored)| (key, *fact, stored))
+    }
+
+    /// Returns the documents of one kind that count.
+    pub fn of_kind(&self, kind: Fact) -> impl Iterator<Item = (&PresentityKey, &StoredDocument)> {
+        let counting = self.iter().filter(move |(key, fact, _)| *fact == kind && self.has_moved(key, kind));
+        counting.map(|(key, _, stored)| (key, stored))
+    }
+
+    pub fn former_position(&self) -> Position {
+        self.former_position
+    }
+
+    /// Returns the position of a change at this place of the catalogue's log. Clients hold positions of other logs as ETags, and
+    /// such an ETag must not match a later document.
+    pub fn position_of(&self, at: Position) -> Position {
+        Position(self.former_position.0.saturating_add(at.0))
+    }
+
+    /// Stores a document. An empty document removes the stored document.
+    pub fn set(&mut self, key: PresentityKey, fact: Fact, document: &[u8], changed_at: Position) {
+        let name = (fact, key);
+        let rules = usize::from(fact == Fact::Rules);
+        if self.stored.remove(&name).is_some() {
+            self.rules -= rules;
+        }
+        if !document.is_empty() {
+            self.stored
+                .insert(name, StoredDocument { document: Bytes::copy_from_slice(document), changed_at });
+            self.rules += rules;
+        }
+    }
+
+    pub fn mark_moved(&mut self, slots: impl IntoIterator<Item = Slot>, position: Position) {
+        self.moved.extend(slots);
+        self.former_position = self.former_position.max(position);
+    }
+}

@@ -1,0 +1,181 @@
+//! Two managers with an agent for each group, and logs that a test can stop at any replica.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use placement::{GroupId, NodeId, Slot, SlotTable};
+use presence::time::Timestamp;
+use sip::{Instant, Limits, Message, ResponseWriter};
+
+use crate::agent::driver::{Input, Shell};
+use crate::agent::testing::{config, now};
+use crate::api::{ApiReply, ApiRequest, ApiTicket};
+use crate::auth::{Authorisation, AuthorisationRequest, Priority};
+use crate::shard::Level;
+use crate::{Agent, Config, Leading, LogEntry, Now, Output, Silence, Ticket};
+
+pub const ONE: NodeId = NodeId(1);
+pub const TWO: NodeId = NodeId(2);
+/// The group of the catalogue, and the group of all other slots.
+pub const HOME: GroupId = GroupId(1);
+pub const USERS: GroupId = GroupId(2);
+
+type Replica = (NodeId, GroupId);
+
+pub struct TwoManagers {
+    pub agents: BTreeMap<Replica, Agent>,
+    pub leader: NodeId,
+    /// These replicas neither apply their logs nor run their timers.
+    pub paused: BTreeSet<Replica>,
+    pub lab: Surroundings,
+}
+
+pub struct Surroundings {
+    pub now: Now,
+    pub lost: Option<GroupId>,
+    pub reply: Option<ApiReply>,
+    /// The NOTIFYs with their senders.
+    pub notifies: Vec<(NodeId, String)>,
+    logs: BTreeMap<GroupId, Vec<(NodeId, Ticket, Bytes, Timestamp)>>,
+    driven: Replica,
+    passed: Vec<(Replica, Input)>,
+}
+
+impl TwoManagers {
+    pub fn start(level: Level) -> TwoManagers {
+        let of_users = Slot::all().filter(|slot| *slot != Slot::of(&people::roster_key()));
+        let slots = SlotTable::round_robin(1).with_moved(of_users.map(|slot| (slot, USERS)));
+        let agents = [(ONE, HOME), (ONE, USERS), (TWO, HOME), (TWO, USERS)].map(|(node, group)| {
+            let config = Config {
+                node,
+                rank: node,
+                group,
+                level: level.recorded(),
+                slots: slots.clone(),
+                ..config(true)
+            };
+            ((node, group), Agent::new(config, now()))
+        });
+        let lab = Surroundings {
+            now: now(),
+            lost: None,
+            reply: None,
+            notifies: Vec::new(),
+            logs: BTreeMap::new(),
+            driven: (ONE, HOME),
+            passed: Vec::new(),
+        };
+        let mut managers = TwoManagers { agents: agents.into(), leader: ONE, paused: BTreeSet::new(), lab };
+        managers.run(20);
+        managers
+    }
+
+    pub fn finish_upgrade(&mut self) {
+        self.agents.values_mut().for_each(|agent| agent.set_level(Level::FOURTH.recorded()));
+    }
+
+    pub fn pass(&mut self, replica: Replica, input: Input) {
+        self.agents.get_mut(&replica).unwrap().handle(input, self.lab.now);
+    }
+
+    pub fn ask(&mut self, group: GroupId, request: ApiRequest) -> ApiReply {
+        self.pass((self.leader, group), Input::Api(ApiTicket(1), request));
+        self.until(|managers| managers.lab.reply.is_some());
+        self.lab.reply.take().unwrap()
+    }
+
+    /// Returns the number of steps.
+    #[track_caller]
+    pub fn until(&mut self, is_done: impl Fn(&TwoManagers) -> bool) -> usize {
+        for steps in 0..200 {
+            if is_done(self) {
+                return steps;
+            }
+            self.step();
+        }
+        panic!("the condition is not reached");
+    }
+
+    pub fn run(&mut self, steps: usize) {
+        (0..steps).for_each(|_| self.step());
+    }
+
+    /// Lets 50 ms pass, in which each replica applies what was proposed before.
+    fn step(&mut self) {
+        self.lab.now.monotonic = Instant(self.lab.now.monotonic.0 + 50);
+        self.lab.now.log = Timestamp(self.lab.now.log.0 + 50);
+        for (&(node, group), agent) in
+            self.agents.iter_mut().filter(|(replica, _)| !self.paused.contains(replica))
+        {
+            let log = self.lab.logs.entry(group).or_default();
+            for (proposer, ticket, command, stamp) in &log[agent.applied() as usize..] {
+                let commands = vec![((*proposer == node).then_some(*ticket), command.clone())];
+                agent.handle_entry(
+                    LogEntry { commands, ..LogEntry::new(agent.applied() + 1, stamp.0) },
+                    self.lab.now,
+                );
+            }
+            let other = if node == ONE { TWO } else { ONE };
+            let silences = [Silence { node: other, lasted: Duration::ZERO, incarnation: 1, rank: other }];
+            let leading = Leading { term: 1, silences: &silences, withdrawn: &[] };
+            agent.handle_timeout(self.lab.now, (node == self.leader).then_some(leading));
+            self.lab.driven = (node, group);
+            agent.drive(&mut self.lab);
+        }
+        for (replica, input) in std::mem::take(&mut self.lab.passed) {
+            self.pass(replica, input);
+        }
+    }
+}
+
+impl Shell for Surroundings {
+    fn now(&self, _: u64) -> Now {
+        self.now
+    }
+
+    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+        let (node, group) = self.driven;
+        self.logs.entry(group).or_default().push((node, ticket, command, self.now.log));
+        true
+    }
+
+    fn authorise(
+        &mut self,
+        _: Ticket,
+        _: AuthorisationRequest,
+        _: String,
+        _: Priority,
+    ) -> Option<Authorisation> {
+        Some(Authorisation::allowed())
+    }
+
+    fn is_lost(&self, group: GroupId) -> bool {
+        self.lost == Some(group)
+    }
+
+    fn perform(&mut self, _: &mut Agent, output: Output) {
+        match output {
+            Output::Reply { reply, .. } => self.reply = Some(reply),
+            Output::Send { bytes, .. } => {
+                self.notifies.push((self.driven.0, String::from_utf8_lossy(&bytes).into_owned()));
+                let accepted = ResponseWriter::new(&parse(bytes), 200).finish();
+                self.passed.push((self.driven, Input::Response(parse(accepted))));
+            }
+            Output::Diverged { .. } | Output::Stop(_) => panic!("{output:?}"),
+            _ => {}
+        }
+    }
+
+    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
+        [HOME, USERS].into_iter().filter(|group| *group != self.driven.1)
+    }
+
+    fn pass(&mut self, group: GroupId, input: Input) {
+        self.passed.push(((self.driven.0, group), input));
+    }
+}
+
+pub fn parse(bytes: Bytes) -> Message {
+    Message::parse(bytes, &Limits::default()).unwrap()
+}

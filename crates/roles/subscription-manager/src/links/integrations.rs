@@ -1,0 +1,298 @@
+//! The connectors and PBXs of the settings and of the catalogue, checked and ready to run.
+//!
+//! Whether an entry can run depends on this manager's networks, certificates and DNS, so it is derived here and not in the catalogue. The
+//! drivers of all groups follow the entries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use connectors::{Connector, Connectors, StoredConnector};
+use facts::Fact;
+use metrics::gauge;
+use parking_lot::Mutex;
+use pbx::metrics::PBXS;
+use pbx::{CheckedPbx, Pbxs, Resolved, StoredPbx};
+use people::{CatalogueDocuments, Layered};
+use placement::{GroupId, PresentityKey};
+use proto::v1::StoredSettings;
+use tokio::sync::watch;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::warn;
+
+use crate::compat::group_settings::GroupSettings;
+use crate::metrics::UNMOVED_SLOTS;
+
+/// Clones share the entries.
+#[derive(Clone)]
+pub struct Integrations {
+    pub connector_settings: Arc<Connectors>,
+    pub pbx_settings: Arc<Pbxs>,
+    /// Held during a change by an API client, so that two changes do not exceed a limit together.
+    pub turn: Arc<tokio::sync::Mutex<()>>,
+    sources: Arc<Mutex<Sources>>,
+    entries: watch::Sender<Arc<IntegrationEntries>>,
+}
+
+#[derive(Clone, Default)]
+pub struct IntegrationEntries {
+    /// By name.
+    pub connectors: Layered<Integration<Connector>>,
+    /// By domain.
+    pub pbxs: Layered<Integration<LocatedPbx>>,
+}
+
+#[derive(Clone)]
+pub struct Integration<T> {
+    /// Empty for an entry of the settings.
+    pub document: Bytes,
+    /// An error if the entry cannot run at this manager.
+    pub runnable: Result<T, String>,
+}
+
+#[derive(Clone)]
+pub struct LocatedPbx {
+    pub checked: Arc<CheckedPbx>,
+    /// `None` until the first lookup has ended.
+    pub resolved: Option<Arc<Resolved>>,
+    _stops_lookups: Arc<DropGuard>,
+}
+
+#[derive(Default)]
+struct Sources {
+    catalogue: Arc<CatalogueDocuments>,
+    unmoved: GroupSettings,
+}
+
+const NEWER_RELEASE: &str = "a newer release stored it; finish the upgrade";
+
+impl Integrations {
+    pub fn new(connectors: Connectors, pbxs: Pbxs) -> Integrations {
+        let integrations = Integrations {
+            connector_settings: Arc::new(connectors),
+            pbx_settings: Arc::new(pbxs),
+            turn: Arc::default(),
+            sources: Arc::default(),
+            entries: watch::Sender::default(),
+        };
+        integrations.change(|entries| {
+            for (settings, connector) in integrations.connector_settings.iter() {
+                entries.connectors.in_settings.insert(settings.name.clone(), in_settings(connector.clone()));
+            }
+            for (domain, pbx) in integrations.pbx_settings.in_file() {
+                entries
+                    .pbxs
+                    .in_settings
+                    .insert(domain.clone(), in_settings(integrations.locate(pbx.clone())));
+            }
+        });
+        integrations
+    }
+
+    pub fn entries(&self) -> Arc<IntegrationEntries> {
+        self.entries.borrow().clone()
+    }
+
+    pub fn changes(&self) -> watch::Receiver<Arc<IntegrationEntries>> {
+        self.entries.subscribe()
+    }
+
+    pub fn set_catalogue(&self, catalogue: &Arc<CatalogueDocuments>) {
+        let mut sources = self.sources.lock();
+        if !Arc::ptr_eq(&sources.catalogue, catalogue) {
+            sources.catalogue = catalogue.clone();
+            gauge!(UNMOVED_SLOTS).set(catalogue.unmoved_slots() as f64);
+            self.derive(&sources);
+        }
+    }
+
+    /// Takes the connectors and PBXs that a group stores itself. They count until the catalogue has marked their slots.
+    pub fn set_unmoved(&self, group: GroupId, settings: StoredSettings) {
+        let mut sources = self.sources.lock();
+        sources.unmoved.set(group, settings);
+        self.derive(&sources);
+    }
+
+    pub fn knows_unmoved(&self, group: GroupId) -> bool {
+        self.sources.lock().unmoved.has_reported(group)
+    }
+
+    /// Returns what another manager passes to its [`Self::set_unmoved`].
+    pub fn stored_settings(&self, slots: &[u32]) -> StoredSettings {
+        self.sources.lock().unmoved.in_slots(slots)
+    }
+
+    fn derive(&self, sources: &Sources) {
+        let connectors = sources.documents(Fact::Connector, facts::connector_name);
+        let pbxs = sources.documents(Fact::Pbx, facts::pbx_domain);
+        self.change(|entries| {
+            replace_stored(&mut entries.connectors, connectors, |name, document| {
+                self.check_connector(document).inspect_err(|reason| {
+                    warn!(connector = name, reason, "A connector from the API cannot run at this manager");
+                })
+            });
+            replace_stored(&mut entries.pbxs, pbxs, |domain, document| {
+                self.check_pbx(document).inspect_err(|reason| {
+                    warn!(domain, reason, "A PBX from the API cannot be used at this manager");
+                })
+            });
+        });
+    }
+
+    fn change(&self, change: impl FnOnce(&mut IntegrationEntries)) {
+        self.entries.send_modify(|entries| change(Arc::make_mut(entries)));
+        gauge!(PBXS).set(self.entries().pbxs.iter().count() as f64);
+    }
+
+    fn check_connector(&self, document: &[u8]) -> Result<Connector, String> {
+        let stored = StoredConnector::read(document).ok_or(NEWER_RELEASE)?;
+        self.connector_settings.stored(&stored).map_err(|bad| bad.to_string())
+    }
+
+    fn check_pbx(&self, document: &[u8]) -> Result<LocatedPbx, String> {
+        let stored = StoredPbx::read(document).ok_or(NEWER_RELEASE)?;
+        let checked = self.pbx_settings.check(&stored).map_err(|bad| bad.to_string())?;
+        Ok(self.locate(Arc::new(checked)))
+    }
+
+    /// Starts the lookups of a PBX, which end with the last clone of the result.
+    fn locate(&self, checked: Arc<CheckedPbx>) -> LocatedPbx {
+        let stop = CancellationToken::new();
+        tokio::spawn(stop.clone().run_until_cancelled_owned(self.clone().look_up(checked.clone())));
+        let resolved = checked.server.is_none().then(Arc::default);
+        LocatedPbx { checked, resolved, _stops_lookups: Arc::new(stop.drop_guard()) }
+    }
+
+    async fn look_up(self, pbx: Arc<CheckedPbx>) {
+        let Some(server) = &pbx.server else { return };
+        let store = |resolved| {
+            self.change(|entries| {
+                if let Some(Integration { runnable: Ok(located), .. }) =
+                    entries.pbxs.get_mut(&pbx.settings.domain)
+                    && Arc::ptr_eq(&located.checked, &pbx)
+                {
+                    located.resolved = Some(Arc::new(resolved));
+                }
+            });
+        };
+        self.pbx_settings.resolver.follow(server, pbx.guard.as_ref(), store).await;
+    }
+}
+
+impl IntegrationEntries {
+    /// Returns the PBX of a domain, if it can be used.
+    pub fn pbx(&self, domain: &str) -> Option<Arc<CheckedPbx>> {
+        Some(self.pbxs.get(domain)?.runnable.as_ref().ok()?.checked.clone())
+    }
+
+    /// Returns the settings of the stored connectors, the hidden ones included.
+    pub fn stored_connectors(&self) -> impl Iterator<Item = connectors::Settings> {
+        self.connectors
+            .stored
+            .values()
+            .filter_map(|entry| StoredConnector::read(&entry.document)?.settings().ok())
+    }
+}
+
+impl Sources {
+    /// Returns the documents of one kind that count, by name.
+    fn documents(&self, kind: Fact, name_of: fn(&PresentityKey) -> Option<&str>) -> BTreeMap<&str, &Bytes> {
+        let moved = self.catalogue.of_kind(kind).map(|(key, stored)| (key, &stored.document));
+        let unmoved = self.unmoved.of_kind(kind).filter(|(key, _)| !self.catalogue.has_moved(key, kind));
+        moved.chain(unmoved).filter_map(|(key, document)| Some((name_of(key)?, document))).collect()
+    }
+}
+
+fn in_settings<T>(runnable: T) -> Integration<T> {
+    Integration { document: Bytes::new(), runnable: Ok(runnable) }
+}
+
+/// Checks only new and changed documents. The other entries stay, so that their connections and subscriptions go on.
+fn replace_stored<T>(
+    entries: &mut Layered<Integration<T>>,
+    documents: BTreeMap<&str, &Bytes>,
+    check: impl Fn(&str, &[u8]) -> Result<T, String>,
+) {
+    entries.stored.retain(|name, entry| documents.get(name.as_str()) == Some(&&entry.document));
+    for (name, document) in documents {
+        let checked = || Integration { document: document.clone(), runnable: check(name, document) };
+        entries.stored.entry(name.to_owned()).or_insert_with(checked);
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use connectors::{Author, Network};
+    use pbx::{PbxAuthor, PbxLimits, Resolver};
+    use placement::Slot;
+    use presence::position::Position;
+
+    use super::*;
+
+    #[test]
+    fn a_connector_of_the_settings_hides_the_stored_connector() {
+        let known = known(&["a"]);
+
+        store_connector(&known, "a", &webhook("a", "https://api.test"));
+
+        let entries = known.entries();
+        let counting: Vec<_> = entries.connectors.iter().map(|(_, entry)| &entry.document).collect();
+        assert_eq!(counting, [&Bytes::new()]);
+        assert_eq!(entries.stored_connectors().count(), 1);
+    }
+
+    #[test]
+    fn a_connector_that_cannot_run_here_has_a_reason() {
+        let known = known(&[]);
+
+        store_connector(&known, "inner", &webhook("inner", "https://10.0.0.1"));
+        store_connector(&known, "newer", b"{\"settings\": 1}");
+
+        let reason = |name: &str| known.entries().connectors.stored[name].runnable.clone().err().unwrap();
+        assert!(reason("inner").contains("10.0.0.1 is not public"), "{}", reason("inner"));
+        assert!(reason("newer").contains("newer release"));
+    }
+
+    #[tokio::test]
+    async fn a_pbx_runs_on_during_its_move_and_its_frozen_document_does_not_outlast_a_removal() {
+        let known = known(&[]);
+        let stored = StoredPbx::new("a.test", br#"{"server": "127.0.0.1"}"#, None, PbxAuthor::Operator);
+        let document = Bytes::from(stored.unwrap().document());
+        let pbxs = [("a.test".to_owned(), document.clone())].into();
+        known.set_unmoved(GroupId(1), StoredSettings { pbxs, ..StoredSettings::default() });
+        let before = known.entries().pbx("a.test").unwrap();
+
+        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &document);
+        assert!(Arc::ptr_eq(&before, &known.entries().pbx("a.test").unwrap()));
+
+        store(&known, facts::pbx_key("a.test"), Fact::Pbx, b"");
+        assert!(known.entries().pbxs.get("a.test").is_none());
+    }
+
+    pub fn known(in_settings: &[&str]) -> Integrations {
+        let settings = in_settings.iter().map(|name| {
+            StoredConnector::read(&webhook(name, "https://file.test")).unwrap().settings().unwrap()
+        });
+        let domains = [("a.test".to_owned(), Vec::new())].into();
+        let pbxs = Pbxs::new(domains, PbxLimits::default(), Resolver::default(), None);
+        Integrations::new(Connectors::new(settings.collect(), Network::default()).unwrap(), pbxs)
+    }
+
+    pub fn store_connector(known: &Integrations, name: &str, document: &[u8]) {
+        store(known, facts::connector_key(name), Fact::Connector, document);
+    }
+
+    fn store(known: &Integrations, key: PresentityKey, fact: Fact, document: &[u8]) {
+        let mut catalogue = CatalogueDocuments::clone(&known.sources.lock().catalogue);
+        catalogue.mark_moved(Slot::all(), Position(0));
+        catalogue.set(key, fact, document, Position(1));
+        known.set_catalogue(&Arc::new(catalogue));
+    }
+
+    fn webhook(name: &str, url: &str) -> Vec<u8> {
+        let sent = format!(
+            r#"{{"kind": "webhook", "url": "{url}", "secret": "whsec_aHVudGVyMmh1bnRlcjJodW50ZXIyaHVudGVy"}}"#
+        );
+        StoredConnector::new(name, sent.as_bytes(), None, Author::Operator).ok().unwrap().document()
+    }
+}
