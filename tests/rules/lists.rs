@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use placement::{GroupId, PresentityKey, SlotTable};
+use placement::{ClusterId, Directory, GroupId, NodeId, PresentityKey, SlotTable};
 use presence::format::resource_lists::{self, Entry, OwnList};
 use presence_agent::Config;
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::auth::Decision;
-use sip::{Message, Name};
+use presence_agent::driver::Input;
+use router::{Router, RouterLimits, RouterWakeup};
+use sip::{Instant, Message, Name};
 
 use crate::phone::{PHONE, body, call, header, note, statuses, text, to_tag, version, watch};
 use crate::policy::{logged_in, rules};
@@ -359,8 +361,8 @@ fn at_level_2_a_list_works_and_its_watchers_are_known_by_the_rules() {
     assert_eq!(watchers(&mut server, "u0").len(), 2);
 }
 
-/// The servers of the groups of one manager.
-struct Groups(Vec<Server>);
+/// The servers of the groups of one manager, and its router.
+struct Groups(Vec<Server>, Router);
 
 impl Groups {
     fn new(count: u32) -> Groups {
@@ -371,7 +373,12 @@ impl Groups {
                 ..config(true)
             })
         };
-        Groups((1..=count).map(server).collect())
+        let topology = Directory::initial(ClusterId(1), SlotTable::round_robin(count), [].into());
+        let mut router = Router::new(NodeId(1), topology.into(), RouterLimits::default(), Instant(0));
+        assert!((1..=count).all(|group| router.add_agent(GroupId(group), Instant(0))));
+        let mut groups = Groups((1..=count).map(server).collect(), router);
+        groups.settle(0, Vec::new());
+        groups
     }
 
     fn of(&self, user: &str) -> usize {
@@ -393,13 +400,22 @@ impl Groups {
     /// Passes the messages between the groups. Returns all NOTIFYs.
     fn settle(&mut self, group: usize, sent: Vec<Message>) -> Vec<Message> {
         let mut notifies = self.0[group].accept(sent);
-        while let Some(sender) = self.0.iter_mut().find(|server| !server.passed.is_empty()) {
-            let (group, input) = sender.passed.remove(0);
-            let to = group.0 as usize - 1;
-            let sent = self.0[to].handle(input);
-            notifies.extend(self.0[to].accept(sent));
+        let Groups(servers, router) = self;
+        loop {
+            for (group, server) in (1..).zip(&mut *servers) {
+                server
+                    .routed
+                    .drain(..)
+                    .for_each(|message| router.handle_agent(GroupId(group), message, Instant(0)));
+            }
+            let Some(wakeup) = router.poll_wakeup() else { return notifies };
+            let RouterWakeup::Agent(group) = wakeup else { continue };
+            let server = &mut servers[group.0 as usize - 1];
+            for input in router.poll_agent(group) {
+                let sent = server.handle(Input::Router(input));
+                notifies.extend(server.accept(sent));
+            }
         }
-        notifies
     }
 }
 

@@ -7,13 +7,14 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use facts::Fact;
-use placement::{GroupId, PresentityKey};
+use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, RosterState, SetDocument, Write};
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Priority, Subject};
 use presence_agent::config::Settings;
 use presence_agent::driver::{Input, Shell};
+use presence_agent::exchange::ToRouter;
 use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Ticket};
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
@@ -63,9 +64,8 @@ pub struct Lab {
     pub roster: RosterState,
     /// The kinds of documents that were reported as unreadable.
     pub unreadable: BTreeSet<Fact>,
-    /// The other groups of the manager, and the inputs for their agents.
-    other_groups: Vec<GroupId>,
-    pub passed: Vec<(GroupId, Input)>,
+    /// What the agent has passed to its router.
+    pub routed: Vec<ToRouter>,
     /// The questions that wait for [`Server::answer_billing`]; `None`: billing answers at once.
     pub unanswered: Option<Vec<(Ticket, AuthorisationRequest)>>,
     /// The failed log-ins that were reported to the operator.
@@ -118,8 +118,7 @@ impl Server {
             reply: None,
             roster: RosterState::default(),
             unreadable: BTreeSet::new(),
-            other_groups: config.slots.groups().into_iter().filter(|group| *group != config.group).collect(),
-            passed: Vec::new(),
+            routed: Vec::new(),
             unanswered: None,
             refused_logins: 0,
             offer: None,
@@ -439,12 +438,8 @@ impl Shell for Lab {
         }
     }
 
-    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
-        self.other_groups.iter().copied()
-    }
-
-    fn pass(&mut self, group: GroupId, input: Input) {
-        self.passed.push((group, input));
+    fn route(&mut self, message: ToRouter) {
+        self.routed.push(message);
     }
 }
 

@@ -5,7 +5,6 @@ use people::Served;
 use placement::{ClusterId, GroupId, NodeId, PresentityKey, Slot, SlotTable};
 use sip::{Rate, Secret};
 
-use crate::features::accounts::SharedAccounts;
 pub use crate::settings::{Expires, LampState, Lamps, Settings, SharedMailbox};
 use crate::shard::Level;
 use crate::values::tenants::Tenants;
@@ -36,7 +35,6 @@ pub struct Config {
     pub served: Served,
     /// The groups of the presentities.
     pub slots: SlotTable,
-    pub accounts: SharedAccounts,
     /// `host:port` of this manager's SIP link, for the Via of its requests.
     pub sent_by: String,
     pub settings: Settings,
@@ -84,7 +82,6 @@ impl Config {
             has_accounts: false,
             served: Served::default(),
             slots: SlotTable::round_robin(1),
-            accounts: SharedAccounts::default(),
             sent_by: "127.0.0.1:7101".into(),
             settings: Settings::for_tests(),
             limits: AgentLimits::default(),

@@ -13,7 +13,7 @@ use proto::v1::{self, SubscriptionState};
 use sip::Message;
 
 use crate::api::{ApiReply, ApiRequest};
-use crate::shard::{Subscription, SubscriptionId};
+use crate::shard::{FrozenDocuments, Subscription, SubscriptionId};
 use crate::values::LinkId;
 
 /// What an agent passes to the router of its manager.
@@ -98,7 +98,7 @@ pub enum CallFailure {
 #[derive(Clone, Debug)]
 pub struct WatchQuestion {
     pub id: SubscriptionId,
-    /// A question makes those of earlier generations of the list obsolete.
+    /// The messages of level 3 pair an answer with its question by this generation of the list.
     pub generation: u64,
     pub subscription: Arc<Subscription>,
     /// The aliases of the watcher.
@@ -124,6 +124,8 @@ pub enum FeedUpdate {
     Begin,
     /// From the group that has the catalogue. It stays within a manager, because every manager has a replica of that group.
     Catalogue(Box<Roster>, RosterNews),
+    /// The documents that the leader of a group offers to the catalogue. This stays within a manager too.
+    Frozen(Arc<FrozenDocuments>),
     /// The lists that are stored under an address.
     Lists(PresentityKey, Option<Arc<ListDocuments>>),
     ListSubscription(SubscriptionId, Option<Arc<Subscription>>),

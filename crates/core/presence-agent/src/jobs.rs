@@ -299,9 +299,8 @@ impl Jobs {
         }
     }
 
-    /// Handles a presentity that another group did not take over.
-    pub fn move_failed(&mut self) {
-        self.name_migration.move_ended();
+    pub fn name_migration(&mut self) -> &mut NameMigration {
+        &mut self.name_migration
     }
 
     /// Returns whether the response belongs to a request of a job.

@@ -31,6 +31,7 @@ pub(crate) struct Backlog {
 enum Key {
     Begin,
     Catalogue,
+    Frozen,
     Changed(PresentityKey),
     AllChanged,
     AliasesChanged(PresentityKey),
@@ -95,6 +96,7 @@ impl Key {
         match update {
             FeedUpdate::Begin => Key::Begin,
             FeedUpdate::Catalogue(..) => Key::Catalogue,
+            FeedUpdate::Frozen(_) => Key::Frozen,
             FeedUpdate::Changed(key) => Key::Changed(key.clone()),
             FeedUpdate::AllChanged => Key::AllChanged,
             FeedUpdate::AliasesChanged(key) => Key::AliasesChanged(key.clone()),
@@ -109,9 +111,9 @@ impl Key {
         }
     }
 
-    /// Returns whether the value also tells what has happened, which the state of the source does not.
+    /// Returns whether a feed that begins again lacks something of the value.
     fn outlives_begin(&self) -> bool {
-        matches!(self, Key::Catalogue | Key::MovedPhones(_))
+        matches!(self, Key::Catalogue | Key::Frozen | Key::MovedPhones(_))
     }
 }
 

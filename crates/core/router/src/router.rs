@@ -419,11 +419,12 @@ impl Router {
     }
 
     fn publish(&mut self, group: GroupId, mut updates: Vec<FeedUpdate>, audience: Audience) {
-        // The catalogue always comes from the replica at this manager, also if that has no vote.
-        let catalogues: Vec<_> =
-            updates.extract_if(.., |update| matches!(update, FeedUpdate::Catalogue(..))).collect();
-        if !catalogues.is_empty() {
-            self.spread(group, &catalogues, Audience::All);
+        // Every manager has a replica of the catalogue. So these topics stay here, and come from the agents here wherever their groups are.
+        let local: Vec<_> = updates
+            .extract_if(.., |update| matches!(update, FeedUpdate::Catalogue(..) | FeedUpdate::Frozen(_)))
+            .collect();
+        if !local.is_empty() {
+            self.spread(group, &local, Audience::All);
         }
         // Otherwise a stream is the source for this manager, and two sources would overtake each other.
         if self.routes.is_here(group) {
@@ -536,6 +537,11 @@ impl Router {
             self.send(stream, FromReplica::History(part));
         }
         is_open
+    }
+
+    /// Returns whether this manager takes the state of a group from this stream. A stream that was replaced only delivers its answers.
+    pub fn is_source(&self, stream: StreamId) -> bool {
+        self.remote.is_serving(stream)
     }
 
     pub fn poll_to_replica(&mut self, stream: StreamId, now: Instant) -> Vec<ToReplica> {

@@ -151,13 +151,20 @@ impl GroupRoutes {
     }
 
     /// Prefers a group that does not serve, so that a ping is refused unless all groups serve. Where groups fail one by one, the group of
-    /// the catalogue answers.
+    /// the catalogue answers; while that group has no majority, any group that serves by the catalogue which it has.
     fn group_for_pings(&self) -> Option<GroupId> {
-        if self.is_placed {
-            return self.catalogue_agent().map(|_| self.catalogue_group());
-        }
         let agents = self.locations.iter().filter_map(|(group, location)| Some((*group, location.agent()?)));
-        let started = agents.filter(|(_, agent)| agent.has_started);
+        let mut started = agents.filter(|(_, agent)| agent.has_started);
+        if self.is_placed {
+            let catalogue = self.catalogue_agent()?;
+            if catalogue.is_ready
+                && !catalogue.serves
+                && let Some((group, _)) = started.find(|(_, agent)| agent.is_ready && agent.serves)
+            {
+                return Some(group);
+            }
+            return Some(self.catalogue_group());
+        }
         started.min_by_key(|(_, agent)| agent.serves).map(|(group, _)| group)
     }
 
@@ -182,6 +189,22 @@ mod tests {
     use placement::directory::Withdrawal;
 
     use super::*;
+
+    #[test]
+    fn another_group_answers_pings_only_while_the_catalogue_has_lost_its_majority() {
+        let mut routes =
+            GroupRoutes { slots: SlotTable::round_robin(1), locations: BTreeMap::new(), is_placed: true };
+        let here = |serves, is_ready| {
+            GroupLocation::Here(AgentState { has_started: true, serves, is_opening: false, is_ready })
+        };
+
+        let answering = [here(false, false), here(true, true), here(false, true)].map(|catalogue| {
+            routes.locations = [(GroupId(1), catalogue), (GroupId(2), here(true, true))].into();
+            routes.group_for_pings()
+        });
+
+        assert_eq!(answering, [1, 1, 2].map(|group| Some(GroupId(group))));
+    }
 
     #[test]
     fn leaving_managers_serve_until_one_that_stays_has_the_catalogue() {

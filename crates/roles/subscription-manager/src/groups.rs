@@ -6,7 +6,7 @@ pub(crate) mod boards;
 pub(crate) mod demux;
 pub(crate) mod documents;
 pub(crate) mod driver;
-pub(crate) mod relay;
+pub(crate) mod input;
 pub(crate) mod restore;
 pub(crate) mod roster_link;
 pub(crate) mod splits;

@@ -1,9 +1,9 @@
 //! A manager node: the I/O around the presence agents, one file per neighbour.
 //!
 //! This crate has no rules of presence. Each group has a driver, a task that owns the group's agent. All other
-//! tasks send their inputs to the driver through one bounded queue. For a group at other managers a `relay` takes the place of the driver.
+//! tasks send their inputs to the driver through one bounded queue. The crate `router` connects the groups, here and at other managers.
 
-pub mod compat;
+mod compat;
 pub mod config;
 mod groups;
 mod health;
@@ -14,7 +14,7 @@ pub mod metrics;
 mod services;
 #[cfg(test)]
 mod testing;
-pub mod wire;
+mod wire;
 
 pub use config::{Auth, Config};
 pub use groups::restore::GroupConverter;

@@ -6,6 +6,7 @@ pub(crate) mod calendars;
 pub(crate) mod dispatchers;
 pub(crate) mod integrations;
 pub(crate) mod jobs;
+pub(crate) mod managers;
 pub(crate) mod pbxs;
 pub(crate) mod peers;
 pub(crate) mod refusals;

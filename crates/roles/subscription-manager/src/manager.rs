@@ -10,9 +10,9 @@ use anyhow::Context;
 use cluster::{DiskSpace, Group, GroupEvents, Members, Node, RECORD, Startup};
 use history::Recorder;
 use placement::rendezvous;
-use presence_agent::SharedAccounts;
 use proto::v1::people_server::People;
 use proto::v1::presence_server::Presence;
+use router::RouterLimits;
 use tls::{Incoming, Protocol};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
@@ -24,16 +24,16 @@ use tracing::{error, info, warn};
 use crate::config::{Auth, Config};
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::boards::Boards;
-use crate::groups::demux::Demux;
+use crate::groups::demux::{Demux, DemuxConfig};
 use crate::groups::driver::{Driver, Neighbours};
-use crate::groups::relay::Relays;
 use crate::health::backups::BackupHealth;
 use crate::health::shortage;
 use crate::history::gaps::GapFiller;
 use crate::history::reader::RecordReader;
 use crate::links::billing::AuthLink;
-use crate::links::dispatchers::Links;
+use crate::links::dispatchers::{LIMITS, Links};
 use crate::links::integrations::Integrations;
+use crate::links::managers::{GroupsService, ManagerLinks};
 use crate::services::ManagerServices;
 
 /// A manager whose ports are bound and whose data folder is locked.
@@ -44,6 +44,7 @@ pub struct Manager {
     api: ApiLink,
     services: ManagerServices,
     demux: Arc<OnceLock<Demux>>,
+    groups: GroupsService,
     members: Arc<OnceLock<Members>>,
     /// Bound to reserve the port. It listens once the manager can answer.
     sip: TcpSocket,
@@ -85,6 +86,7 @@ impl Manager {
         let api = ApiLink::default();
         let services = ManagerServices::new(&config, &api);
         Ok(Manager {
+            groups: GroupsService::default(),
             config,
             startup,
             auth,
@@ -155,6 +157,7 @@ impl Manager {
     pub async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let connections = CancellationToken::new();
         let routes = self.services.add_to(self.startup.routes());
+        let routes = self.groups.add_to(routes);
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
         let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
         let entered = tokio::select! {
@@ -167,25 +170,14 @@ impl Manager {
             Some(Ok((node, groups))) => {
                 // Set only here, so it is empty.
                 let _ = self.members.set(node.members());
-                let table = node.directory().borrow().slots.clone();
-                let demux = self
-                    .demux
-                    .get_or_init(|| {
-                        Demux::new(
-                            table,
-                            self.config.limits.inputs,
-                            &self.config.domains,
-                            &self.config.agent.voicemail_code,
-                        )
-                    })
-                    .clone();
+                let demux = self.demux.get_or_init(|| new_demux(&self.config, &node)).clone();
                 let active = ActiveManager {
                     config: self.config,
                     auth: self.auth,
                     api: self.api,
                     services: self.services,
                     demux,
-                    accounts: SharedAccounts::default(),
+                    groups: self.groups,
                     node,
                 };
                 let sip = self.sip.listen(BACKLOG)?;
@@ -206,7 +198,7 @@ struct ActiveManager {
     api: ApiLink,
     services: ManagerServices,
     demux: Demux,
-    accounts: SharedAccounts,
+    groups: GroupsService,
     node: Node,
 }
 
@@ -241,7 +233,6 @@ impl ActiveManager {
             boards: boards.clone(),
             limits: self.config.limits,
             demux: self.demux.clone(),
-            links: links.clone(),
             splits: self.node.splits(),
             integrations: integrations.clone(),
             work,
@@ -297,9 +288,19 @@ impl ActiveManager {
             rosters,
             boards,
         };
-        let relays =
-            Relays::start(neighbours.clone(), self.node.members(), self.accounts.clone(), self.config.limits);
-        let relaying = tokio::spawn(relays.run());
+        let managers = Arc::new(ManagerLinks {
+            demux: self.demux.clone(),
+            topology: self.node.directory(),
+            members: self.node.members(),
+            dispatchers: links.clone(),
+            boards: neighbours.boards.clone(),
+            integrations: neighbours.integrations.clone(),
+            recorder: neighbours.recorder.clone(),
+            undeleted: Default::default(),
+            stop: connections.clone(),
+        });
+        self.groups.set_links(managers.clone());
+        tokio::spawn(managers.run());
         let limit = self.config.limits.group_subscriptions;
         let splitting =
             (limit > 0).then(|| tokio::spawn(crate::groups::splits::split_outgrown(self.api.clone(), limit)));
@@ -315,7 +316,6 @@ impl ActiveManager {
             filling,
             adopting,
             fresh_ami,
-            Some(relaying),
             Some(collecting),
             Some(copying),
             Some(sharing),
@@ -341,7 +341,8 @@ impl ActiveManager {
         neighbours: &Neighbours,
         shutdown: &CancellationToken,
     ) {
-        for (group, events) in waiting.extract_if(.., |(group, _)| self.demux.expect_driver(group.id())) {
+        let add_agent = |group| self.demux.with_router(|router, now| router.add_agent(group, now));
+        for (group, events) in waiting.extract_if(.., |(group, _)| add_agent(group.id())) {
             let agent = self.agent_config(&group);
             let driver = || Driver::new(&self.config, agent, (group, events), neighbours.clone());
             if let Some(driver) = self.services.admin.vitals.tally.counting(driver) {
@@ -389,7 +390,6 @@ impl ActiveManager {
             cluster: directory.cluster,
             level: directory.level,
             slots: self.demux.slots(),
-            accounts: self.accounts.clone(),
             node: group.node(),
             rank: rendezvous::rank_of(&config.node.name),
             group: group.id(),
@@ -430,6 +430,22 @@ impl ActiveManager {
             None
         })
     }
+}
+
+fn new_demux(config: &Config, node: &Node) -> Demux {
+    let limits = RouterLimits {
+        passed_requests: config.limits.passed_requests,
+        sip: LIMITS,
+        ..RouterLimits::default()
+    };
+    let config = DemuxConfig {
+        node: node.id(),
+        limits,
+        inputs: config.limits.inputs,
+        domains: config.domains.clone(),
+        voicemail_code: config.agent.voicemail_code.clone(),
+    };
+    Demux::new(config, node.directory().borrow().clone())
 }
 
 /// Serves until `stop`. If the server ends earlier, the manager shuts down, because other managers could not reach

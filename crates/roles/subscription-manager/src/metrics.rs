@@ -97,6 +97,8 @@ metric_list! {
         "SIP messages that could not be written to the link of a dispatcher.";
     counter RELAYED = "vedette_manager_requests_relayed_total"
         "SIP requests that were passed on to a manager that holds their group.";
+    counter ROUTER_DROPPED = "vedette_manager_router_dropped_total"
+        "Messages for or from a group that could not be used, by `reason`. A few are normal when a group moves or a manager fails.";
     gauge HOLDER_REACHED = "vedette_manager_holder_reached"
         "For a `group` at other managers: 0 while none of them serves it.";
     counter STOOD_IN = "vedette_manager_dispatcher_stood_in_total"

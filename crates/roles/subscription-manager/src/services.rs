@@ -21,7 +21,6 @@ use proto::v1::admin_server::AdminServer;
 use proto::v1::backup_health_server::BackupHealthServer;
 use proto::v1::call_policy_server::CallPolicyServer;
 use proto::v1::connectors_server::ConnectorsServer;
-use proto::v1::groups_server::GroupsServer;
 use proto::v1::logins_server::LoginsServer;
 use proto::v1::pbxs_server::PbxsServer;
 use proto::v1::people_server::PeopleServer;
@@ -42,7 +41,6 @@ use self::presence::PresenceService;
 use self::readers::ReadersService;
 use crate::config::Config;
 use crate::groups::api_link::{ApiLink, OnceJoined};
-use crate::groups::relay;
 use crate::health::backups::BackupHealth;
 use crate::health::vitals::Vitals;
 use crate::history::reader::RecordReader;
@@ -116,7 +114,6 @@ impl ManagerServices {
             .add_service(PbxsServer::new(PbxsService { link: self.link.clone() }))
             .add_service(AdminServer::new(self.admin.clone()))
             .add_service(BackupHealthServer::new(self.admin.clone()))
-            .add_service(GroupsServer::new(self.link.clone()).max_decoding_message_size(relay::MAX_MESSAGE))
     }
 
     /// Gives the services what exists only at a member of a cluster.

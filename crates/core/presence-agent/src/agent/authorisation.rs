@@ -253,7 +253,7 @@ impl Agent {
             .as_ref()
             .is_some_and(|main| main.as_str() != question.subject.presentity);
         if is_further || !authorisation.addresses.is_empty() {
-            self.config.accounts.note_address();
+            self.outbox.note_alias();
         }
         // The account changed after the request was sent, so this answer may be outdated.
         let instead = peers::question_for_billing(&self.config, &question);

@@ -12,6 +12,7 @@ use super::driver::Input;
 use super::{Agent, context};
 use crate::api::{ApiRequest, SetDocument};
 use crate::config::Config;
+use crate::exchange::FeedUpdate;
 use crate::shard::{Bound, Shard};
 use crate::values::Now;
 
@@ -87,7 +88,7 @@ impl Agent {
             && let Some(frozen) = self.catalogue.mover.offer(cx)
         {
             self.catalogue.mover.handle_frozen(cx, cx.config.group, frozen.clone());
-            self.roster_copies.offer(cx.config, frozen);
+            cx.outbox.publish(|| FeedUpdate::Frozen(frozen));
         }
     }
 

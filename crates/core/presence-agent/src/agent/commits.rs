@@ -13,6 +13,7 @@ use super::{Agent, LogEntry, MetricEvent, Now, Output, Ticket, TraceStep, contex
 use crate::api::{ApiReply, Cause};
 use crate::context::pending::Waiting;
 use crate::features::calls::dial;
+use crate::features::moved_phones;
 use crate::mutants::{Mutant, broken};
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::publish::PublishRequest;
@@ -38,7 +39,7 @@ impl Agent {
             };
             let traced = self.outbox.tracing.request_of(&kind);
             let applied = self.shard.apply(kind, position, entry.stamp);
-            self.account_counts.follow(&self.config, &self.shard);
+            self.account_counts.follow(&self.config, &self.shard, &mut self.outbox);
             let waiting = ticket.and_then(|ticket| self.outbox.pending.take(ticket));
             let is_own = waiting.is_some();
             if let Some(request) = traced {
@@ -244,7 +245,7 @@ impl Agent {
                 self.outbox.push(Output::HistoryDeleted(key, self.shard.position()))
             }
             _ if !self.status.booted => {}
-            Effect::PhoneMoved(phone) => self.notifier.lists_mut().report_moved(&phone),
+            Effect::PhoneMoved(phone) => moved_phones::publish(&mut self.outbox, *phone),
             Effect::RosterChanged(news) => self.share_roster(Some(news), now),
             effect => {
                 let cx = &mut context!(self, now);

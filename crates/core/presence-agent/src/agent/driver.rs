@@ -3,14 +3,18 @@
 
 use bytes::Bytes;
 use placement::{GroupId, PresentityKey};
+use prost::Message as _;
 use proto::v1;
+use proto::v1::command::Kind;
 use sip::Message;
 
+use super::other_groups::call_of;
 use crate::api::{ApiRequest, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated, Priority};
-use crate::features::roster_copies::RosterMessage;
+use crate::exchange::{FromRouter, RoutedAnswer, ToRouter};
+use crate::features::quotas;
 use crate::jobs::{JobInput, Remote};
-use crate::{Agent, GroupMessage, LinkId, Now, Output, Ticket};
+use crate::{Agent, LinkId, Now, Output, Ticket};
 
 /// What an agent receives, besides its log and the time.
 #[derive(Debug)]
@@ -28,15 +32,10 @@ pub enum Input {
     Job(JobInput),
     /// How to reach the peer with this name.
     Peer(String, Remote),
-    FromGroup(GroupMessage),
-    Roster(RosterMessage),
-    /// The state that another group stored under an old name, with the fingerprint of this copy.
-    Import(v1::MovePresentity, u64),
-    /// The other group has committed the copy with this fingerprint, or has not.
-    Exported(PresentityKey, Option<u64>),
+    Router(FromRouter),
 }
 
-/// The surroundings of an agent: clocks, log, billing, sockets, and the agents of the other groups at the same manager.
+/// The surroundings of an agent: clocks, log, billing, sockets, and the router to the other groups.
 pub trait Shell {
     /// Returns the time for an agent that has applied its log up to this entry.
     fn now(&self, applied: u64) -> Now;
@@ -61,13 +60,15 @@ pub trait Shell {
     /// Performs any other output.
     fn perform(&mut self, agent: &mut Agent, output: Output);
 
-    /// Returns the other groups whose agents can take an input now.
-    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
-        std::iter::empty()
+    /// Passes a message to the router. The agent of the only group has none.
+    fn route(&mut self, message: ToRouter) {
+        debug_assert!(false, "this shell has no router for {message:?}");
     }
 
-    /// Passes an input to the agent of another group. A shell with one group is never asked to.
-    fn pass(&mut self, _group: GroupId, _input: Input) {}
+    /// Returns the live subscriptions of an account in the other groups of a scope, as the router has counted them.
+    fn subscriptions_elsewhere(&self, _scope: GroupId, _account: u64) -> u32 {
+        0
+    }
 }
 
 impl Agent {
@@ -88,61 +89,42 @@ impl Agent {
             Input::Api(ticket, request) => self.handle_api(ticket, request, now),
             Input::Job(input) => self.handle_job(input, now),
             Input::Peer(name, remote) => self.handle_peer(&name, &remote, now),
-            Input::FromGroup(message) => self.handle_group_message(message, now),
-            Input::Roster(message) => self.handle_roster_message(message, now),
-            Input::Import(moves, fingerprint) => self.import(moves, fingerprint),
-            Input::Exported(from, copied) => self.handle_export_result(&from, copied),
+            Input::Router(input) => self.handle_router(input, now),
         }
     }
 
     /// Performs all outputs, also those that the answers of the shell cause. Call it after each input or batch of inputs.
     pub fn drive(&mut self, shell: &mut impl Shell) {
-        self.catalogue.replies.release(&self.config, &mut self.outbox, |group| shell.is_lost(group));
+        self.catalogue
+            .replies
+            .release(&self.config, &self.progress, &mut self.outbox, |group| shell.is_lost(group));
         while let Some(output) = self.poll_output() {
             match output {
-                Output::Propose { ticket, command } => {
-                    if !shell.propose(ticket, command) {
-                        self.handle_failed(ticket, shell.now(self.applied()));
-                    }
+                Output::Propose { ticket, command } => self.submit(shell, ticket, command),
+                Output::ProposeCounted { ticket, account, mut command } => {
+                    let scope = quotas::scope(&self.config, &self.shard);
+                    command.counted_elsewhere = shell.subscriptions_elsewhere(scope, account);
+                    let command = v1::Command { kind: Some(Kind::Subscribe(*command)) };
+                    self.submit(shell, ticket, command.encode_to_vec().into());
                 }
                 Output::Authorise { ticket, question, source, priority } => {
                     if let Some(authorisation) = shell.authorise(ticket, question, source, priority) {
                         self.handle_authorisation(ticket, authorisation, shell.now(self.applied()));
                     }
                 }
-                Output::Forward { link, request, main } => {
-                    shell.pass(
-                        self.group_of(&main),
-                        Input::Request { link, message: request, main: Some(main) },
-                    );
-                }
-                Output::PassOn { slot, link, request, main } => {
-                    shell.pass(self.slots().group_of(slot), Input::Request { link, message: request, main })
-                }
-                Output::Move { from, to } if self.group_of(&from) == self.group_of(&to) => {
-                    self.move_within(&from, &to)
-                }
-                // The other group commits a copy before this group removes its state.
-                Output::Move { from, to } => {
-                    let (moves, fingerprint) = self.export_presentity(&from, &to);
-                    shell.pass(self.group_of(&to), Input::Import(moves, fingerprint));
-                }
-                Output::Imported { from, copied } => {
-                    shell.pass(self.group_of(&from), Input::Exported(from, copied))
-                }
+                Output::Route(message) => shell.route(message),
+                Output::Reply { ticket, reply } => match call_of(ticket) {
+                    Some(call) => shell.route(ToRouter::Answer(call, Ok(RoutedAnswer::Api(Box::new(reply))))),
+                    None => shell.perform(self, Output::Reply { ticket, reply }),
+                },
                 output => shell.perform(self, output),
             }
         }
-        if self.has_roster_messages() {
-            for group in shell.ready_groups().collect::<Vec<_>>() {
-                self.take_roster_message_for(group)
-                    .into_iter()
-                    .for_each(|message| shell.pass(group, Input::Roster(message)));
-            }
-        }
-        let waiting: Vec<_> = shell.ready_groups().filter(|group| self.has_message_for(*group)).collect();
-        for group in waiting {
-            shell.pass(group, Input::FromGroup(self.take_message_for(group)));
+    }
+
+    fn submit(&mut self, shell: &mut impl Shell, ticket: Ticket, command: Bytes) {
+        if !shell.propose(ticket, command) {
+            self.handle_failed(ticket, shell.now(self.applied()));
         }
     }
 }

@@ -13,6 +13,7 @@ use super::{Agent, Leading, Now, Output, context};
 use crate::config::Config;
 use crate::context::pending::Waiting;
 use crate::features::moved_phones::MovedPhones;
+use crate::features::name_migration;
 use crate::features::ownership::rank_of;
 use crate::shard::{Bound, Capability, Level, Outcome, RecentChanges, Shard};
 
@@ -165,9 +166,9 @@ impl Agent {
         }
         self.notifier.tick(cx);
         self.addresses.tick(cx, self.authoriser.is_billing_silent(now.monotonic));
-        self.roster_copies.report(cx.config, cx.shard);
+        self.progress.publish(cx);
         let erases = leading.is_some() && now.has_lease() && !is_taking_over;
-        self.erasure.tick(cx, erases, self.roster_copies.erased_elsewhere(cx.config));
+        self.erasure.tick(cx, erases, &self.progress);
         self.ownership.propose_reached(cx);
         if now.monotonic >= self.maintenance.next_delivered && !self.maintenance.delivering {
             self.maintenance.next_delivered = now.monotonic + DELIVERED_EVERY;
@@ -293,9 +294,9 @@ impl Agent {
                     self.outbox.tick_now();
                 }
             }
-            Waiting::Import(from, fingerprint) => {
-                let copied = (outcome == Some(Outcome::Done)).then_some(fingerprint);
-                self.outbox.push(Output::Imported { from, copied });
+            Waiting::Import(number, call_back) => {
+                let is_stored = outcome == Some(Outcome::Done);
+                name_migration::finish_import(&mut context!(self, now), number, call_back, is_stored);
             }
             Waiting::SetWatches(id) => self.notifier.lists_mut().handle_recorded(id),
             Waiting::ListRead => {

@@ -37,23 +37,21 @@ use std::net::SocketAddr;
 use authorisation::Authoriser;
 use bytes::Bytes;
 use maintenance::Maintenance;
-use placement::{GroupId, PresentityKey, Slot, SlotTable};
-use proto::v1;
-use proto::v1::command::Kind;
+use placement::SlotTable;
 use sip::transaction::ServerTransactions;
 use sip::{Instant, Message};
 
 use crate::config::Config;
-use crate::context::pending::{self, Waiting};
+use crate::context::pending;
 use crate::context::{Keys, MetricEvent, Outbox, Output, TraceStep};
-use crate::features::accounts::AccountCounts;
 use crate::features::addresses::Addresses;
 use crate::features::calls::decision::Decisions;
 use crate::features::calls::{Calls, dial};
 use crate::features::catalogue::CatalogueDuties;
 use crate::features::erasure::Erasure;
 use crate::features::ownership::Ownership;
-use crate::features::roster_copies::RosterCopies;
+use crate::features::progress::GroupProgress;
+use crate::features::quotas::AccountCounts;
 use crate::gate;
 use crate::jobs::{JobInput, Jobs};
 use crate::mutants::{Mutant, broken};
@@ -84,7 +82,7 @@ pub struct Agent {
     catalogue: CatalogueDuties,
     decisions: Decisions,
     ownership: Ownership,
-    roster_copies: RosterCopies,
+    progress: GroupProgress,
     erasure: Erasure,
     jobs: Jobs,
 }
@@ -101,6 +99,7 @@ struct Status {
     split_at: Option<Instant>,
     /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused. The agent has the roster.
     booted: bool,
+    has_roster: bool,
     /// The node is shutting down: new requests are refused.
     draining: bool,
     /// The manager is drained or leaves the cluster: dispatchers are to use other managers.
@@ -154,12 +153,11 @@ impl Agent {
             calls: Calls::new(config.limits.calls),
             decisions: Decisions::default(),
             ownership: Ownership::default(),
-            roster_copies: RosterCopies::new(&config),
+            progress: GroupProgress::default(),
             erasure: Erasure::default(),
             jobs: Jobs::new(&config),
             config,
         };
-        agent.account_counts.begin(&agent.config, &agent.shard);
         agent.propose_boot(0);
         agent
     }
@@ -265,18 +263,8 @@ impl Agent {
         }
     }
 
-    pub(crate) fn group_of(&self, key: &PresentityKey) -> GroupId {
-        self.slots().group_of(Slot::of(key))
-    }
-
     pub fn slots(&self) -> &SlotTable {
         &self.config.slots
-    }
-
-    /// Takes over a presentity that another group stored under an old name.
-    pub(crate) fn import(&mut self, moves: v1::MovePresentity, fingerprint: u64) {
-        let from = PresentityKey::restored(&moves.from);
-        self.outbox.propose(Waiting::Import(from, fingerprint), Kind::MovePresentity(moves));
     }
 
     /// See [`Shard::born_at`].
@@ -345,7 +333,7 @@ impl Agent {
                 return None;
             }
         };
-        self.account_counts.count_again(&self.config, &self.shard, None);
+        self.account_counts = AccountCounts::default();
         self.status.applied = index;
         self.status.raised_at = Some(now.monotonic);
         self.jobs.restart(&mut context!(self, now));

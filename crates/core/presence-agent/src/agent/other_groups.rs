@@ -1,51 +1,28 @@
-//! What the agents of a manager's groups ask of each other: entries of lists, and presentities that move to another name.
+//! Passes each call and each topic of another group to the part of the agent that handles it, and joins the topics of this group's feed.
 
+use std::sync::Arc;
+
+use people::RosterNews;
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
-use proto::v1;
-use proto::v1::command::Kind;
 
-use super::pending::Waiting;
-use super::{Agent, Now, context};
-use crate::context::pending::JobCommand;
+use super::driver::Input;
+use super::{Agent, context};
+use crate::api::ApiTicket;
+use crate::exchange::{
+    CallNumber, FeedUpdate, FromRouter, RoutedAnswer, RoutedCall, RoutedRequest, ToRouter,
+};
 use crate::features::name_migration;
-use crate::notifier::lists::GroupMessage;
+use crate::features::progress::GroupProgress;
+use crate::values::Now;
+
+/// Marks the ticket of an API request that came as a call. The other bits are the number of the call.
+const ROUTED: u64 = 1 << 63;
 
 impl Agent {
-    /// Sets who gets the reports of this agent, in a cluster whose managers hold different groups: agents at this manager, and followers at
-    /// other managers, under numbers that no group has. Call it after each [`Self::set_slots`].
-    pub fn set_listeners(&mut self, listeners: Vec<GroupId>) {
-        self.account_counts.keep_followers(&listeners);
-        self.notifier.lists_mut().set_listeners(&self.config, listeners);
-    }
-
-    /// Reports everything to a listener that is new, or may have missed messages.
-    pub fn introduce(&mut self, listener: GroupId) {
-        self.roster_copies.introduce(&self.config, listener);
-        if self.status.booted {
-            self.notifier.lists_mut().introduce(&self.config, listener);
-        }
-    }
-
-    /// Does the same for a new follower, which needs the counts of the accounts too.
-    pub fn add_follower(&mut self, follower: GroupId) {
-        self.account_counts.introduce(&self.config, &self.shard, follower);
-        self.introduce(follower);
-    }
-
     /// Returns whether every other group has reported its lists.
     pub fn knows_all_groups(&self) -> bool {
         self.notifier.lists().unknown_groups().next().is_none()
-    }
-
-    /// Returns the version of the roster up to which this group has erased people.
-    pub fn erased(&self) -> u64 {
-        self.shard.erased()
-    }
-
-    /// Returns the version of the catalogue that this group has recorded.
-    pub fn recorded_catalogue(&self) -> u64 {
-        self.shard.catalogue().version
     }
 
     /// Reads all presentities.
@@ -53,48 +30,102 @@ impl Agent {
         self.shard.deleted_histories()
     }
 
-    pub(crate) fn has_message_for(&self, group: GroupId) -> bool {
-        self.notifier.lists().has_message_for(group) || self.account_counts.has_news_for(group)
-    }
-
-    /// Returns all that this agent has for the agent of another group. Call it when that agent can take the message.
-    pub(crate) fn take_message_for(&mut self, group: GroupId) -> GroupMessage {
-        let mut message = self.notifier.lists_mut().take_message_for(group);
-        message.accounts = self.account_counts.take_news_for(group);
-        message.has_addresses = self.knows_further_addresses();
-        message
-    }
-
-    pub(crate) fn handle_group_message(&mut self, message: GroupMessage, now: Now) {
-        if message.has_addresses {
-            self.config.accounts.note_address();
+    pub(super) fn handle_router(&mut self, input: FromRouter, now: Now) {
+        match input {
+            FromRouter::Request(RoutedRequest { link, message, main }) => {
+                return self.handle(Input::Request { link, message, main }, now);
+            }
+            FromRouter::Call(number, call) => self.handle_call(number, call, now),
+            FromRouter::Answer(number, result) => {
+                let cx = &mut context!(self, now);
+                if !self.jobs.name_migration().handle_answer(cx.outbox, number, &result) {
+                    self.notifier.lists_mut().handle_answer(cx, number, result);
+                }
+            }
+            FromRouter::Feed(source, piece) => self.handle_feed(source, piece, now),
+            FromRouter::BeginAgain => {
+                self.outbox.routing.has_listeners = true;
+                self.begin_feed(ToRouter::Repeat, None, now);
+            }
         }
-        let cx = &mut context!(self, now);
-        self.maintenance.moved_phones.handle_report(cx, &message.moved_phones);
-        self.notifier.lists_mut().handle_group_message(cx, message);
         self.finish_input(now);
     }
 
-    /// Moves a presentity to a name in the same group.
-    pub fn move_within(&mut self, from: &PresentityKey, to: &PresentityKey) {
-        let moves = v1::MovePresentity { from: from.to_string(), to: to.to_string(), record: None };
-        self.outbox.propose(Waiting::Job(JobCommand::Rename), Kind::MovePresentity(moves));
+    /// Sends the whole feed. Before the Boot the state is incomplete, and the Boot sends the feed to all listeners.
+    pub(super) fn begin_feed(
+        &mut self,
+        send: fn(Vec<FeedUpdate>) -> ToRouter,
+        child: Option<GroupId>,
+        now: Now,
+    ) {
+        if !self.status.booted || !self.outbox.routing.has_listeners {
+            return;
+        }
+        let mut feed = vec![FeedUpdate::Begin];
+        if self.knows_further_addresses() {
+            feed.push(FeedUpdate::HasAliases);
+        }
+        let cx = &mut context!(self, now);
+        if cx.config.holds(&people::roster_key()) {
+            feed.push(FeedUpdate::Catalogue(Box::new(cx.shard.roster().clone()), RosterNews::default()));
+        }
+        feed.extend(self.notifier.lists_mut().begin_feed(cx.config));
+        feed.extend(self.account_counts.begin(cx.config, cx.shard));
+        feed.push(FeedUpdate::Erased(GroupProgress::own(cx)));
+        feed.push(FeedUpdate::Complete {
+            slots: Arc::new(cx.config.slots.slots_of(cx.config.group).collect()),
+            child,
+        });
+        cx.outbox.route(send(feed));
     }
 
-    /// Returns the command for the other group, and the fingerprint to pass to [`Self::handle_export_result`].
-    pub(crate) fn export_presentity(
-        &self,
-        from: &PresentityKey,
-        to: &PresentityKey,
-    ) -> (v1::MovePresentity, u64) {
-        self.shard.copied(from, to)
-    }
-
-    /// Handles the reply of the other group: the fingerprint of the copy it committed, or `None`.
-    pub(crate) fn handle_export_result(&mut self, from: &PresentityKey, copied: Option<u64>) {
-        match copied {
-            Some(_) => name_migration::retire(&mut self.outbox, from.to_string(), copied),
-            None => self.jobs.move_failed(),
+    fn handle_call(&mut self, number: CallNumber, call: RoutedCall, now: Now) {
+        match call {
+            RoutedCall::Api(request) => self.handle(Input::Api(ApiTicket(ROUTED | number.0), *request), now),
+            RoutedCall::Watches(question) => {
+                self.notifier.lists_mut().handle_question(&mut context!(self, now), number, question);
+            }
+            RoutedCall::ImportName { state, calls_back, fingerprint } => {
+                name_migration::import(&mut self.outbox, number, *state, calls_back.then_some(fingerprint));
+            }
+            RoutedCall::RetireName { name, fingerprint } => {
+                name_migration::retire(&mut self.outbox, name.to_string(), Some(fingerprint));
+                self.outbox.answer(number, Ok(RoutedAnswer::Done));
+            }
+            RoutedCall::FlushHistory => self.outbox.answer(number, Ok(RoutedAnswer::Done)),
         }
     }
+
+    fn handle_feed(&mut self, source: GroupId, piece: Vec<FeedUpdate>, now: Now) {
+        self.notifier.lists_mut().handle_feed(&mut context!(self, now), source, &piece);
+        for update in piece {
+            match update {
+                FeedUpdate::Catalogue(roster, news) => self.handle_catalogue(*roster, &news, now),
+                FeedUpdate::Frozen(frozen) => {
+                    self.catalogue.mover.handle_frozen(&mut context!(self, now), source, frozen)
+                }
+                FeedUpdate::HasAliases => self.outbox.note_alias(),
+                FeedUpdate::MovedPhones(user, moves) => {
+                    self.maintenance.moved_phones.handle_report(&self.shard, &user, moves)
+                }
+                FeedUpdate::Erased(progress) => self.progress.handle_report(source, progress),
+                // The lists have handled these.
+                FeedUpdate::Begin
+                | FeedUpdate::Lists(..)
+                | FeedUpdate::ListSubscription(..)
+                | FeedUpdate::Changed(_)
+                | FeedUpdate::AllChanged
+                | FeedUpdate::AliasesChanged(_)
+                | FeedUpdate::Complete { .. } => {}
+                FeedUpdate::QuotaScope(_) | FeedUpdate::Quota { .. } => {
+                    debug_assert!(false, "the router keeps the quotas")
+                }
+            }
+        }
+    }
+}
+
+/// Returns the call whose answer is the reply with this ticket.
+pub(super) fn call_of(ticket: ApiTicket) -> Option<CallNumber> {
+    (ticket.0 & ROUTED != 0).then_some(CallNumber(ticket.0 & !ROUTED))
 }

@@ -226,8 +226,7 @@ impl Agent {
     /// Passes a request to the group of this presentity.
     pub(super) fn forward(&mut self, client: ClientRequest, main: PresentityKey) {
         self.servers.abandon(&client.transaction);
-        let (link, request) = (client.link, client.request);
-        self.outbox.push(Output::Forward { link, request, main });
+        self.pass_request(placement::Slot::of(&main), client.link, client.request, Some(main));
     }
 
     /// Parses a request. Returns `None` if it needs only a 200.
@@ -393,11 +392,17 @@ impl Agent {
             Intent::Subscribe(subscribe) => {
                 let (repeat_key, level) = (client.repeat_key(), self.shard.level());
                 let mut command = subscribe.command(request, repeat_key, self.config.node, level);
-                if !command.in_dialog && command.max_subscriptions > 0 {
-                    command.counted_elsewhere =
-                        self.account_counts.elsewhere(&self.config, &self.shard, &subscribe.watcher);
-                    if level.has(Capability::SharedQuotas) {
-                        command.moved_slots = Some(self.shard.moved_count());
+                if !command.in_dialog && command.max_subscriptions > 0 && level.has(Capability::SharedQuotas)
+                {
+                    command.moved_slots = Some(self.shard.moved_count());
+                    if self.outbox.routing.has_other_groups {
+                        let account = shard::account_hash(&subscribe.watcher);
+                        self.outbox.trace_step(client.id.key, TraceStep::Proposed);
+                        return self.outbox.propose_counted(
+                            Waiting::Commit { client, intent },
+                            command,
+                            account,
+                        );
                     }
                 }
                 Kind::Subscribe(command)

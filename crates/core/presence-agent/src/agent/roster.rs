@@ -1,7 +1,6 @@
 //! The roster at an agent: its changes through the API, and what a new roster means for subscriptions.
 
 use people::{Roster, RosterNews};
-use placement::GroupId;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -11,7 +10,7 @@ use super::pending::Waiting;
 use super::{Agent, Now, Output, context};
 use crate::api::{ApiReply, ApiTicket, ChangeRoster, RosterState};
 use crate::auth::Invalidated;
-use crate::features::roster_copies::RosterMessage;
+use crate::exchange::{FeedUpdate, ToRouter};
 use crate::mutants::{Mutant, broken};
 use crate::shard::Capability;
 
@@ -48,46 +47,25 @@ impl Agent {
         self.outbox.propose(Waiting::Api(ticket), Kind::ChangeRoster(command));
     }
 
-    pub(crate) fn handle_roster_message(&mut self, message: RosterMessage, now: Now) {
-        match message {
-            RosterMessage::Roster(roster, news) => {
-                self.adopt_roster(*roster, &news, now);
-                if !self.status.booted {
-                    self.begin_to_notify(now);
-                }
-                self.finish_input(now);
-            }
-            RosterMessage::Frozen(group, frozen) => {
-                self.catalogue.mover.handle_frozen(&mut context!(self, now), group, frozen)
-            }
-            RosterMessage::Erased(group, progress) => {
-                self.catalogue.replies.handle_progress(&self.config, group, progress);
-                self.roster_copies.handle_progress(&self.config, group, progress)
-            }
+    pub(super) fn handle_catalogue(&mut self, roster: Roster, news: &RosterNews, now: Now) {
+        self.adopt_roster(roster, news, now);
+        if !self.status.booted {
+            self.begin_to_notify(now);
         }
-    }
-
-    pub(crate) fn take_roster_message_for(&mut self, group: GroupId) -> Option<RosterMessage> {
-        self.roster_copies.take_message_for(group)
-    }
-
-    pub(crate) fn has_roster_messages(&self) -> bool {
-        self.roster_copies.has_messages()
     }
 
     /// Passes on the roster of this group's state, if it is the group that has the roster. Without `news` anything may have changed.
     pub(super) fn share_roster(&mut self, news: Option<RosterNews>, now: Now) {
-        if !self.roster_copies.is_home(&self.config) {
+        if !self.config.holds(&people::roster_key()) {
             return;
         }
         let (roster, settings, is_strict) =
             (self.shard.roster().clone(), &self.config.settings, self.shard.is_strict());
         let (is_audited, is_supplied) =
             (settings.audit.unwrap_or(is_strict), settings.people_from_accounts.unwrap_or(is_strict));
-        let concerns_all =
-            self.roster_copies.has_roster && roster.version() != self.config.served.roster.version();
+        let concerns_all = self.status.has_roster && roster.version() != self.config.served.roster.version();
         let news = news.unwrap_or(RosterNews { concerns_all, ..RosterNews::default() });
-        self.roster_copies.share(&roster, &news);
+        self.outbox.publish(|| FeedUpdate::Catalogue(Box::new(roster.clone()), news.clone()));
         self.adopt_roster(roster, &news, now);
         self.outbox.push(Output::Roster(Box::new(RosterState {
             served: self.config.served.clone(),
@@ -97,7 +75,7 @@ impl Agent {
     }
 
     fn adopt_roster(&mut self, roster: Roster, news: &RosterNews, now: Now) {
-        self.roster_copies.has_roster = true;
+        self.status.has_roster = true;
         let has_same_records = std::ptr::eq(roster.tenants(), self.config.served.roster.tenants());
         let before = self.config.served.roster.clone();
         self.config.served.set_roster(roster);
@@ -123,12 +101,13 @@ impl Agent {
 
     /// Takes the subscriptions of this node once its Boot is in the log. Without the roster it would reject the watchers of some tenants.
     pub(super) fn begin_to_notify(&mut self, now: Now) {
-        let has_roster = self.roster_copies.has_roster || !self.shard.level().has(Capability::People);
+        let has_roster = self.status.has_roster || !self.shard.level().has(Capability::People);
         self.status.booted = self.shard.has_booted(self.config.node, self.config.incarnation)
             && (has_roster || self.status.booted);
         if self.status.booted {
             self.notifier.scan(&mut context!(self, now));
             crate::jobs::report_unmoved(&mut context!(self, now));
+            self.begin_feed(ToRouter::Publish, None, now);
         }
     }
 }

@@ -11,6 +11,7 @@ use super::{Agent, LinkId, Now, Output, context};
 use crate::api::{ApiReply, ApiRequest};
 use crate::auth::AuthorisationRequest;
 use crate::driver::Input;
+use crate::exchange::{RoutedRequest, ToRouter};
 use crate::requests::common::slot_of_request;
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::shard::{CommandRefusal, ShardSnapshot};
@@ -33,12 +34,15 @@ pub(super) const MOVED: ApiReply = ApiReply::Refused(CommandRefusal::Moved);
 impl Agent {
     /// Performs the split that follows the last entry applied. Returns the first state of the new group.
     pub fn split(&mut self, split: &Split, now: Now) -> ShardSnapshot {
-        self.account_counts.begin_anyway(&self.config, &self.shard);
+        // The router derives the first quotas of the new group from those before the split and those after it.
+        if !std::mem::replace(&mut self.outbox.routing.has_listeners, true) {
+            self.begin_feed(ToRouter::Publish, None, now);
+        }
         let child = self.shard.split(split, self.status.applied);
-        self.account_counts.count_again(&self.config, &self.shard, Some(split.child));
         // A job would take the missing state of a moved user for a change.
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);
+        self.begin_feed(ToRouter::Publish, Some(split.child), now);
         self.finish_input(now);
         child
     }
@@ -51,9 +55,8 @@ impl Agent {
         }
         let new: Vec<_> = slots.groups().difference(&self.config.slots.groups()).copied().collect();
         (self.config.slots, self.status.leads) = (slots, false);
-        self.account_counts.begin(&self.config, &self.shard);
-        self.roster_copies.add_groups(&self.config, &new);
-        self.notifier.lists_mut().add_groups(&self.config, &new, self.status.booted);
+        self.outbox.routing.has_other_groups = true;
+        self.notifier.lists_mut().mark_groups(&self.config, &new);
         self.finish_input(now);
     }
 
@@ -174,7 +177,7 @@ impl Agent {
         message: Message,
         main: Option<PresentityKey>,
     ) {
-        self.outbox.push(Output::PassOn { slot, link, request: message, main });
+        self.outbox.pass_request(self.config.slots.group_of(slot), RoutedRequest { link, message, main });
     }
 }
 

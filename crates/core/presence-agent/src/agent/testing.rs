@@ -14,6 +14,7 @@ use crate::config::{Config, Settings};
 use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::driver::Shell;
+use crate::exchange::{FromRouter, ToRouter};
 
 pub struct Manager {
     pub agent: Agent,
@@ -22,6 +23,7 @@ pub struct Manager {
     /// The last request that the agent sent.
     pub sent: String,
     pub replied: Option<ApiReply>,
+    pub routed: Vec<ToRouter>,
     /// The questions to billing, which allows everything.
     pub questions: Vec<AuthorisationRequest>,
     /// The CSeq and the branch of the last request.
@@ -43,6 +45,7 @@ impl Manager {
             response,
             sent,
             replied: None,
+            routed: Vec::new(),
             questions: Vec::new(),
             index,
             requests: state.map_or(0, |state| state.requests),
@@ -96,6 +99,11 @@ impl Manager {
         decision
     }
 
+    pub fn receive(&mut self, input: FromRouter) {
+        self.agent.handle_router(input, now());
+        self.perform();
+    }
+
     /// Calls a feature with its context, and performs the outputs.
     pub fn with_context<T>(&mut self, call: impl FnOnce(&mut Context<'_>) -> T) -> T {
         let agent = &mut self.agent;
@@ -122,8 +130,8 @@ impl Manager {
 
     pub fn perform_at(&mut self, now: Now) {
         loop {
-            let Manager { response, sent, replied, questions, .. } = self;
-            let mut lab = Lab { now, proposed: Vec::new(), response, sent, replied, questions };
+            let Manager { response, sent, replied, questions, routed, .. } = self;
+            let mut lab = Lab { now, proposed: Vec::new(), response, sent, replied, questions, routed };
             self.agent.drive(&mut lab);
             if lab.proposed.is_empty() {
                 return;
@@ -143,6 +151,7 @@ struct Lab<'a> {
     response: &'a mut String,
     sent: &'a mut String,
     replied: &'a mut Option<ApiReply>,
+    routed: &'a mut Vec<ToRouter>,
     questions: &'a mut Vec<AuthorisationRequest>,
 }
 
@@ -165,6 +174,10 @@ impl Shell for Lab<'_> {
     ) -> Option<Authorisation> {
         self.questions.push(question);
         Some(Authorisation::allowed())
+    }
+
+    fn route(&mut self, message: ToRouter) {
+        self.routed.push(message);
     }
 
     fn perform(&mut self, _: &mut Agent, output: Output) {

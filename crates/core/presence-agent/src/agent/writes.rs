@@ -275,7 +275,7 @@ impl Agent {
     }
 
     pub(super) fn knows_further_addresses(&self) -> bool {
-        self.config.accounts.has_met_addresses() || self.shard.all_further_addresses().next().is_some()
+        self.outbox.routing.has_met_aliases || self.shard.all_further_addresses().next().is_some()
     }
 
     /// Returns the version of the catalogue for a command. This agent refuses the people who are being erased in its own version, which

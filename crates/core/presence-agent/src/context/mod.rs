@@ -5,6 +5,7 @@
 mod branches;
 mod output;
 pub(crate) mod pending;
+mod routing;
 mod tracing;
 
 use std::collections::VecDeque;
@@ -19,6 +20,7 @@ use sip::Secret;
 use self::branches::Branches;
 pub use self::output::{MetricEvent, Output};
 use self::pending::{AuthorisationPurpose, Pending, Waiting};
+use self::routing::Routing;
 use self::tracing::Tracing;
 pub use self::tracing::{TraceStep, Traced};
 use crate::auth::AuthorisationRequest;
@@ -51,6 +53,7 @@ pub(crate) struct Keys {
 /// The outputs of the agent, and the operations that wait for billing or the log.
 pub(crate) struct Outbox {
     pub pending: Pending,
+    pub routing: Routing,
     pub tracing: Tracing,
     outputs: VecDeque<Output>,
     /// The agent answers these from its cache or passes them to billing, before the input ends.
@@ -75,6 +78,7 @@ impl Outbox {
     pub fn new(config: &Config) -> Outbox {
         Outbox {
             pending: Pending::new(config.limits.pending),
+            routing: Routing { has_other_groups: config.slots.groups().len() > 1, ..Routing::default() },
             tracing: Tracing::default(),
             outputs: VecDeque::new(),
             questions: VecDeque::new(),

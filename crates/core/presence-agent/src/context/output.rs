@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use facts::Fact;
-use placement::{NodeId, PresentityKey, Slot, SlotTable};
+use placement::{NodeId, PresentityKey, SlotTable};
 use presence::position::Position;
-use sip::Message;
 
 use crate::api::{ApiReply, ApiTicket, RosterState};
 use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused, Priority};
 use crate::context::Traced;
+use crate::exchange::ToRouter;
 use crate::shard::{Bound, HistoryEntry};
 use crate::values::disposition::Disposition;
 use crate::values::jobs::{JobOutput, RemoteHealth};
@@ -29,19 +29,7 @@ pub enum Output {
         next_hop: SocketAddr,
         bytes: Bytes,
     },
-    /// Passes a request to the agent of the group with this presentity, which the request names by another address.
-    Forward {
-        link: LinkId,
-        request: Message,
-        main: PresentityKey,
-    },
-    /// Passes a request, as it arrived, to the agent of the group to which a split has moved this slot.
-    PassOn {
-        slot: Slot,
-        link: LinkId,
-        request: Message,
-        main: Option<PresentityKey>,
-    },
+    Route(ToRouter),
     /// A split has moved slots from this group. Route by this table from now on, and pass it to the other agents of the manager.
     SlotsMoved(SlotTable),
     Authorise {
@@ -54,19 +42,15 @@ pub enum Output {
         ticket: Ticket,
         command: Bytes,
     },
+    /// Proposes a new subscription, with the number of subscriptions that the account with this hash has in the other groups.
+    ProposeCounted {
+        ticket: Ticket,
+        account: u64,
+        command: Box<proto::v1::Subscribe>,
+    },
     Reply {
         ticket: ApiTicket,
         reply: ApiReply,
-    },
-    /// Moves the state of a presentity to the key of its current name, in this group or another.
-    Move {
-        from: PresentityKey,
-        to: PresentityKey,
-    },
-    /// The result of [`Input::Import`](crate::driver::Input::Import): the fingerprint of the copy if it was committed.
-    Imported {
-        from: PresentityKey,
-        copied: Option<u64>,
     },
     /// The state of a presentity changed: send it to API followers.
     Changed(PresentityKey),

@@ -13,6 +13,7 @@ use sip::Instant;
 
 use crate::api::{ApiTicket, LogIn, ProgramCredentials, SetSource};
 use crate::auth::{AuthorisationRequest, Priority};
+use crate::exchange::CallNumber;
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::shard::SubscriptionId;
 use crate::values::Ticket;
@@ -58,8 +59,8 @@ pub(crate) enum Waiting {
     Erasure,
     CatalogueVersion,
     CatalogueMove,
-    /// The copy of a presentity of another group, with its fingerprint.
-    Import(PresentityKey, u64),
+    /// The copy of a presentity of another group. With the old name and the fingerprint if that group is called back.
+    Import(CallNumber, Option<(PresentityKey, u64)>),
     /// The result has no consequence.
     Nothing,
     EndSubscription(SubscriptionId),

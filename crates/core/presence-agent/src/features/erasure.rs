@@ -15,6 +15,7 @@ use proto::v1::command::Kind;
 use proto::v1::roster_change::Kind::FinishErasures;
 
 use super::new_repeat_key;
+use super::progress::GroupProgress;
 use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::mutants::{Mutant, broken};
@@ -43,12 +44,11 @@ const STEP_BYTES: usize = 256 * 1024;
 const LOOK: usize = 32;
 
 impl Erasure {
-    /// `elsewhere`: at the group of the roster, the version up to which the other groups have erased.
-    pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool, elsewhere: Option<u64>) {
+    pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool, progress: &GroupProgress) {
         // Frozen documents cannot be changed. An erasure makes the group remove them as soon as they have moved.
         if !leads || cx.shard.has_frozen() {
             self.pass = None;
-        } else if self.proposed == 0 && !self.finish(cx, elsewhere) {
+        } else if self.proposed == 0 && !self.finish(cx, progress) {
             self.step(cx);
         }
     }
@@ -61,9 +61,14 @@ impl Erasure {
     }
 
     /// Returns whether it has proposed a part of step 3.
-    fn finish(&mut self, cx: &mut Context<'_>, elsewhere: Option<u64>) -> bool {
-        let elsewhere = elsewhere.map(|upto| if broken(Mutant::ErasureEndsEarly) { u64::MAX } else { upto });
-        let upto = elsewhere.unwrap_or(0).min(cx.shard.erased());
+    fn finish(&mut self, cx: &mut Context<'_>, progress: &GroupProgress) -> bool {
+        // Only the shard of the catalogue's group has people.
+        if cx.shard.roster().leaving().next().is_none() {
+            return false;
+        }
+        let elsewhere =
+            if broken(Mutant::ErasureEndsEarly) { u64::MAX } else { progress.erased_elsewhere(cx.config) };
+        let upto = elsewhere.min(cx.shard.erased());
         let roster = cx.shard.roster();
         let due = roster.leaving().filter(|(_, since)| *since <= upto);
         let people: Vec<_> = due.filter_map(|(address, _)| roster.person(address.as_str())).collect();

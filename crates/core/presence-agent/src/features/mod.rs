@@ -1,7 +1,6 @@
 //! Features beside the core. Each is a state machine with private state, and gets a [`Context`] instead of
 //! the agent.
 
-pub(crate) mod accounts;
 pub(crate) mod addresses;
 pub(crate) mod audit;
 pub(crate) mod calls;
@@ -11,7 +10,8 @@ pub(crate) mod messages;
 pub(crate) mod moved_phones;
 pub(crate) mod name_migration;
 pub(crate) mod ownership;
-pub(crate) mod roster_copies;
+pub(crate) mod progress;
+pub(crate) mod quotas;
 
 use std::net::SocketAddr;
 

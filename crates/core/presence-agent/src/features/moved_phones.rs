@@ -9,22 +9,21 @@ use std::time::Duration;
 use placement::PresentityKey;
 use proto::v1;
 use proto::v1::command::Kind;
-use serde::{Deserialize, Serialize};
 use sip::Instant;
 
-use crate::context::Context;
 use crate::context::pending::Waiting;
-use crate::shard::{Capability, route_flow};
+use crate::context::{Context, Outbox};
+use crate::exchange::FeedUpdate;
+use crate::shard::{Capability, Shard, route_flow};
 
 /// The latest move of each phone, by user.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct MovedPhones(BTreeMap<PresentityKey, Vec<Move>>);
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Move {
     old_routes: Vec<String>,
     route: String,
-    #[serde(skip)]
     propose_at: Instant,
 }
 
@@ -35,7 +34,7 @@ const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
 
 impl MovedPhones {
     /// A move that continues an earlier one replaces it.
-    pub fn add(&mut self, v1::MovePhone { user, old_routes, route }: v1::MovePhone) {
+    fn add(&mut self, v1::MovePhone { user, old_routes, route }: v1::MovePhone) {
         let moves = self.0.entry(PresentityKey::restored(&user)).or_default();
         let earlier = moves.extract_if(.., |earlier| old_routes.contains(&earlier.route));
         let mut all: Vec<_> = earlier.flat_map(|earlier| earlier.old_routes).collect();
@@ -46,14 +45,12 @@ impl MovedPhones {
         moves.truncate(MAX_MOVES);
     }
 
-    /// Adds the moves of the users who have subscriptions in this group.
-    pub fn handle_report(&mut self, cx: &Context<'_>, report: &MovedPhones) {
-        for (user, moves) in &report.0 {
-            if cx.shard.level().has(Capability::MovedPhones)
-                && cx.shard.subscriptions_of(user.as_str()).next().is_some()
-            {
-                moves.iter().rev().for_each(|moved| self.add(moved.command(user)));
-            }
+    /// Adds the moves of a user who has subscriptions in this group.
+    pub fn handle_report(&mut self, shard: &Shard, user: &PresentityKey, moves: Vec<v1::MovePhone>) {
+        if shard.level().has(Capability::MovedPhones)
+            && shard.subscriptions_of(user.as_str()).next().is_some()
+        {
+            moves.into_iter().for_each(|moved| self.add(moved));
         }
     }
 
@@ -85,6 +82,11 @@ impl Move {
     }
 }
 
+/// Reports a move that the log of this group has recorded.
+pub(crate) fn publish(outbox: &mut Outbox, moved: v1::MovePhone) {
+    outbox.publish(|| FeedUpdate::MovedPhones(PresentityKey::restored(&moved.user), vec![moved]));
+}
+
 #[cfg(test)]
 mod tests {
     use std::net::SocketAddr;
@@ -94,13 +96,14 @@ mod tests {
 
     use super::*;
     use crate::agent::testing::{Manager, config, now};
+    use crate::exchange::{FromRouter, ToRouter};
     use crate::values::{Leading, Now};
 
     #[test]
     fn a_subscription_in_another_group_follows_its_phone_once_that_group_has_a_leader() {
         for (connections, expected) in [(&[2][..], 2), (&[2, 3], 3), (&[2, 1], 1)] {
             let [mut of_user, mut other] = [(); 2].map(|()| Manager::start(config(false), None));
-            of_user.agent.set_listeners(vec![GroupId(2)]);
+            of_user.receive(FromRouter::BeginAgain);
             // The second subscription is that of another phone.
             for connection in [1, 9] {
                 assert_eq!(other.request("SUBSCRIBE sip:bob@lab.test", &over(connection), ""), 200);
@@ -110,8 +113,11 @@ mod tests {
                 let headers =
                     format!("Call-ID: phone\r\n{}", over(*connection).replacen("Record-Route", "Path", 1));
                 assert_eq!(of_user.request("REGISTER sip:lab.test", &headers, ""), 200);
-                let report = of_user.agent.take_message_for(GroupId(2)).part_for(|_| true);
-                other.agent.handle_group_message(report, now());
+                for message in of_user.routed.drain(..) {
+                    if let ToRouter::Publish(updates) = message {
+                        other.receive(FromRouter::Feed(GroupId(2), updates));
+                    }
+                }
             }
 
             assert_eq!(connections_at(&mut other, 100, None), [1, 9]);

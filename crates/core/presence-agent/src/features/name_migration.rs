@@ -6,7 +6,8 @@ use proto::v1;
 use proto::v1::command::Kind;
 
 use crate::context::pending::{JobCommand, Waiting};
-use crate::context::{Context, Outbox, Output};
+use crate::context::{Context, Outbox};
+use crate::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall};
 use crate::requests::publish::PublishRequest;
 use crate::shard::{Capability, OldName, Shard};
 
@@ -16,6 +17,8 @@ pub(crate) struct NameMigration {
     next: u16,
     /// A move is pending.
     is_moving: bool,
+    /// The call that copies a presentity to another group, with the old name and the fingerprint of the copy.
+    export: Option<(CallNumber, PresentityKey, u64)>,
 }
 
 /// A step ends after this many slots, or after the slot in which it has read this many records.
@@ -30,6 +33,7 @@ impl NameMigration {
 
     pub fn move_ended(&mut self) {
         self.is_moving = false;
+        self.export = None;
     }
 
     /// Runs one step of the migration at the leader.
@@ -47,11 +51,63 @@ impl NameMigration {
             };
             self.is_moving = true;
             return match old {
-                OldName::Presentity { from, to } => cx.outbox.push(Output::Move { from, to }),
+                OldName::Presentity { from, to } => self.move_presentity(cx, from, &to),
                 OldName::Watcher(name) => retire(cx.outbox, name, None),
             };
         }
     }
+
+    /// Returns whether the answer belongs to the migration. After a failure the scan finds the name again.
+    pub fn handle_answer(&mut self, outbox: &mut Outbox, number: CallNumber, result: &CallResult) -> bool {
+        let Some((_, name, fingerprint)) = self.export.take_if(|(call, ..)| *call == number) else {
+            return false;
+        };
+        match result {
+            Ok(RoutedAnswer::Done) => retire(outbox, name.to_string(), Some(fingerprint)),
+            _ => self.move_ended(),
+        }
+        true
+    }
+
+    fn move_presentity(&mut self, cx: &mut Context<'_>, from: PresentityKey, to: &PresentityKey) {
+        if cx.config.holds(to) {
+            let command = v1::MovePresentity { from: from.to_string(), to: to.to_string(), record: None };
+            return cx.outbox.propose(Waiting::Job(JobCommand::Rename), Kind::MovePresentity(command));
+        }
+        // The other group commits a copy before this group removes its state.
+        let (state, fingerprint) = cx.shard.copied(&from, to);
+        let call = RoutedCall::ImportName { state: Box::new(state), calls_back: false, fingerprint };
+        let number = cx.outbox.call(cx.config.slots.group_of(Slot::of(to)), call);
+        self.export = Some((number, from, fingerprint));
+    }
+}
+
+/// Takes over a presentity that another group stored under an old name. With a `fingerprint` that group is called back.
+pub(crate) fn import(
+    outbox: &mut Outbox,
+    number: CallNumber,
+    state: v1::MovePresentity,
+    fingerprint: Option<u64>,
+) {
+    let call_back = fingerprint.map(|fingerprint| (PresentityKey::restored(&state.from), fingerprint));
+    outbox.propose(Waiting::Import(number, call_back), Kind::MovePresentity(state));
+}
+
+/// Answers the call of an [`import`].
+pub(crate) fn finish_import(
+    cx: &mut Context<'_>,
+    number: CallNumber,
+    call_back: Option<(PresentityKey, u64)>,
+    is_stored: bool,
+) {
+    if !is_stored {
+        return cx.outbox.answer(number, Err(CallFailure::Lost));
+    }
+    if let Some((name, fingerprint)) = call_back {
+        cx.outbox
+            .call(cx.config.slots.group_of(Slot::of(&name)), RoutedCall::RetireName { name, fingerprint });
+    }
+    cx.outbox.answer(number, Ok(RoutedAnswer::Done));
 }
 
 /// Proposes to end all state under an old name; `fingerprint` is that of the copy in another group.

@@ -249,7 +249,7 @@ impl Notifier {
             Effect::PresentityChanged(ref key) => {
                 self.wake_watchers(cx, key);
 
-                self.lists.handle_change(key);
+                self.lists.handle_change(cx, key);
                 if cx.gate.has_new_sphere(key) {
                     self.handle_rules(cx, key);
                 }

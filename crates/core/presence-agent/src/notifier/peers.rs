@@ -11,9 +11,10 @@ use presence::package::Package;
 use sip::remote::SubscriberTag;
 use sip::{Instant, Message};
 
-use super::watch::{self, WatchState};
+use super::watch;
 use crate::config::Config;
 use crate::context::{Context, Output};
+use crate::exchange::WatchState;
 use crate::shard::{Bound, Dialog, SubscriptionId};
 use crate::subscriber::{self, Occasion, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
 use crate::values::LinkId;

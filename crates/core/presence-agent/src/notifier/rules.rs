@@ -7,6 +7,7 @@ use proto::v1::SubscriptionState;
 
 use super::Notifier;
 use crate::context::Context;
+use crate::exchange::FeedUpdate;
 use crate::shard::SubscriptionId;
 
 /// Subscriptions to which the changed rules of a domain are applied in one step; there are ten steps a second.
@@ -23,20 +24,21 @@ impl Notifier {
                 self.apply_rules(cx, id, true);
             }
         }
-        self.lists.handle_change(key);
+        self.lists.handle_change(cx, key);
         self.request_rechecks(cx);
     }
 
     /// Applies the changed rules of any domain to all watchers.
     pub fn handle_domain_rules(&mut self, cx: &mut Context<'_>) {
         self.rules_walk = Some(Bound::Unbounded);
-        self.lists.handle_all_changed(cx.config);
+        cx.outbox.publish(|| FeedUpdate::AllChanged);
         cx.outbox.tick_now();
     }
 
     /// Applies the rules again to the subscriptions of a user whose further addresses have changed.
     pub fn handle_addresses(&mut self, cx: &mut Context<'_>, watcher: &PresentityKey) {
-        self.lists.handle_addresses(watcher);
+        cx.outbox.publish(|| FeedUpdate::AliasesChanged(watcher.clone()));
+        cx.outbox.publish(|| FeedUpdate::HasAliases);
         for id in cx.shard.subscriptions_of(watcher.as_str()) {
             if self.deliveries.has(id) {
                 self.apply_rules(cx, id, true);

@@ -8,23 +8,11 @@ use presence::compositor::Composed;
 use presence::format::dialog_info;
 use presence::package;
 use proto::v1::SubscriptionState;
-use serde::{Deserialize, Serialize};
 
 use crate::auth::{Authorisation, Decision};
 use crate::context::Context;
+use crate::exchange::WatchState;
 use crate::shard::Dialog;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum WatchState {
-    Active(Arc<Composed>),
-    Pending,
-    /// With a reason of RFC 6665 section 4.1.3. Only rejections travel between managers.
-    Terminated(#[serde(skip, default = "rejected")] &'static str),
-}
-
-fn rejected() -> &'static str {
-    "rejected"
-}
 
 /// Returns the state of a watch to which billing gave the state `billing`. `addresses` are the watcher's further addresses.
 pub(super) fn state(
@@ -43,7 +31,7 @@ pub(super) fn state(
     match cx.gate.admit(dialog.watcher(), presentity, dialog.package(), &billing) {
         Some(SubscriptionState::Active) => WatchState::Active(document(cx, dialog, addresses, presentity)),
         Some(SubscriptionState::Pending) => WatchState::Pending,
-        _ => WatchState::Terminated(rejected()),
+        _ => WatchState::Terminated("rejected"),
     }
 }
 

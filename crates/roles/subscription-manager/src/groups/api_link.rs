@@ -21,9 +21,8 @@ use crate::groups::addresses;
 use crate::groups::boards::Boards;
 use crate::groups::demux::Demux;
 use crate::groups::documents;
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 use crate::links::billing::AuthLink;
-use crate::links::dispatchers::Links;
 use crate::links::integrations::Integrations;
 
 /// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
@@ -65,7 +64,6 @@ pub struct Api {
     pub boards: Boards,
     pub limits: LinkLimits,
     pub demux: Demux,
-    pub links: Links,
     pub splits: Splits,
     pub integrations: Integrations,
     pub work: watch::Receiver<Vec<proto::v1::Work>>,
@@ -223,18 +221,14 @@ impl Api {
     /// Returns whether the table of slots shows a split, after a wait if needed: only the holders of a group know of its split before the end.
     pub async fn learns_of_split(&self, shows_it: impl Fn(&SlotTable) -> bool) -> bool {
         let mut routes = self.demux.routes();
-        tokio::time::timeout(SPLIT_WAIT, routes.wait_for(|routes| shows_it(&routes.slots))).await.is_ok()
+        tokio::time::timeout(SPLIT_WAIT, routes.wait_for(|routes| shows_it(&routes.groups.slots)))
+            .await
+            .is_ok()
     }
 
     async fn send(&self, group: GroupId, input: Input) -> Result<(), Status> {
-        let stopped = || failure(ApiReply::Unavailable(Cause::NotServing));
-        self.demux
-            .destination(group, &input)
-            .ok_or_else(stopped)?
-            .inputs
-            .send(input)
-            .await
-            .map_err(|_| stopped())
+        let is_taken = self.demux.send(group, input).await;
+        if is_taken { Ok(()) } else { Err(failure(ApiReply::Unavailable(Cause::NotServing))) }
     }
 }
 

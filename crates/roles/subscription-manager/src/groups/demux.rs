@@ -1,160 +1,276 @@
-//! The groups of a manager, and which of them gets a message. A manager reads nothing else of a message outside the agent.
+//! The shell of the [`Router`] towards the tasks of this manager. It decides nothing.
 //!
-//! A split adds a group. Its queue exists from the moment at which the parent has applied the split, so inputs wait there for its driver.
+//! # Contract
 //!
-//! A group that this manager does not serve itself has a relay. During a move it has both: the relay gets the requests, and the driver
-//! what concerns the subscriptions that it owns.
+//! Any task may use the router through [`Demux::with_router`], which holds a lock, so the closure must not wait. Before the lock is
+//! released, the wake-ups of the router are passed on:
+//!
+//! | wake-up | who gets it | what that task must do |
+//! |---|---|---|
+//! | the routes | readers of [`Demux::routes`] | never use the router while it borrows the routes |
+//! | an agent | the [`DriverHandle`] | poll the router, then read the routes, then run the agent |
+//! | a stream | the [`StreamHandle`] | poll the router when the stream has room; drop the handle when the stream ends |
+//! | outputs | [`Demux::has_output`] | perform them in order |
+//!
+//! An input for a group that is here goes straight to the queue of its driver, without the lock. That queue exists as soon as the router
+//! expects the agent, so after a split inputs wait there for the driver.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use cluster::Group;
 use parking_lot::Mutex;
 use placement::directory::Member;
-use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable, Split};
-use presence_agent::driver;
-use sip::Message;
-use sip::remote::SubscriberTag;
-use tokio::sync::{mpsc, watch};
+use placement::{Directory, GroupId, NodeId, PresentityKey, Slot, SlotTable};
+use presence_agent::api::{ApiReply, Cause};
+use presence_agent::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall};
+use router::{GroupLocation, GroupRoutes, Router, RouterLimits, RouterWakeup, SipRoute, StreamEnd, StreamId};
+use sip::{Instant, Message};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
+use tracing::debug;
 
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 
-/// Shared by the links, the API and the drivers.
+/// Shared by the links, the services and the drivers.
 #[derive(Clone)]
 pub struct Demux(Arc<Shared>);
 
+pub struct DemuxConfig {
+    pub node: NodeId,
+    pub limits: RouterLimits,
+    /// The length of each driver's queue.
+    pub inputs: usize,
+    pub domains: Vec<String>,
+    pub voicemail_code: String,
+}
+
 struct Shared {
+    config: DemuxConfig,
+    started: tokio::time::Instant,
+    locked: Mutex<Locked>,
     routes: watch::Sender<Routes>,
-    /// The length of each queue.
-    inputs: usize,
-    domains: Vec<String>,
-    voicemail_code: String,
+    has_output: Notify,
     /// Pairs of nodes with different states.
     diverged: Mutex<BTreeSet<[NodeId; 2]>>,
 }
 
-/// Each group of the table has a driver, a relay, or both.
+struct Locked {
+    router: Router,
+    streams: BTreeMap<StreamId, Arc<StreamSignals>>,
+    /// The calls of this manager's tasks.
+    callers: BTreeMap<CallNumber, Caller>,
+    last_call: CallNumber,
+}
+
+enum Caller {
+    Api(oneshot::Sender<ApiReply>),
+    History(oneshot::Sender<()>),
+}
+
+/// The routes of the router, with a queue for each of their agents.
 #[derive(Clone)]
 pub struct Routes {
-    pub slots: SlotTable,
-    pub groups: BTreeMap<GroupId, Arc<DriverHandle>>,
-    pub relays: BTreeMap<GroupId, Arc<DriverHandle>>,
-    /// The managers hold different groups.
-    pub is_placed: bool,
+    pub groups: GroupRoutes,
+    drivers: BTreeMap<GroupId, Arc<DriverHandle>>,
+}
+
+/// Who takes a SIP message of a dispatcher.
+pub enum SipReceiver {
+    Driver(Arc<DriverHandle>),
+    Router(GroupId),
 }
 
 pub struct DriverHandle {
     pub inputs: mpsc::Sender<Input>,
-    /// Set by the driver; by a relay while it is connected.
-    serves: AtomicBool,
-    /// The driver has served, or its requests wait until it does.
-    is_ready: AtomicBool,
-    /// A split has made the group, and it does not serve yet.
-    is_opening: AtomicBool,
-    /// See [`presence_agent::Agent::erased`].
-    pub erased: AtomicU64,
-    /// The version of the catalogue that the group has recorded.
-    pub catalogue: AtomicU64,
+    /// The router has something for the agent.
+    pub woken: Notify,
+    is_woken: AtomicBool,
     /// Until the driver starts.
     unread: Mutex<Option<mpsc::Receiver<Input>>>,
     group: OnceLock<Group>,
 }
 
+/// Held by the task of a stream. Dropping it reports the end of the stream to the router.
+pub struct StreamHandle {
+    pub id: StreamId,
+    signals: Arc<StreamSignals>,
+    demux: Demux,
+}
+
+#[derive(Default)]
+struct StreamSignals {
+    woken: Notify,
+    closed: CancellationToken,
+}
+
 impl Demux {
-    pub fn new(slots: SlotTable, inputs: usize, domains: &[String], voicemail_code: &str) -> Demux {
-        let groups =
-            slots.groups().into_iter().map(|group| (group, DriverHandle::new(inputs, false))).collect();
+    pub fn new(config: DemuxConfig, topology: Arc<Directory>) -> Demux {
+        let router = Router::new(config.node, topology, config.limits.clone(), Instant(0));
+        let mut routes = Routes { groups: router.routes().clone(), drivers: BTreeMap::new() };
+        routes.match_drivers(config.inputs);
+        let locked =
+            Locked { router, streams: BTreeMap::new(), callers: BTreeMap::new(), last_call: CallNumber(0) };
         Demux(Arc::new(Shared {
-            routes: watch::Sender::new(Routes { slots, groups, relays: BTreeMap::new(), is_placed: false }),
-            inputs,
-            domains: domains.into(),
-            voicemail_code: voicemail_code.into(),
+            config,
+            started: tokio::time::Instant::now(),
+            locked: Mutex::new(locked),
+            routes: watch::Sender::new(routes),
+            has_output: Notify::new(),
             diverged: Mutex::default(),
         }))
     }
 
-    /// Returns the groups and their slots, now and after each split.
+    pub fn with_router<T>(&self, work: impl FnOnce(&mut Router, Instant) -> T) -> T {
+        self.with_lock(|locked, now| work(&mut locked.router, now))
+    }
+
+    /// Waits until the router may have outputs.
+    pub async fn has_output(&self) {
+        self.0.has_output.notified().await;
+    }
+
+    pub fn route(&self, message: &Message) -> Option<SipReceiver> {
+        let routes = self.0.routes.borrow();
+        match routes.groups.destination(message, &self.0.config.domains, &self.0.config.voicemail_code)? {
+            SipRoute::Agent(group) => routes.drivers.get(&group).cloned().map(SipReceiver::Driver),
+            SipRoute::Router(group) => Some(SipReceiver::Router(group)),
+        }
+    }
+
+    /// Passes an input to a group. Only the two kinds that are calls reach another manager. Returns false if the input needs a driver here
+    /// and the group has none.
+    pub async fn send(&self, group: GroupId, input: Input) -> bool {
+        let is_here = self.is_here(group);
+        let (call, caller) = match input {
+            Input::Api(request, reply) if !is_here => {
+                (RoutedCall::Api(Box::new(request)), Caller::Api(reply))
+            }
+            Input::ReportRecord(reply) if !is_here => (RoutedCall::FlushHistory, Caller::History(reply)),
+            input => {
+                let Some(driver) = self.driver(group) else { return false };
+                return driver.inputs.send(input).await.is_ok();
+            }
+        };
+        self.with_lock(|locked, now| {
+            locked.last_call.0 += 1;
+            locked.callers.insert(locked.last_call, caller);
+            locked.router.call(group, locked.last_call, call, now);
+        });
+        true
+    }
+
+    /// Ends a call of [`Self::send`]. As with a driver, a caller whose sender is dropped takes the result for unknown.
+    pub fn answer(&self, number: CallNumber, result: CallResult) {
+        let Some(caller) = self.0.locked.lock().callers.remove(&number) else { return };
+        // The caller may have gone.
+        match (caller, result) {
+            (Caller::Api(caller), Ok(RoutedAnswer::Api(reply))) => _ = caller.send(*reply),
+            (Caller::Api(caller), Err(CallFailure::Unreachable)) => {
+                _ = caller.send(ApiReply::Unavailable(Cause::NoLeader))
+            }
+            (Caller::Api(caller), Err(CallFailure::Overloaded)) => {
+                _ = caller.send(ApiReply::Unavailable(Cause::Overloaded))
+            }
+            (Caller::History(caller), Ok(RoutedAnswer::Done)) => _ = caller.send(()),
+            (_, result) => debug!(failure = ?result.err(), "A call to another manager has no result"),
+        }
+    }
+
+    /// See [`Router::accept`].
+    pub fn accept_stream(&self, group: GroupId) -> Result<StreamHandle, StreamEnd> {
+        self.with_lock(|locked, now| locked.router.accept(group, now).map(|id| self.handle_of(locked, id)))
+    }
+
+    /// Returns the handle for a stream that the router has asked for.
+    pub fn open_stream(&self, id: StreamId) -> StreamHandle {
+        self.handle_of(&mut self.0.locked.lock(), id)
+    }
+
+    pub fn close_stream(&self, id: StreamId) {
+        if let Some(stream) = self.0.locked.lock().streams.get(&id) {
+            stream.closed.cancel();
+        }
+    }
+
+    /// Ends all calls, because the outputs of the router are not performed from now on.
+    pub fn abandon_calls(&self) {
+        self.0.locked.lock().callers.clear();
+    }
+
+    fn handle_of(&self, locked: &mut Locked, id: StreamId) -> StreamHandle {
+        StreamHandle { id, signals: locked.streams.entry(id).or_default().clone(), demux: self.clone() }
+    }
+
+    fn with_lock<T>(&self, work: impl FnOnce(&mut Locked, Instant) -> T) -> T {
+        let mut locked = self.0.locked.lock();
+        let result = work(&mut locked, Instant(self.0.started.elapsed().as_millis() as u64));
+        while let Some(wakeup) = locked.router.poll_wakeup() {
+            match wakeup {
+                RouterWakeup::Routes => self.set_routes(locked.router.routes()),
+                RouterWakeup::Agent(group) => {
+                    if let Some(driver) = self.0.routes.borrow().drivers.get(&group) {
+                        driver.is_woken.store(true, Ordering::Release);
+                        driver.woken.notify_one();
+                    }
+                }
+                RouterWakeup::Stream(id) => {
+                    if let Some(stream) = locked.streams.get(&id) {
+                        stream.woken.notify_one();
+                    }
+                }
+            }
+        }
+        if locked.router.has_output() {
+            self.0.has_output.notify_one();
+        }
+        result
+    }
+
+    fn set_routes(&self, groups: &GroupRoutes) {
+        self.0.routes.send_if_modified(|routes| {
+            let has_changed = routes.groups != *groups;
+            routes.groups.clone_from(groups);
+            routes.match_drivers(self.0.config.inputs);
+            has_changed
+        });
+    }
+}
+
+/// Reads of the present routes; see [`GroupRoutes`].
+impl Demux {
     pub fn routes(&self) -> watch::Receiver<Routes> {
         self.0.routes.subscribe()
     }
 
-    /// Adds the group that this manager is making. It counts as served, because its requests wait.
-    pub fn split(&self, split: &Split) {
-        self.move_slots(split.moves(), |inputs| DriverHandle::new(inputs, true));
-    }
-
-    /// Adds what splits have moved. If a group is new, this manager has missed its split, and the others serve it meanwhile.
-    pub fn set_slots(&self, moved: &SlotTable) {
-        self.move_slots(Slot::all().zip(moved.iter()), |inputs| DriverHandle::new(inputs, false));
-    }
-
-    fn move_slots(
-        &self,
-        moves: impl Iterator<Item = (Slot, GroupId)>,
-        new_driver: impl Fn(usize) -> Arc<DriverHandle>,
-    ) {
-        self.0.routes.send_if_modified(|routes| {
-            let slots = routes.slots.with_moved(moves);
-            let new = slots.groups().difference(&routes.slots.groups()).copied().collect::<Vec<_>>();
-            routes.groups.extend(new.into_iter().map(|group| (group, new_driver(self.0.inputs))));
-            std::mem::replace(&mut routes.slots, slots) != routes.slots
-        });
-    }
-
-    /// Changes the routes of a cluster whose managers hold different groups.
-    pub fn place(&self, change: impl FnOnce(&mut Routes)) {
-        self.0.routes.send_if_modified(|routes| {
-            let before = routes.clone();
-            routes.is_placed = true;
-            change(routes);
-            let is_same = before.is_placed && before.slots == routes.slots;
-            !(is_same
-                && before.groups.keys().eq(routes.groups.keys())
-                && before.relays.keys().eq(routes.relays.keys()))
-        });
-    }
-
-    /// Returns a queue for a relay.
-    pub fn new_relay(&self) -> Arc<DriverHandle> {
-        DriverHandle::new(self.0.inputs, false)
-    }
-
-    /// Makes a queue for a group that has started at this node, unless one waits. Returns false while the group has no slots here: a group
-    /// that a split has made waits until its parent has applied the split.
-    pub fn expect_driver(&self, group: GroupId) -> bool {
-        let has_slots = self.ids().contains(&group);
-        self.0.routes.send_if_modified(|routes| {
-            let is_due = has_slots && routes.groups.get(&group).is_none_or(|driver| driver.has_started());
-            is_due.then(|| routes.groups.insert(group, DriverHandle::new(self.0.inputs, false))).is_some()
-        });
-        has_slots
-    }
-
     pub fn slots(&self) -> SlotTable {
-        self.0.routes.borrow().slots.clone()
+        self.0.routes.borrow().groups.slots.clone()
     }
 
     pub fn group_of(&self, key: &PresentityKey) -> GroupId {
-        self.0.routes.borrow().slots.group_of(Slot::of(key))
+        self.0.routes.borrow().groups.slots.group_of(Slot::of(key))
     }
 
     pub fn ids(&self) -> Vec<GroupId> {
-        let routes = self.0.routes.borrow();
-        BTreeSet::from_iter(routes.groups.keys().chain(routes.relays.keys()).copied()).into_iter().collect()
+        self.0.routes.borrow().groups.locations.keys().copied().collect()
+    }
+
+    pub fn is_here(&self, group: GroupId) -> bool {
+        self.0.routes.borrow().groups.is_here(group)
+    }
+
+    pub fn remote_groups(&self) -> Vec<GroupId> {
+        self.0.routes.borrow().groups.remote_groups().collect()
     }
 
     pub fn driver(&self, group: GroupId) -> Option<Arc<DriverHandle>> {
-        self.0.routes.borrow().groups.get(&group).cloned()
-    }
-
-    pub fn destination(&self, group: GroupId, input: &Input) -> Option<Arc<DriverHandle>> {
-        self.0.routes.borrow().destination(group, input).cloned()
+        self.0.routes.borrow().drivers.get(&group).cloned()
     }
 
     pub fn drivers(&self) -> Vec<Arc<DriverHandle>> {
-        self.0.routes.borrow().groups.values().cloned().collect()
+        self.0.routes.borrow().drivers.values().cloned().collect()
     }
 
     /// Returns the log of a group whose driver has started.
@@ -162,29 +278,48 @@ impl Demux {
         self.driver(id)?.group.get().cloned()
     }
 
-    /// Returns the logs of the groups that this manager serves itself, without new ones that have not had a leader yet.
+    /// Returns the logs of the groups that are here, without new groups that have not had a leader yet.
     pub fn groups(&self) -> Vec<Group> {
-        let Routes { groups, relays, .. } = &*self.0.routes.borrow();
-        let own = groups
-            .iter()
-            .filter(|(id, driver)| !relays.contains_key(id) && !driver.is_opening.load(Ordering::Relaxed));
-        own.filter_map(|(_, driver)| driver.group.get().cloned()).collect()
+        self.logs_where(|location, _| matches!(location, GroupLocation::Here(agent) if !agent.is_opening))
     }
 
-    /// Returns the groups that this manager leads, although a relay takes their requests: it is giving them away, or has just got them.
-    pub fn led_while_relayed(&self) -> Vec<(Group, Arc<DriverHandle>)> {
-        let Routes { groups, relays, .. } = &*self.0.routes.borrow();
-        let drivers = relays.keys().filter_map(|id| groups.get(id)).filter(|driver| driver.serves());
-        drivers
-            .filter_map(|driver| {
-                Some((driver.group.get().filter(|group| group.is_leader())?.clone(), driver.clone()))
-            })
-            .collect()
+    /// Returns those, and the groups that this manager leads while they arrive or leave.
+    pub fn served_or_led(&self) -> Vec<Group> {
+        self.logs_where(|location, log| match location {
+            GroupLocation::Here(agent) => !agent.is_opening,
+            GroupLocation::Both { agent, .. } => agent.serves && log.is_leader(),
+            GroupLocation::Elsewhere { .. } => false,
+        })
     }
 
-    /// Returns whether every relay is connected to a holder.
-    pub fn reaches_holders(&self) -> bool {
-        self.0.routes.borrow().relays.values().all(|relay| relay.serves())
+    pub fn reaches_replicas(&self) -> bool {
+        self.0.routes.borrow().groups.reaches_replicas()
+    }
+
+    /// Returns whether the agent of a group at this manager serves.
+    pub fn serves(&self, group: GroupId) -> bool {
+        self.0.routes.borrow().groups.agent(group).is_some_and(|agent| agent.serves)
+    }
+
+    pub fn serves_all(&self) -> bool {
+        self.0.routes.borrow().groups.serves_all()
+    }
+
+    pub fn serves_some(&self) -> bool {
+        self.0.routes.borrow().groups.serves_some()
+    }
+
+    pub fn is_lost(&self, group: GroupId) -> bool {
+        self.0.routes.borrow().groups.is_lost(group)
+    }
+
+    pub fn has_lost_group(&self) -> bool {
+        self.ids().into_iter().any(|group| self.is_lost(group))
+    }
+
+    /// Returns whether an error may come from a lost group.
+    pub fn is_of_lost_group(&self, error: &Status) -> bool {
+        error.code() == Code::Unavailable && self.has_lost_group()
     }
 
     pub fn note_diverged(&self, mut nodes: [NodeId; 2]) {
@@ -199,108 +334,42 @@ impl Demux {
         diverged.iter().copied().collect()
     }
 
-    pub fn serves(&self, group: GroupId) -> bool {
-        self.0.routes.borrow().groups.get(&group).is_some_and(|driver| driver.serves())
-    }
-
-    /// Returns whether every group is served, here or through a relay. The roster must be here.
-    pub fn serves_all(&self) -> bool {
+    fn logs_where(&self, is_meant: impl Fn(GroupLocation, &Group) -> bool) -> Vec<Group> {
         let routes = self.0.routes.borrow();
-        let has_roster = !routes.is_placed || routes.home().is_some_and(|home| home.is_ready());
-        has_roster
-            && routes.groups.iter().all(|(id, driver)| driver.serves() || routes.relays.contains_key(id))
-    }
-
-    /// Returns whether this manager serves the roster, in a cluster whose groups can fail one by one.
-    pub fn serves_some(&self) -> bool {
-        let routes = self.0.routes.borrow();
-        routes.is_placed && routes.home().is_some_and(|home| home.is_ready() && home.serves())
-    }
-
-    /// Returns whether this manager serves, but finds no majority of this group. A request about many users then goes on without the group.
-    pub fn is_lost(&self, group: GroupId) -> bool {
-        let is_served = |routes: &Routes| {
-            routes.relays.get(&group).or(routes.groups.get(&group)).is_some_and(|driver| driver.serves())
-        };
-        self.serves_some() && !is_served(&self.0.routes.borrow())
-    }
-
-    pub fn has_lost_group(&self) -> bool {
-        self.ids().into_iter().any(|group| self.is_lost(group))
-    }
-
-    /// Returns whether an error may come from a lost group.
-    pub fn is_of_lost_group(&self, error: &Status) -> bool {
-        error.code() == Code::Unavailable && self.has_lost_group()
-    }
-
-    /// Returns the driver for a message. A message without a presentity goes to a group that does not serve, if there
-    /// is one, so that a ping is refused unless all groups serve. If the managers hold different groups, that of the roster answers.
-    pub fn route(&self, message: &Message) -> Option<Arc<DriverHandle>> {
-        let routes = self.0.routes.borrow();
-        let Routes { slots, groups, relays, is_placed } = &*routes;
-        // With one group, which is the default, only the agent parses the headers.
-        if groups.len() == 1 && !is_placed {
-            return groups.values().next().cloned();
-        }
-        if !message.is_request() {
-            return groups.get(&group_of_branch(message.branch()?)?).cloned();
-        }
-        let of_slot = || {
-            let slot = presence_agent::slot_of_request(message, &self.0.domains, &self.0.voicemail_code)?;
-            let group = slots.group_of(slot);
-            relays.get(&group).or_else(|| groups.get(&group))
-        };
-        let any = || {
-            if *is_placed {
-                return routes.home();
-            }
-            let started = || groups.values().filter(|driver| driver.group.get().is_some());
-            started().find(|driver| !driver.serves()).or_else(|| started().next())
-        };
-        let of_subscriber = SubscriberTag::of(message).and_then(|tag| groups.get(&GroupId(tag.group)));
-        of_subscriber.or_else(of_slot).or_else(any).cloned()
+        let logs = routes.drivers.values().filter_map(|driver| driver.group.get());
+        logs.filter(|log| routes.groups.location(log.id()).is_some_and(|location| is_meant(location, log)))
+            .cloned()
+            .collect()
     }
 }
 
 impl Routes {
-    /// Returns the driver or the relay for an input.
-    pub fn destination(&self, group: GroupId, input: &Input) -> Option<&Arc<DriverHandle>> {
-        let relay = self.relays.get(&group).filter(|_| match input {
-            Input::Agent(driver::Input::FromGroup(message)) => message.has_questions(),
-            Input::Agent(
-                driver::Input::Request { .. } | driver::Input::Import(..) | driver::Input::Exported(..),
-            ) => true,
-            Input::Api(..) | Input::ReportRecord(_) => true,
-            _ => false,
+    /// Gives each agent a queue. An agent that is expected does not get the queue of its predecessor.
+    fn match_drivers(&mut self, inputs: usize) {
+        self.drivers.retain(|group, driver| {
+            self.groups.agent(*group).is_some_and(|agent| agent.has_started || driver.group.get().is_none())
         });
-        relay.or_else(|| self.groups.get(&group))
-    }
-
-    /// Returns the driver of the roster's group.
-    pub fn home(&self) -> Option<&Arc<DriverHandle>> {
-        self.groups.get(&self.slots.group_of(crate::roster_slot())).filter(|home| home.has_started())
+        for (group, location) in &self.groups.locations {
+            if location.agent().is_some() {
+                self.drivers.entry(*group).or_insert_with(|| DriverHandle::new(inputs));
+            }
+        }
     }
 }
 
 impl DriverHandle {
-    fn new(inputs: usize, serves: bool) -> Arc<DriverHandle> {
+    fn new(inputs: usize) -> Arc<DriverHandle> {
         let (inputs, unread) = mpsc::channel(inputs);
-        let ([serves, is_ready, is_opening], unread) =
-            ([serves; 3].map(AtomicBool::new), Mutex::new(Some(unread)));
         Arc::new(DriverHandle {
             inputs,
-            serves,
-            is_ready,
-            is_opening,
-            catalogue: AtomicU64::default(),
-            erased: AtomicU64::new(0),
-            unread,
+            woken: Notify::new(),
+            is_woken: AtomicBool::new(false),
+            unread: Mutex::new(Some(unread)),
             group: OnceLock::new(),
         })
     }
 
-    /// Returns the queue to the driver that starts; `None` if one has started before.
+    /// Returns the queue to the driver that starts; `None` if a driver has started before.
     pub fn take_queue(&self) -> Option<mpsc::Receiver<Input>> {
         self.unread.lock().take()
     }
@@ -309,33 +378,45 @@ impl DriverHandle {
         self.group.get_or_init(|| group.clone());
     }
 
-    pub fn has_started(&self) -> bool {
-        self.group.get().is_some()
-    }
-
-    pub fn is_ready(&self) -> bool {
-        self.is_ready.load(Ordering::Relaxed)
-    }
-
-    pub fn set_ready(&self) {
-        self.is_ready.store(true, Ordering::Relaxed);
-    }
-
-    pub fn set_opening(&self, is_opening: bool) {
-        self.is_opening.store(is_opening, Ordering::Relaxed);
-    }
-
-    pub fn serves(&self) -> bool {
-        self.serves.load(Ordering::Relaxed)
-    }
-
-    pub fn set_serving(&self, serves: bool) {
-        self.serves.store(serves, Ordering::Relaxed);
+    /// Returns whether the router has woken the agent since the last call.
+    pub fn take_wakeup(&self) -> bool {
+        self.is_woken.load(Ordering::Relaxed) && self.is_woken.swap(false, Ordering::Acquire)
     }
 }
 
-/// Returns the group in a branch made by an agent.
-fn group_of_branch(branch: &str) -> Option<GroupId> {
-    let (group, _) = branch.strip_prefix("z9hG4bK")?.split_once('-')?;
-    group.parse().ok().map(GroupId)
+impl StreamHandle {
+    /// Waits until the router has something for the stream.
+    pub async fn woken(&self) {
+        self.signals.woken.notified().await;
+    }
+
+    /// Waits until the router has closed the stream.
+    pub async fn closed(&self) {
+        self.signals.closed.cancelled().await;
+    }
+}
+
+impl Drop for StreamHandle {
+    fn drop(&mut self) {
+        self.demux.with_lock(|locked, now| {
+            locked.streams.remove(&self.id);
+            locked.router.handle_closed(self.id, now);
+        });
+    }
+}
+
+#[cfg(test)]
+impl Demux {
+    pub fn with_one_group(inputs: usize) -> Demux {
+        let topology = Directory::initial(placement::ClusterId(1), SlotTable::round_robin(1), [].into());
+        let limits = RouterLimits::default();
+        let config = DemuxConfig {
+            node: NodeId(1),
+            limits,
+            inputs,
+            domains: Vec::new(),
+            voicemail_code: String::new(),
+        };
+        Demux::new(config, Arc::new(topology))
+    }
 }

@@ -1,13 +1,11 @@
 //! The driver of a group: owns its agent, passes inputs to it, and performs its outputs.
 
-mod placed;
 mod shell;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::bail;
@@ -15,14 +13,16 @@ use bytes::Bytes;
 use cluster::{CaptureReply, Event, Group, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
-use placement::{Directory, GroupId, PresentityKey, Slot, rendezvous};
+use placement::{Directory, rendezvous};
 use presence::time::Timestamp;
-use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, RosterState};
+use presence_agent::api::{ApiRequest, ApiTicket, Counts, RosterState};
 use presence_agent::driver::{self, Shell};
-use presence_agent::shard::{Shard, ShardSnapshot};
+use presence_agent::exchange::{FromRouter, RoutedCall};
+use presence_agent::shard::Shard;
 use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
+use router::AgentStatus;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
@@ -30,13 +30,13 @@ use self::shell::{Clock, ManagerShell};
 use crate::config::Config;
 use crate::groups::boards::Boards;
 use crate::groups::demux::{Demux, Routes};
-use crate::groups::relay::holder::RelaySender;
+use crate::groups::input::Input;
 use crate::history::writer::RecordWriter;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
 use crate::links::integrations::Integrations;
-use crate::links::jobs::{Delivered, JobLink};
-use crate::links::pbxs::{FromAmi, PbxHealth, PbxLink};
+use crate::links::jobs::JobLink;
+use crate::links::pbxs::PbxLink;
 use crate::links::spans::Tracer;
 use crate::metrics::{Gauges, Meters};
 
@@ -53,8 +53,8 @@ pub struct Driver {
     shortage: watch::Receiver<Option<Bound>>,
     /// The deadlines of writes arrive in its log time.
     system: Group,
-    /// Since when the agent serves, until it is ready.
-    serves_since: Option<tokio::time::Instant>,
+    /// As last reported to the router.
+    status: Option<AgentStatus>,
     last_ticket: ApiTicket,
     gauges: Gauges,
 }
@@ -62,43 +62,21 @@ pub struct Driver {
 enum Wakeup {
     Log(Option<Event>),
     Input(Option<Input>),
-    Seldom(Seldom),
+    Signal(Signal),
     Timer,
 }
 
 /// What wakes a driver besides its log, its inputs and the timeouts of its agent.
 #[derive(Clone, Copy, PartialEq)]
-enum Seldom {
+enum Signal {
     Shutdown,
     Directory,
     Routes,
+    Router,
     Dispatchers,
     AddressReturned,
     Shortage,
     ShowCounts,
-}
-
-/// What a driver receives, except log events. A reply to a caller that no longer waits is dropped.
-pub enum Input {
-    Agent(driver::Input),
-    Api(ApiRequest, oneshot::Sender<ApiReply>),
-    /// Asks for the deliveries of each connector.
-    Deliveries(oneshot::Sender<BTreeMap<String, Delivered>>),
-    /// Asks how the calendars at URLs are doing.
-    CalendarsHealth(oneshot::Sender<presence_agent::jobs::CalendarsHealth>),
-    Ami(FromAmi),
-    /// Asks for the state of each PBX.
-    PbxHealth(oneshot::Sender<PbxHealth>),
-    /// Starts a call at the PBX of a domain. The reply is whether this manager leads; otherwise nothing is done.
-    Call(String, pbx::CallOrder, oneshot::Sender<bool>),
-    /// Hands everything applied to the record.
-    ReportRecord(oneshot::Sender<()>),
-    /// Asks for the present state.
-    Snapshot(oneshot::Sender<ShardSnapshot>),
-    /// Adds the relay of another manager, whose record has this group up to this position.
-    AddRelay(RelaySender, u64),
-    /// The relay with this number asks for all lists again.
-    Introduce(GroupId),
 }
 
 /// What all drivers of a manager share.
@@ -154,11 +132,10 @@ impl Driver {
         let mut agent = Agent::new(agent, clock.now(&group, 0));
         agent.trace(config.traces.sampling());
         let (own, mut routes) = (demux.driver(id)?, demux.routes());
-        let (inputs, known) = (own.take_queue()?, routes.borrow().clone());
+        let (inputs, known) = (own.take_queue()?, routes.borrow().groups.clone());
         own.set_started(&group);
-        // Only the queue of a group that a split has just made counts as served before its driver starts. A standby gets no
-        // requests, and no lease that would end the wait.
-        if own.serves() && !directory.borrow().standby.contains(&group.node()) {
+        // A standby gets no requests, and no lease that would end the wait.
+        if known.agent(id)?.is_opening && !directory.borrow().standby.contains(&group.node()) {
             agent.await_opening(clock.now(&group, 0));
         }
         routes.mark_changed();
@@ -171,16 +148,15 @@ impl Driver {
             integrations,
             group,
             routes: known,
-            relays: BTreeMap::new(),
             own,
-            unsent: BTreeMap::new(),
+            routed: Vec::new(),
             links,
             auth,
-            demux,
+            demux: demux.clone(),
             replies: BTreeMap::new(),
             rosters,
             boards,
-            record: RecordWriter::new(recorder, id),
+            record: RecordWriter::new(recorder, id, demux),
             tracer: Tracer::new(config.traces.clone(), id),
             meters: Meters::registered(),
         };
@@ -195,7 +171,7 @@ impl Driver {
             reached,
             shortage,
             system,
-            serves_since: None,
+            status: None,
             last_ticket,
             gauges,
         })
@@ -206,7 +182,7 @@ impl Driver {
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<GroupEvents> {
         let group = self.shell.group.id();
         let mut stop_at = None;
-        let mut seldom = self.seldom_events(shutdown);
+        let mut signals = self.signals(shutdown);
         let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
         self.follow_directory();
         self.follow_routes();
@@ -221,7 +197,7 @@ impl Driver {
                 self.agent.handle(driver::Input::Job(input), self.now());
             }
             if self.agent.is_stopped() {
-                self.shell.own.set_serving(false);
+                self.report_status(AgentStatus::default());
                 bail!("group {group} stopped at this manager; the log has the reason");
             }
             let is_done = || self.agent.is_idle() && self.shell.group.is_erased();
@@ -243,7 +219,7 @@ impl Driver {
             let wakeup = tokio::select! {
                 event = self.events.next() => Wakeup::Log(event),
                 input = self.inputs.recv() => Wakeup::Input(input),
-                Some(event) = seldom.next() => Wakeup::Seldom(event),
+                Some(event) = signals.next() => Wakeup::Signal(event),
                 () = &mut timer => Wakeup::Timer,
             };
             woken_at = tokio::time::Instant::now();
@@ -255,11 +231,11 @@ impl Driver {
                 }
                 Wakeup::Input(Some(input)) => self.take_inputs(input),
                 Wakeup::Input(None) => return Ok(self.events),
-                Wakeup::Seldom(event) => {
-                    if event == Seldom::Shutdown {
+                Wakeup::Signal(event) => {
+                    if event == Signal::Shutdown {
                         stop_at = Some(woken_at + DRAIN);
                     }
-                    self.take_seldom(event);
+                    self.take_signal(event);
                 }
                 Wakeup::Timer => {}
             }
@@ -279,11 +255,11 @@ impl Driver {
     }
 
     /// Returns one stream for all these events. It polls only the sources that have woken it, so they cost the loop nothing.
-    fn seldom_events(&self, shutdown: CancellationToken) -> SelectAll<BoxStream<'static, Seldom>> {
+    fn signals(&self, shutdown: CancellationToken) -> SelectAll<BoxStream<'static, Signal>> {
         fn changes<T: Send + Sync + 'static>(
             of: &watch::Receiver<T>,
-            event: Seldom,
-        ) -> BoxStream<'static, Seldom> {
+            event: Signal,
+        ) -> BoxStream<'static, Signal> {
             let next = move |mut of: watch::Receiver<T>| async move {
                 of.changed().await.ok().map(|()| (event, of))
             };
@@ -291,37 +267,43 @@ impl Driver {
         }
         let mut ticks = tokio::time::interval(Gauges::EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let wakeups = stream::unfold(self.shell.own.clone(), |own| async {
+            own.woken.notified().await;
+            Some((Signal::Router, own))
+        });
         stream::select_all([
-            stream::once(shutdown.cancelled_owned()).map(|()| Seldom::Shutdown).boxed(),
-            changes(&self.directory, Seldom::Directory),
-            changes(&self.routes, Seldom::Routes),
-            changes(&self.reached, Seldom::Dispatchers),
-            changes(&self.shell.links.regained(), Seldom::AddressReturned),
-            changes(&self.shortage, Seldom::Shortage),
-            stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Seldom::ShowCounts))).boxed(),
+            wakeups.boxed(),
+            stream::once(shutdown.cancelled_owned()).map(|()| Signal::Shutdown).boxed(),
+            changes(&self.directory, Signal::Directory),
+            changes(&self.routes, Signal::Routes),
+            changes(&self.reached, Signal::Dispatchers),
+            changes(&self.shell.links.regained(), Signal::AddressReturned),
+            changes(&self.shortage, Signal::Shortage),
+            stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Signal::ShowCounts))).boxed(),
         ])
     }
 
-    fn take_seldom(&mut self, event: Seldom) {
+    fn take_signal(&mut self, event: Signal) {
         match event {
-            Seldom::Shutdown => {
+            Signal::Shutdown => {
                 self.agent.drain();
                 self.shell.group.hurry_erasure();
             }
-            Seldom::Directory => self.follow_directory(),
-            Seldom::Routes => self.follow_routes(),
-            Seldom::Dispatchers => {
+            Signal::Directory => self.follow_directory(),
+            Signal::Routes => self.follow_routes(),
+            Signal::Router => self.take_routed(),
+            Signal::Dispatchers => {
                 let reached = self.reached.borrow().clone();
                 self.agent.handle_dispatchers(reached, self.now());
             }
-            Seldom::AddressReturned => {
+            Signal::AddressReturned => {
                 let next_hops = self.shell.links.regained().borrow().clone();
                 for next_hop in next_hops {
                     self.agent.retry_notifies(next_hop, self.now());
                 }
             }
-            Seldom::Shortage => self.agent.set_shortage(*self.shortage.borrow()),
-            Seldom::ShowCounts => self.show_counts(),
+            Signal::Shortage => self.agent.set_shortage(*self.shortage.borrow()),
+            Signal::ShowCounts => self.show_counts(),
         }
     }
 
@@ -332,31 +314,20 @@ impl Driver {
     /// Passes the level of the cluster and the drained state of this manager to the agent.
     fn follow_directory(&mut self) {
         let directory = self.directory.borrow();
-        let node = self.shell.group.node();
-        let is_withdrawn = match directory.is_placed() {
-            // Its users have no other manager to go to, and pings reach the group of the roster.
-            true if directory.holders_of(self.shell.group.id()).is_some()
-                && !self.holds(&people::roster_key()) =>
-            {
-                false
-            }
-            is_placed => {
-                placed::may_withdraw(&directory, self.shell.group.id(), node)
-                    || is_placed && !self.shell.own.is_ready()
-            }
-        };
-        self.agent.set_withdrawn(is_withdrawn || directory.standby.contains(&node));
+        let group = &self.shell.group;
+        self.agent.set_withdrawn(self.shell.routes.is_withdrawn(&directory, group.node(), group.id()));
         self.agent.set_level(directory.level);
     }
 
     /// Passes the groups after a split or a move to the agent.
     fn follow_routes(&mut self) {
         if self.routes.has_changed().unwrap_or_default() {
-            self.shell.routes = self.routes.borrow_and_update().clone();
+            self.shell.routes = self.routes.borrow_and_update().groups.clone();
+            self.follow_directory();
             self.shell.pbxs.set_slots(&self.shell.routes.slots);
             self.agent.set_slots(&self.shell.routes.slots, self.now());
             if self.shell.routes.is_placed {
-                self.follow_placement();
+                self.shell.record.keep_recent();
             }
         }
     }
@@ -400,7 +371,7 @@ impl Driver {
             Event::Capture(reply) => self.capture(reply),
             Event::Split { entry, split, reply } => {
                 self.apply(entry, now);
-                self.shell.demux.split(&split);
+                self.shell.demux.with_router(|router, now| router.split(&split, now));
                 reply.send(Box::new(in_place(|| self.agent.split(&split, now)).chunks()));
                 self.perform();
             }
@@ -474,6 +445,8 @@ impl Driver {
 
     /// Handles a batch of inputs with one reading of the clocks, because no entry is applied between them.
     fn take_inputs(&mut self, first: Input) {
+        // A request may rely on a change that another group has just confirmed.
+        self.take_routed();
         let now = self.now();
         self.take_input(first, now);
         for _ in 0..BATCH {
@@ -488,12 +461,7 @@ impl Driver {
         match input {
             Input::Agent(input) => self.agent.handle(input, now),
             Input::Api(mut request, reply) => {
-                if let Some(Timestamp(deadline)) = request.deadline_mut() {
-                    *deadline = deadline
-                        .saturating_add(self.shell.group.now().log)
-                        .saturating_sub(self.system.now().log)
-                        .max(1);
-                }
+                self.convert_deadline(&mut request);
                 self.last_ticket.0 += 1;
                 self.shell.replies.insert(self.last_ticket, reply);
                 self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
@@ -508,9 +476,12 @@ impl Driver {
             Input::PbxHealth(reply) => drop(reply.send(self.shell.pbxs.health())),
             Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
             Input::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),
-            Input::AddRelay(relay, recorded) => self.add_relay(relay, recorded),
-            Input::Introduce(relay) if self.shell.relays.contains_key(&relay) => self.agent.introduce(relay),
-            Input::Introduce(_) => {}
+            Input::ShareHistory { stream, recorded, done } => {
+                self.shell.record.keep_recent();
+                self.shell.record.report(self.agent.applied());
+                self.shell.record.add_stream(stream, recorded, self.agent.deleted_histories());
+                let _ = done.send(());
+            }
             Input::ReportRecord(reply) => {
                 self.shell.record.report(self.agent.applied());
                 let _ = reply.send(());
@@ -518,28 +489,66 @@ impl Driver {
         }
     }
 
-    fn holds(&self, key: &PresentityKey) -> bool {
-        self.agent.slots().group_of(Slot::of(key)) == self.shell.group.id()
+    /// Passes to the agent what the router has for it.
+    fn take_routed(&mut self) {
+        if !self.shell.own.take_wakeup() {
+            return;
+        }
+        let inputs = self.shell.demux.with_router(|router, _| router.poll_agent(self.shell.group.id()));
+        self.follow_routes();
+        let now = self.now();
+        for mut input in inputs {
+            match &mut input {
+                FromRouter::Call(_, RoutedCall::Api(request)) => self.convert_deadline(request),
+                FromRouter::Call(_, RoutedCall::FlushHistory) => {
+                    self.shell.record.report(self.agent.applied())
+                }
+                _ => {}
+            }
+            self.agent.handle(driver::Input::Router(input), now);
+        }
+    }
+
+    /// Converts the deadline of a write from the log time of the system group to that of this group.
+    fn convert_deadline(&self, request: &mut ApiRequest) {
+        if let Some(Timestamp(deadline)) = request.deadline_mut() {
+            *deadline = deadline
+                .saturating_add(self.shell.group.now().log)
+                .saturating_sub(self.system.now().log)
+                .max(1);
+        }
     }
 
     fn show_counts(&mut self) {
         self.shell.record.report(self.agent.applied());
         self.shell.record.follow_time(&self.shell.group);
-        self.drop_closed_relays();
         self.shell.pbxs.show_gauges();
         let programs = self.shell.boards.programs_in(self.shell.group.id(), &self.shell.routes.slots);
         self.gauges.show(&self.agent.counts(), programs);
     }
 
     fn perform(&mut self) {
-        self.shell.send_waiting();
         self.agent.drive(&mut self.shell);
         self.shell.record.flush(self.agent.applied());
-        self.shell.own.set_serving(self.agent.is_serving() || self.agent.is_opening());
-        self.shell.own.set_opening(self.agent.is_opening());
-        self.shell.own.erased.store(self.agent.erased(), Ordering::Release);
-        self.shell.own.catalogue.store(self.agent.recorded_catalogue(), Ordering::Release);
-        self.note_readiness();
+        self.shell.flush_routed();
+        let status = AgentStatus::of(&mut self.agent, &self.shell.routes);
+        self.report_status(status);
+    }
+
+    fn report_status(&mut self, status: AgentStatus) {
+        if self.status.replace(status) != Some(status) {
+            self.shell.demux.with_router(|router, now| router.set_status(self.shell.group.id(), status, now));
+        }
+    }
+
+    /// Ends the driver of a group that has moved away.
+    fn leave(mut self) -> GroupEvents {
+        self.shell.record.report(self.agent.applied());
+        self.gauges.show(&Counts::default(), 0);
+        self.shell.demux.with_router(|router, now| router.remove_agent(self.shell.group.id(), now));
+        let Driver { agent, events, .. } = self;
+        allocator::spawn_large(move || drop(agent));
+        events
     }
 }
 

@@ -9,11 +9,12 @@ use placement::directory::ChangeRefused;
 use placement::{Directory, GroupId};
 use presence_agent::api::{ApiReply, ApiRequest, Counts};
 use proto::v1::{SplitGroupRequest, SplitInProgress};
+use tokio::sync::oneshot;
 use tonic::Status;
 use tracing::{debug, info};
 
-use crate::groups::api_link::{ApiLink, call};
-use crate::groups::relay::holder;
+use crate::groups::api_link::ApiLink;
+use crate::groups::input::Input;
 use crate::metrics::FULL;
 
 /// Also the least time between two splits that no operator has asked for.
@@ -24,20 +25,18 @@ const MAJORITY_WAIT: Duration = Duration::from_millis(1500);
 impl ApiLink {
     /// Returns the groups that this manager serves itself or leads, with their counts.
     pub(crate) async fn counts(&self) -> Result<Vec<(Group, Counts)>, Status> {
-        let (demux, mut all) = (&self.api()?.demux, Vec::new());
-        let (led, served) = (demux.led_while_relayed(), demux.groups());
-        for (group, driver) in
-            led.into_iter().filter(|(led, _)| served.iter().all(|group| group.id() != led.id()))
-        {
-            if let Ok(ApiReply::Counts(counts)) = holder::call(&driver, ApiRequest::Counts).await?.await {
+        let demux = &self.api()?.demux;
+        let mut all = Vec::new();
+        for group in demux.served_or_led() {
+            // The counts are those of the agent here, also if another manager gets the requests. A group may leave meanwhile.
+            let Some(driver) = demux.driver(group.id()) else { continue };
+            let (reply, answer) = oneshot::channel();
+            if driver.inputs.send(Input::Api(ApiRequest::Counts, reply)).await.is_ok()
+                && let Ok(ApiReply::Counts(counts)) = answer.await
+            {
                 all.push((group, counts));
             }
         }
-        for group in served {
-            let counts = call!(self, group.id(), ApiRequest::Counts, Counts(counts));
-            all.push((group, counts));
-        }
-        all.sort_by_key(|(group, _)| group.id());
         Ok(all)
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::documents;
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 use crate::health::backups::BackupHealth;
 use crate::health::clocks::ClockHealth;
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};

@@ -16,7 +16,7 @@ use tonic::Status;
 use tracing::warn;
 
 use crate::groups::api_link::ApiLink;
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 use crate::history::reader::RecordReader;
 use crate::history::writer::change;
 
@@ -44,7 +44,7 @@ async fn adopt_all(link: &ApiLink, record: &RecordReader) -> Result<(), Status> 
             tokio::time::sleep(CATCH_UP_AFTER).await;
         }
         // Its holders have added them, and fill the gaps of this record.
-        if link.api()?.demux.routes().borrow().relays.contains_key(&group) {
+        if !link.api()?.demux.is_here(group) {
             continue;
         }
         let snapshot = link.ask(group, Input::Snapshot).await?;

@@ -8,14 +8,14 @@ use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 use presence_agent::shard::{HistoryEntry, SourceEventKind};
 use proto::v1::RecordPart;
-use proto::v1::from_holder::Kind;
+use router::StreamId;
 
-use crate::groups::relay::holder::RelaySender;
+use crate::groups::demux::Demux;
 use crate::history::codec;
 
 /// Changes that are handed over at once.
 const MANY: usize = 1_024;
-/// Parts that are kept for relays that connect again. With an earlier end their record has a gap.
+/// Parts that are kept for managers that connect again. With an earlier end their record has a gap.
 const RECENT: usize = 64;
 
 /// The changes of one group that are not handed over yet.
@@ -26,16 +26,19 @@ pub struct RecordWriter {
     next: Applied,
     /// `None` while every manager holds the group.
     recent: Option<VecDeque<RecordPart>>,
-    relays: Vec<RelaySender>,
+    /// Of the managers that get each new part.
+    streams: Vec<StreamId>,
+    demux: Demux,
 }
 
 impl RecordWriter {
-    pub fn new(recorder: Option<Recorder>, group: GroupId) -> RecordWriter {
+    pub fn new(recorder: Option<Recorder>, group: GroupId, demux: Demux) -> RecordWriter {
         RecordWriter {
             recorder,
             next: Applied { group: group.0, ..Applied::default() },
             recent: None,
-            relays: Vec::new(),
+            streams: Vec::new(),
+            demux,
         }
     }
 
@@ -43,11 +46,13 @@ impl RecordWriter {
         self.recent.get_or_insert_default();
     }
 
-    /// Sends a relay all deletions, the parts above the position `recorded`, and from then on each new part.
-    pub fn add_relay(&mut self, relay: RelaySender, recorded: u64, deleted: Vec<(PresentityKey, Position)>) {
+    /// Sends another manager all deletions, the parts above the position `recorded`, and from then on each new part.
+    pub fn add_stream(&mut self, stream: StreamId, recorded: u64, deleted: Vec<(PresentityKey, Position)>) {
         let Applied { group, after, .. } = self.next;
-        let deleted = deleted.into_iter().map(|(key, position)| (key.as_str().into(), position.0)).collect();
-        relay.send(Kind::Record(codec::record_part(Applied { group, deleted, ..Applied::default() })));
+        for deleted in deleted.chunks(MANY) {
+            let deleted = deleted.iter().map(|(key, position)| (key.as_str().into(), position.0)).collect();
+            send(&self.demux, stream, codec::record_part(Applied { group, deleted, ..Applied::default() }));
+        }
         if self.recorder.is_some() {
             let missed = self
                 .recent
@@ -55,20 +60,20 @@ impl RecordWriter {
                 .flatten()
                 .filter(|part| part.span.is_some_and(|span| span.upto > recorded));
             let end = codec::record_part(Applied { group, after, upto: after, ..Applied::default() });
-            missed.cloned().chain([end]).for_each(|part| relay.send(Kind::Record(part)));
-            self.relays.push(relay);
+            if missed.cloned().chain([end]).all(|part| send(&self.demux, stream, part)) {
+                self.streams.push(stream);
+            }
         }
     }
 
     fn share(&mut self, part: &Applied) {
-        self.relays.retain(|relay| !relay.is_closed());
         let Some(recent) =
             self.recent.as_mut().filter(|_| part.after < part.upto || !part.deleted.is_empty())
         else {
             return;
         };
         let part = codec::record_part(part.clone());
-        self.relays.iter().for_each(|relay| relay.send(Kind::Record(part.clone())));
+        self.streams.retain(|stream| send(&self.demux, *stream, part.clone()));
         if recent.len() == RECENT {
             recent.pop_front();
         }
@@ -127,6 +132,11 @@ impl RecordWriter {
     pub fn recorder(&self) -> Option<&Recorder> {
         self.recorder.as_ref()
     }
+}
+
+/// Returns false if the stream has ended.
+fn send(demux: &Demux, stream: StreamId, part: RecordPart) -> bool {
+    demux.with_router(|router, _| router.send_history(stream, part))
 }
 
 /// Returns an entry of the history as the record has it.

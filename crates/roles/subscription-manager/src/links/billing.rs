@@ -33,7 +33,7 @@ use tracing::{Level, debug, enabled, info, warn};
 
 use crate::config::LinkLimits;
 use crate::groups::demux::Demux;
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 use crate::links::billing_codec;
 use crate::metrics::{
     INVALIDATED, INVALIDATIONS_HEARD, LOGINS_REFUSED, QUESTIONS, QUESTIONS_FAILED, QUESTIONS_WAITING,
@@ -517,7 +517,7 @@ mod tests {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let server = tonic::transport::Server::builder().add_service(AuthServer::new(Fake::default()));
         let server = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let demux = Demux::new(placement::SlotTable::round_robin(1), 8, &[], "");
+        let demux = Demux::with_one_group(8);
         let mut inputs = demux.drivers()[0].take_queue().unwrap();
         let link = AuthLink::new(&[url], LinkLimits::default(), &tls::InternalTls::plain()).unwrap();
         let following = tokio::spawn(link.follow(demux));

@@ -13,7 +13,7 @@ use presence_agent::jobs::{CalendarOrder, CalendarResult, CalendarVersion, JobIn
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tracing::warn;
 
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 use crate::health::work;
 use crate::metrics::{CALENDARS_FAILED, FULL};
 

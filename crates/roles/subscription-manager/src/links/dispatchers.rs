@@ -13,7 +13,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
+use presence_agent::exchange::RoutedRequest;
 use presence_agent::{LinkId, driver};
+use router::UnexpectedInput;
 use sip::control::UdpListeners;
 use sip::{Frame, Framed, Limits, Message, Secret, StreamFramer, Uri, Via};
 use tls::{InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
@@ -26,9 +28,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::config::LinkLimits;
-use crate::groups::demux::Demux;
-use crate::groups::driver::Input;
-use crate::groups::relay::holder::ConnectedRelays;
+use crate::groups::demux::{Demux, SipReceiver};
+use crate::groups::input::Input;
+use crate::links::managers::note_dropped;
 use crate::links::stand_in::{self, Needed};
 use crate::metrics::{FULL, LINK_DROPPED, NOT_SIP, Requests, STOOD_IN};
 
@@ -48,7 +50,6 @@ struct Shared {
     flow_key: Secret,
     demux: Demux,
     requests: Requests,
-    relays: ConnectedRelays,
 }
 
 #[derive(Default)]
@@ -181,13 +182,7 @@ impl Links {
             flow_key,
             demux,
             requests,
-            relays: ConnectedRelays::default(),
         }))
-    }
-
-    /// Returns the relays of other managers, which pass requests on.
-    pub fn relays(&self) -> &ConnectedRelays {
-        &self.0.relays
     }
 
     /// Returns the dispatchers that are connected and send pings: their internal addresses and connections.
@@ -244,10 +239,7 @@ impl Links {
 
     /// Sends a response on the connection of its request. If that is closed, the phone repeats the request.
     pub fn respond(&self, link: LinkId, bytes: Bytes) {
-        match ConnectedRelays::is_relayed(link) {
-            true => self.0.relays.respond(link, bytes),
-            false => self.enqueue(&mut self.0.table.lock(), link, bytes),
-        }
+        self.enqueue(&mut self.0.table.lock(), link, bytes);
     }
 
     /// Sends a request to the dispatcher with the internal address `next_hop`, or through another one with the same
@@ -405,12 +397,21 @@ impl Links {
         let Ok(message) = framed.parse(&LIMITS) else {
             return counter!(NOT_SIP).increment(1);
         };
-        let Some(driver) = self.0.demux.route(&message) else {
-            return;
+        let Some(receiver) = self.0.demux.route(&message) else {
+            return note_dropped(UnexpectedInput::UnknownGroup);
         };
-        let input = if message.is_request() {
+        if message.is_request() {
             self.0.requests.count(message.method());
             self.note_dispatcher(link, &message, last);
+        }
+        let driver = match receiver {
+            SipReceiver::Driver(driver) => driver,
+            SipReceiver::Router(group) => {
+                let request = RoutedRequest { link, message, main: None };
+                return self.0.demux.with_router(|router, now| router.request(group, request, now));
+            }
+        };
+        let input = if message.is_request() {
             Input::Agent(driver::Input::Request { link, message, main: None })
         } else {
             Input::Agent(driver::Input::Response(message))
@@ -496,7 +497,6 @@ async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
 
 #[cfg(test)]
 mod tests {
-    use placement::SlotTable;
     use sip::Transport;
     use sip::control::Origin;
     use tokio::net::TcpStream;
@@ -532,7 +532,7 @@ mod tests {
 
     fn links(limits: LinkLimits, flow_key: &Secret) -> Links {
         // No driver reads the queue, so it must hold all pings of a test.
-        let demux = Demux::new(SlotTable::round_robin(1), 64, &[], "");
+        let demux = Demux::with_one_group(64);
         Links::new(limits, InternalTls::plain(), flow_key.clone(), demux)
     }
 

@@ -12,7 +12,7 @@ use proto::v1::Health;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::groups::driver::Input;
+use crate::groups::input::{Delivered, Input};
 use crate::links::calendars::read_calendar;
 use crate::links::integrations::{IntegrationEntries, Integrations};
 
@@ -37,17 +37,6 @@ struct Running {
     /// The states that wait in the agent.
     in_agent: usize,
     _stops: DropGuard,
-}
-
-/// The deliveries of one connector for one group.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Delivered {
-    /// States that are not delivered.
-    pub waiting: usize,
-    pub last: Timestamp,
-    /// Why the last delivery failed.
-    pub failure: Option<String>,
-    pub health: Health,
 }
 
 /// States on their way to a connector. The others wait in the agent.

@@ -16,7 +16,7 @@ use tls::LogLimit;
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
-use crate::groups::driver::Input;
+use crate::groups::input::{FromAmi, Input, PbxHealth};
 use crate::health::work;
 use crate::links::integrations::{IntegrationEntries, Integrations, LocatedPbx};
 use crate::metrics::FULL;
@@ -62,16 +62,6 @@ struct RunningAmi {
     /// The room as the agent knows it.
     room: Room,
 }
-
-/// An event of an AMI connection.
-pub struct FromAmi {
-    domain: Arc<str>,
-    run: u64,
-    event: AmiEvent,
-}
-
-/// The state of the SIP link and the AMI link of each PBX.
-pub type PbxHealth = BTreeMap<String, [v1::PbxLink; 2]>;
 
 impl PbxLink {
     pub fn new(

@@ -12,7 +12,7 @@ use tokio::net::lookup_host;
 use tracing::{info, warn};
 
 use crate::groups::demux::Demux;
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 use crate::metrics::{PEER_SUBSCRIPTIONS, PEER_UP};
 
 /// Another presence service, and where it listens for TLS.

@@ -23,7 +23,7 @@ use tonic::{Request, Response, Status};
 use tracing::info;
 
 use crate::groups::api_link::{ApiLink, OnceJoined};
-use crate::groups::driver::Input;
+use crate::groups::input::Input;
 use crate::groups::restore::RECORD_GAPS;
 use crate::health::backups::BackupHealth;
 use crate::health::vitals::Vitals;
@@ -61,7 +61,7 @@ impl AdminService {
         let reach = async |group| Ok::<_, Status>((group, self.link.catch_up(group).await?.entry()));
         let deadline = tokio::time::Instant::now() + LEADER_WAIT;
         let has_leaders =
-            || demux.reaches_holders() && demux.groups().iter().all(|group| group.status().leader.is_some());
+            || demux.reaches_replicas() && demux.groups().iter().all(|group| group.status().leader.is_some());
         let until_reached = async {
             loop {
                 match try_join_all(demux.ids().into_iter().map(reach)).await {
@@ -88,8 +88,7 @@ impl AdminService {
 
     /// Brings the record up to date with the groups at other managers, as far as they answer.
     async fn report_relayed_changes(&self) {
-        let relayed =
-            self.link.api().map(|api| Vec::from_iter(api.demux.routes().borrow().relays.keys().copied()));
+        let relayed = self.link.api().map(|api| api.demux.remote_groups());
         let report = async |group| {
             self.link.catch_up(group).await.and(self.link.ask(group, Input::ReportRecord).await)
         };

@@ -20,9 +20,9 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{ApiLink, refused};
 use crate::groups::documents;
-use crate::groups::driver::Input;
+use crate::groups::input::Delivered;
+use crate::groups::input::Input;
 use crate::links::integrations::{IntegrationEntries, Integrations};
-use crate::links::jobs::Delivered;
 use crate::metrics::FULL;
 use crate::services::writes::{for_tenant, write_of};
 

@@ -12,6 +12,7 @@ use crate::agent::driver::{Input, Shell};
 use crate::agent::testing::{config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest, Priority};
+use crate::exchange::{FeedUpdate, FromRouter, ToRouter};
 use crate::shard::Level;
 use crate::{Agent, Config, Leading, LogEntry, Now, Output, Silence, Ticket};
 
@@ -55,7 +56,9 @@ impl TwoManagers {
                 slots: slots.clone(),
                 ..config(true)
             };
-            ((node, group), Agent::new(config, now()))
+            let mut agent = Agent::new(config, now());
+            agent.handle(Input::Router(FromRouter::BeginAgain), now());
+            ((node, group), agent)
         });
         let lab = Surroundings {
             now: now(),
@@ -167,12 +170,14 @@ impl Shell for Surroundings {
         }
     }
 
-    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
-        [HOME, USERS].into_iter().filter(|group| *group != self.driven.1)
-    }
-
-    fn pass(&mut self, group: GroupId, input: Input) {
-        self.passed.push(((self.driven.0, group), input));
+    fn route(&mut self, message: ToRouter) {
+        let ToRouter::Publish(mut updates) = message else {
+            panic!("these tests need only feeds: {message:?}")
+        };
+        updates.retain(|update| !matches!(update, FeedUpdate::Quota { .. } | FeedUpdate::QuotaScope(_)));
+        let (node, source) = self.driven;
+        let listener = if source == HOME { USERS } else { HOME };
+        self.passed.push(((node, listener), Input::Router(FromRouter::Feed(source, updates))));
     }
 }
 

@@ -23,6 +23,7 @@ use crate::api::{ApiReply, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::pending::{AuthorisationPurpose, QuestionId};
 use crate::context::{Context, Output};
+use crate::exchange::RoutedRequest;
 use crate::features::{addresses, wall_time};
 use crate::gate::Reader;
 use crate::shard::{CommandRefusal, Shard};
@@ -104,7 +105,11 @@ impl Decisions {
                 cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
             }
             Asker::Dispatcher { link, request, .. } if !cx.config.holds(&question.called) => {
-                cx.outbox.push(Output::Forward { link, request, main: question.called });
+                let group = cx.config.slots.group_of(Slot::of(&question.called));
+                cx.outbox.pass_request(
+                    group,
+                    RoutedRequest { link, message: request, main: Some(question.called) },
+                );
             }
             _ if step == Step::Caller => question.answer(cx, answer, &self.denials),
             _ => self.proceed(cx, id, question),

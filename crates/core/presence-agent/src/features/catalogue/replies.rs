@@ -1,23 +1,21 @@
 //! Holds back the reply to a write that narrows rights until every reachable group has recorded the write. A group without a majority
 //! sends nothing, and records the version when it returns.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use placement::GroupId;
-use proto::v1::ErasureProgress;
 use sip::Instant;
 
 use crate::api::{ApiReply, ApiTicket};
 use crate::config::Config;
 use crate::context::{Context, Outbox, Output};
+use crate::features::progress::GroupProgress;
 use crate::mutants::{Mutant, broken};
 use crate::shard::Bound;
 
 #[derive(Debug, Default)]
 pub(crate) struct HeldReplies {
-    /// The version that each other group has recorded.
-    recorded: BTreeMap<GroupId, u64>,
     /// In the order of the catalogue's log.
     replies: VecDeque<HeldReply>,
 }
@@ -49,26 +47,25 @@ impl HeldReplies {
         });
     }
 
-    /// Ignores the report of a group that has split without the knowledge of this manager: the new group may lack the version.
-    pub fn handle_progress(&mut self, config: &Config, group: GroupId, progress: ErasureProgress) {
-        if config.slots.slots_of(group).count() <= progress.slots as usize {
-            let recorded = self.recorded.entry(group).or_default();
-            *recorded = progress.catalogue.max(*recorded);
-        }
-    }
-
     pub fn is_empty(&self) -> bool {
         self.replies.is_empty()
     }
 
     /// Sends the replies that wait for no reachable group.
-    pub fn release(&mut self, config: &Config, outbox: &mut Outbox, is_lost: impl Fn(GroupId) -> bool) {
+    pub fn release(
+        &mut self,
+        config: &Config,
+        progress: &GroupProgress,
+        outbox: &mut Outbox,
+        is_lost: impl Fn(GroupId) -> bool,
+    ) {
         if self.replies.is_empty() {
             return;
         }
-        let others = config.slots.groups().into_iter().filter(|group| *group != config.group);
-        let reachable = others.filter(|group| !is_lost(*group) && !broken(Mutant::AnsweredBeforeRecorded));
-        let oldest = reachable.map(|group| self.recorded.get(&group).copied().unwrap_or(0)).min();
+        let reachable = progress
+            .others(config)
+            .filter(|(group, _)| !is_lost(*group) && !broken(Mutant::AnsweredBeforeRecorded));
+        let oldest = reachable.map(|(_, progress)| progress.catalogue).min();
         let due = self.replies.partition_point(|reply| oldest.is_none_or(|oldest| reply.version <= oldest));
         for HeldReply { ticket, reply, .. } in self.replies.drain(..due) {
             outbox.push(Output::Reply { ticket, reply });

@@ -15,8 +15,9 @@ use presence::package;
 
 use super::{List, Lists, Place};
 use crate::context::Context;
+use crate::exchange::WatchState;
 use crate::notifier::notify::Body;
-use crate::notifier::watch::{self, WatchState};
+use crate::notifier::watch;
 use crate::shard::SubscriptionId;
 use crate::values::next_hop::NextHop;
 

@@ -2,11 +2,12 @@
 //!
 //! A watch is *undecided* until billing has answered (`rights`). Then it is *stale* after each change of the presentity, its
 //! rules or billing's answer. Before a NOTIFY the state of each stale watch is read, here or from the agent of another group
-//! (`groups`). If the watcher lacks that state, the watch is *fresh* until a NOTIFY has room for it (`body`). So the work for a
+//! (`questions`). If the watcher lacks that state, the watch is *fresh* until a NOTIFY has room for it (`body`). So the work for a
 //! change does not depend on the length of the list.
 
 mod body;
 mod groups;
+mod questions;
 mod rights;
 mod stored;
 
@@ -15,21 +16,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use body::Fresh;
-pub use groups::GroupMessage;
-use groups::{Groups, Question};
+use groups::Groups;
 use people::{RosterNews, Served};
-use placement::{PresentityKey, Slot};
+use placement::PresentityKey;
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence::position::Position;
+use questions::Questions;
 use rights::{Decision, Turns};
 use sip::Instant;
 use stored::{Listed, StoredLists};
 
 use super::peers::PeerWatches;
-use super::watch::{self, WatchState};
+use super::watch;
 use super::watchers::ListWatchers;
 use crate::config::Config;
 use crate::context::Context;
+use crate::exchange::{FeedUpdate, WatchQuestion, WatchState};
 use crate::mutants::{Mutant, broken};
 use crate::requests::responses::Refusal;
 use crate::shard::{Capability, Subscription, SubscriptionId};
@@ -43,6 +45,7 @@ pub(crate) struct Lists {
     stored: StoredLists,
     watchers: ListWatchers,
     groups: Groups,
+    questions: Questions,
     turns: Turns,
     timers: BTreeSet<(Instant, SubscriptionId)>,
     /// The subscriptions whose watchers may lack something, until [`Self::next_woken`].
@@ -76,8 +79,8 @@ struct List {
     addresses: Vec<PresentityKey>,
     rights: rights::Progress,
     stale: BTreeSet<Place>,
-    /// The watches for whose state another group was asked, each with the slot of the main address at that time.
-    awaited: BTreeMap<Place, Slot>,
+    /// The watches for whose state another group was asked.
+    awaited: BTreeSet<Place>,
     fresh: BTreeMap<Place, Fresh>,
     /// While the next NOTIFY is to have the full state: until when it waits for unknown watches.
     full_by: Option<Instant>,
@@ -125,6 +128,7 @@ impl Lists {
             stored: StoredLists::default(),
             watchers: ListWatchers::default(),
             groups: Groups::new(config),
+            questions: Questions::default(),
             turns: Turns::default(),
             timers: BTreeSet::new(),
             woken: BTreeSet::new(),
@@ -226,9 +230,9 @@ impl Lists {
     }
 
     /// Handles a change of a presentity of this group, or of its rules.
-    pub fn handle_change(&mut self, key: &PresentityKey) {
+    pub fn handle_change(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
         if !broken(Mutant::GroupsSilent) {
-            self.groups.report_change(key);
+            cx.outbox.publish(|| FeedUpdate::Changed(key.clone()));
         }
         self.mark_presentity(key);
     }
@@ -252,7 +256,7 @@ impl Lists {
 
     /// Runs the timers of the lists.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
-        self.answer_groups(cx);
+        self.tick_questions(cx);
         let mut entries = 0;
         while let Some(id) = (entries < EXPANDED_PER_TICK).then(|| self.outdated.pop_first()).flatten() {
             self.expand(cx, id);
@@ -302,7 +306,7 @@ impl Lists {
             else {
                 continue;
             };
-            let is_awaited = list.awaited.contains_key(&place);
+            let is_awaited = list.awaited.contains(&place);
             if is_awaited {
                 // The answer may be about a former owner of the address.
                 list.stale.insert(place);
@@ -326,7 +330,7 @@ impl Lists {
                     watch::state(cx, &list.subscription.dialog, &list.addresses, main.as_str(), billing);
                 list.set_state(place, state);
             } else {
-                list.awaited.insert(place, Slot::of(&main));
+                list.awaited.insert(place);
                 elsewhere.push((place, main, billing));
             }
         }
@@ -341,7 +345,7 @@ impl Lists {
                 .cloned()
                 .collect();
             let needs_read = elsewhere.iter().any(|(place, ..)| list.watches[usize::from(*place)].sent == 0);
-            let question = Question {
+            let question = WatchQuestion {
                 id,
                 generation: list.generation,
                 subscription,
@@ -349,7 +353,7 @@ impl Lists {
                 needs_read,
                 watches: Vec::new(),
             };
-            self.groups.ask(cx.config, &question, elsewhere);
+            self.questions.ask(cx, &question, elsewhere);
         }
         let for_groups = list.takeover_by.filter(|_| !list.awaited.is_empty() || !self.groups.have_started());
         match list.full_by.map(|by| for_groups.map_or(by, |later| later.max(by))) {
@@ -400,7 +404,7 @@ impl Lists {
         for (id, place) in self.indexed(key) {
             let Some(list) = self.lists.get_mut(&id).filter(|_| place != SOURCE) else { continue };
             // An answer that arrives after the report of a change includes that change.
-            if !list.awaited.contains_key(&place) {
+            if !list.awaited.contains(&place) {
                 list.mark(place);
                 self.woken.insert(id);
             }
@@ -424,7 +428,7 @@ impl List {
             addresses: Vec::new(),
             rights: rights::Progress::default(),
             stale: BTreeSet::new(),
-            awaited: BTreeMap::new(),
+            awaited: BTreeSet::new(),
             fresh: BTreeMap::new(),
             full_by: None,
             takeover_by: None,
@@ -465,7 +469,7 @@ impl List {
         self.tag = body::TAG_OF_NOTHING;
         let unread: Vec<_> = self
             .places()
-            .filter(|place| !self.fresh.contains_key(place) && !self.awaited.contains_key(place))
+            .filter(|place| !self.fresh.contains_key(place) && !self.awaited.contains(place))
             .collect();
         self.stale.extend(unread);
         *self.full_by.get_or_insert(now + MAX_WAIT)

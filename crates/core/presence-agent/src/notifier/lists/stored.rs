@@ -3,27 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
-use serde::{Deserialize, Serialize};
 
 use crate::context::Context;
+use crate::exchange::ListDocuments;
 use crate::shard::{Dialog, Presentity, STORED, entry_key};
 
 /// By the address under which they are stored. The documents share their bytes with the shards.
 #[derive(Debug, Default)]
-pub(super) struct StoredLists(BTreeMap<PresentityKey, Arc<Stored>>);
-
-#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Stored {
-    /// The list with this address.
-    list: Option<Bytes>,
-    /// The lists that this user made for itself, and their addresses.
-    own: Bytes,
-    own_addresses: Vec<String>,
-}
+pub(super) struct StoredLists(BTreeMap<PresentityKey, Arc<ListDocuments>>);
 
 /// An entry of a list.
 #[derive(Debug, PartialEq)]
@@ -37,21 +27,17 @@ pub(super) struct Listed {
 /// Entries that are read for one list, including duplicates and inner lists.
 const MAX_READ: usize = 10 * MAX_ENTRIES;
 
-impl Stored {
-    /// Returns `None` if the presentity has no list.
-    pub fn of(presentity: &Presentity) -> Option<Arc<Stored>> {
-        let document = |fact| presentity.documents.get(fact).map(|stored| stored.document.clone());
-        let (list, own) = (document(Fact::List), document(Fact::OwnLists).unwrap_or_default());
-        if list.is_none() && own.is_empty() {
-            return None;
-        }
-        let lists = resource_lists::parse_own(&own).unwrap_or_default();
-        Some(Arc::new(Stored {
-            list,
-            own,
-            own_addresses: lists.into_iter().map(|list| list.address).collect(),
-        }))
+/// Returns `None` if the presentity has no list.
+pub(super) fn documents_of(presentity: &Presentity) -> Option<Arc<ListDocuments>> {
+    let document = |fact| presentity.documents.get(fact).map(|stored| stored.document.clone());
+    let list = document(Fact::List);
+    let own = document(Fact::OwnLists).unwrap_or_default();
+    if list.is_none() && own.is_empty() {
+        return None;
     }
+    let own_lists = resource_lists::parse_own(&own).unwrap_or_default();
+    let own_addresses = own_lists.into_iter().map(|list| list.address).collect();
+    Some(Arc::new(ListDocuments { list, own, own_addresses }))
 }
 
 impl Listed {
@@ -70,12 +56,16 @@ impl Listed {
 
 impl StoredLists {
     pub fn has(&self, address: &str, watcher: &str) -> bool {
-        let is_own = |stored: &Arc<Stored>| stored.own_addresses.iter().any(|own| own == address);
+        let is_own = |stored: &Arc<ListDocuments>| stored.own_addresses.iter().any(|own| own == address);
         self.0.get(address).is_some_and(|stored| stored.list.is_some())
             || self.0.get(watcher).is_some_and(is_own)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&PresentityKey, &Arc<Stored>)> {
+    pub fn get(&self, key: &PresentityKey) -> Option<&Arc<ListDocuments>> {
+        self.0.get(key)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&PresentityKey, &Arc<ListDocuments>)> {
         self.0.iter()
     }
 
@@ -88,7 +78,7 @@ impl StoredLists {
         self.0.iter().filter(|(_, stored)| stored.list.is_some()).map(|(address, _)| address)
     }
 
-    pub fn set(&mut self, key: PresentityKey, stored: Option<Arc<Stored>>) {
+    pub fn set(&mut self, key: PresentityKey, stored: Option<Arc<ListDocuments>>) {
         match stored {
             Some(stored) => self.0.insert(key, stored),
             None => self.0.remove(&key),

@@ -207,7 +207,9 @@ impl Level3Replica {
             }
             // The next heartbeat has it.
             FeedUpdate::Erased(progress) => self.progress = progress,
-            FeedUpdate::Catalogue(..) => return Err(WireFault::Unsendable("the catalogue")),
+            FeedUpdate::Catalogue(..) | FeedUpdate::Frozen(_) => {
+                return Err(WireFault::Unsendable("the catalogue"));
+            }
         }
         Ok(())
     }

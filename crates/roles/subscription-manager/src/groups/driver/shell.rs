@@ -1,6 +1,6 @@
 //! The surroundings of an agent at a manager: where each of its outputs goes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,18 +12,17 @@ use placement::{GroupId, PresentityKey};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, RosterState};
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
-use presence_agent::driver::{self, Shell};
+use presence_agent::driver::Shell;
+use presence_agent::exchange::{FeedUpdate, ToRouter};
 use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
+use router::GroupRoutes;
 use sip::Instant;
 use tls::LogLimit;
-use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
-use super::Input;
 use crate::groups::boards::Boards;
-use crate::groups::demux::{Demux, DriverHandle, Routes};
-use crate::groups::relay::holder::RelaySender;
+use crate::groups::demux::{Demux, DriverHandle};
 use crate::history::writer::RecordWriter;
 use crate::links::billing::{self, AuthLink};
 use crate::links::dispatchers::Links;
@@ -39,12 +38,10 @@ use crate::metrics::{
 pub struct ManagerShell {
     pub clock: Clock,
     pub group: Group,
-    pub routes: Routes,
-    /// The relays of other managers that follow this group.
-    pub relays: BTreeMap<GroupId, RelaySender>,
+    pub routes: GroupRoutes,
     pub own: Arc<DriverHandle>,
-    /// Inputs for other groups whose queues were full, in order. The dispatchers limit the requests without a response.
-    pub unsent: BTreeMap<GroupId, VecDeque<Input>>,
+    /// What the agent has for the router, which gets it with one lock.
+    pub routed: Vec<ToRouter>,
     pub links: Links,
     /// `None` if authorisation is disabled.
     pub auth: Option<AuthLink>,
@@ -98,7 +95,11 @@ impl Shell for ManagerShell {
             Output::Respond { link, bytes } => {
                 self.meters.responded(&bytes);
                 refusals::log(&bytes);
-                self.links.respond(link, bytes);
+                if router::is_routed(link) {
+                    self.demux.with_router(|router, _| router.respond(link, bytes));
+                } else {
+                    self.links.respond(link, bytes);
+                }
             }
             Output::Send { next_hop, bytes } => {
                 self.meters.notifies.increment(1);
@@ -111,8 +112,7 @@ impl Shell for ManagerShell {
                 }
             }
             Output::SlotsMoved(slots) => {
-                self.demux.set_slots(&slots);
-                self.routes.clone_from(&self.demux.routes().borrow());
+                self.demux.with_router(|router, now| router.set_slots(&slots, now));
                 // The new group reports no changes before it has started.
                 self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
@@ -152,57 +152,35 @@ impl Shell for ManagerShell {
             // `Agent::drive` has performed these.
             Output::Authorise { .. }
             | Output::Propose { .. }
-            | Output::Forward { .. }
-            | Output::PassOn { .. }
-            | Output::Move { .. }
-            | Output::Imported { .. } => {}
+            | Output::ProposeCounted { .. }
+            | Output::Route(_) => {}
         }
     }
 
-    fn ready_groups(&self) -> impl Iterator<Item = GroupId> {
-        let Routes { groups, relays, .. } = &self.routes;
-        let groups = groups.keys().chain(relays.keys().filter(|group| !groups.contains_key(group)));
-        let followers =
-            self.relays.iter().filter(|(_, relay)| relay.has_room()).map(|(follower, _)| follower);
-        groups
-            .filter(|group| **group != self.group.id() && !self.unsent.contains_key(group))
-            .chain(followers)
-            .copied()
+    fn route(&mut self, message: ToRouter) {
+        let is_quota = |update: &FeedUpdate| matches!(update, FeedUpdate::Quota { .. });
+        let has_quota = matches!(&message, ToRouter::Publish(updates) if updates.iter().any(is_quota));
+        self.routed.push(message);
+        // A subscription must count before its 200 leaves, because the next SUBSCRIBE of the phone may go to another group.
+        if has_quota {
+            self.flush_routed();
+        }
     }
 
-    fn pass(&mut self, group: GroupId, input: driver::Input) {
-        let (is_relayed, is_muted) = (self.routes.relays.contains_key(&group), self.is_relayed());
-        let inputs = match (input, self.relays.get(&group)) {
-            (driver::Input::FromGroup(news), Some(follower)) => return follower.send_news(news),
-            (driver::Input::FromGroup(mut message), None) if is_relayed || is_muted => {
-                let questions = message.take_questions().map(driver::Input::FromGroup);
-                [questions, (!is_muted).then_some(driver::Input::FromGroup(message))]
-            }
-            (input, _) => [Some(input), None],
-        };
-        self.unsent.entry(group).or_default().extend(inputs.into_iter().flatten().map(Input::Agent));
-        self.send_waiting();
+    fn subscriptions_elsewhere(&self, scope: GroupId, account: u64) -> u32 {
+        self.demux.with_router(|router, _| router.subscriptions_elsewhere(self.group.id(), scope, account))
     }
 }
 
 impl ManagerShell {
-    /// Returns whether the other agents of this manager get the reports of this group from another holder. Two sources would overtake each other.
-    pub fn is_relayed(&self) -> bool {
-        self.routes.relays.contains_key(&self.group.id())
-    }
-
-    /// Sends the inputs for other groups as far as their queues have room. Those for a group without a driver are dropped.
-    pub fn send_waiting(&mut self) {
-        self.unsent.retain(|group, inputs| {
-            while let Some(input) = inputs.pop_front() {
-                if let Some(driver) = self.routes.destination(*group, &input)
-                    && let Err(TrySendError::Full(input)) = driver.inputs.try_send(input)
-                {
-                    inputs.push_front(input);
-                    break;
-                }
+    pub fn flush_routed(&mut self) {
+        if self.routed.is_empty() {
+            return;
+        }
+        self.demux.with_router(|router, now| {
+            for message in self.routed.drain(..) {
+                router.handle_agent(self.group.id(), message, now);
             }
-            !inputs.is_empty()
         });
     }
 }

@@ -1,0 +1,64 @@
+//! The topic of quotas: how many subscriptions each account has in this group, because the subscriptions of one account are in all groups.
+//!
+//! The log of a group counts its own subscriptions, and a command carries the count of the other groups. So subscriptions that begin in
+//! several groups at the same moment can exceed a quota by those in flight. Without a listener nothing is counted here.
+
+use std::collections::BTreeMap;
+
+use placement::GroupId;
+
+use crate::config::Config;
+use crate::context::Outbox;
+use crate::exchange::FeedUpdate;
+use crate::shard::Shard;
+
+/// What the listeners have got.
+#[derive(Debug, Default)]
+pub(crate) struct AccountCounts {
+    /// `None` until the feed has begun.
+    scope: Option<GroupId>,
+    /// By the hash of the account; without zeros.
+    counts: BTreeMap<u64, u32>,
+}
+
+impl AccountCounts {
+    /// Counts all subscriptions of the shard. Returns the whole topic.
+    pub fn begin(&mut self, config: &Config, shard: &Shard) -> impl Iterator<Item = FeedUpdate> {
+        self.scope = Some(scope(config, shard));
+        self.counts.clear();
+        for account in shard.accounts() {
+            *self.counts.entry(account).or_default() += 1;
+        }
+        let quotas =
+            self.counts.iter().map(|(&account, &subscriptions)| FeedUpdate::Quota { account, subscriptions });
+        self.scope.map(FeedUpdate::QuotaScope).into_iter().chain(quotas)
+    }
+
+    /// Publishes what the last command has changed.
+    pub fn follow(&mut self, config: &Config, shard: &Shard, outbox: &mut Outbox) {
+        if self.scope.is_none() || shard.counted().is_empty() {
+            return;
+        }
+        let scope = scope(config, shard);
+        if self.scope.replace(scope) != Some(scope) {
+            outbox.publish(|| FeedUpdate::QuotaScope(scope));
+        }
+        for &(account, change) in shard.counted() {
+            let before = self.counts.remove(&account).unwrap_or(0);
+            let subscriptions = u32::try_from(i64::from(before) + change).unwrap_or(0);
+            if subscriptions > 0 {
+                self.counts.insert(account, subscriptions);
+            }
+            outbox.publish(|| FeedUpdate::Quota { account, subscriptions });
+        }
+    }
+}
+
+/// Returns a name of the groups that share quotas. Level 2 counted in each group, so there these are the parts of one such group.
+pub(crate) fn scope(config: &Config, shard: &Shard) -> GroupId {
+    if config.settings.quotas_across_groups.unwrap_or(shard.is_strict()) {
+        GroupId::SYSTEM
+    } else {
+        shard.first_ancestor().unwrap_or(config.group)
+    }
+}
