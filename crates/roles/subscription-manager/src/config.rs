@@ -19,7 +19,7 @@ pub struct Config {
     pub domains: Vec<String>,
     /// Which users may watch which across domains.
     pub tenants: Tenants,
-    pub peers: Vec<crate::PeerServer>,
+    pub peers: Vec<PeerServer>,
     pub secret: Secret,
     pub auth: Auth,
     pub agent: Settings,
@@ -34,6 +34,15 @@ pub struct Config {
     pub connectors: connectors::Connectors,
     /// The PBXs of domains.
     pub pbxs: pbx::Pbxs,
+}
+
+/// Another presence service, and where it listens for TLS.
+#[derive(Clone, Debug)]
+pub struct PeerServer {
+    pub peer: presence_agent::config::Peer,
+    pub port: u16,
+    /// The most new requests per second of each group at each manager.
+    pub per_second: u32,
 }
 
 /// How requests are authorised.

@@ -2,6 +2,8 @@
 //!
 //! This crate has no rules of presence. Each group has a driver, a task that owns the group's agent. All other
 //! tasks send their inputs to the driver through one bounded queue. The crate `router` connects the groups, here and at other managers.
+//!
+//! A module imports only those before it: `wire`, `compat`, `routing`, `history`, `links`, `groups`, `health`, `tasks`, `services`, `manager`.
 
 mod compat;
 pub mod config;
@@ -11,13 +13,16 @@ mod history;
 mod links;
 mod manager;
 pub mod metrics;
+mod refusals;
+mod routing;
 mod services;
+mod tasks;
 #[cfg(test)]
 mod testing;
+mod wall_clock;
 mod wire;
 
-pub use config::{Auth, Config};
+pub use config::{Auth, Config, PeerServer};
 pub use groups::restore::GroupConverter;
 pub use groups::roster_link::roster_slot;
-pub use links::peers::PeerServer;
 pub use manager::{BindError, Manager};

@@ -12,4 +12,3 @@ pub(crate) mod peers;
 pub(crate) mod refusals;
 pub(crate) mod spans;
 pub(crate) mod stand_in;
-pub(crate) mod supplier;

@@ -23,8 +23,6 @@ use tracing::{error, info, warn};
 
 use crate::config::{Auth, Config};
 use crate::groups::api_link::{Api, ApiLink};
-use crate::groups::boards::Boards;
-use crate::groups::demux::{Demux, DemuxConfig};
 use crate::groups::driver::{Driver, Neighbours};
 use crate::health::backups::BackupHealth;
 use crate::health::shortage;
@@ -34,6 +32,8 @@ use crate::links::billing::AuthLink;
 use crate::links::dispatchers::{LIMITS, Links};
 use crate::links::integrations::Integrations;
 use crate::links::managers::{GroupsService, ManagerLinks};
+use crate::routing::boards::Boards;
+use crate::routing::demux::{Demux, DemuxConfig};
 use crate::services::ManagerServices;
 
 /// A manager whose ports are bound and whose data folder is locked.
@@ -241,7 +241,7 @@ impl ActiveManager {
         let supplying = self
             .auth
             .clone()
-            .map(|auth| tokio::spawn(crate::links::supplier::run(self.api.clone(), auth, supplied)));
+            .map(|auth| tokio::spawn(crate::tasks::supplier::run(self.api.clone(), auth, supplied)));
         let collecting = tokio::spawn(crate::health::work::collect(
             self.api.clone(),
             backup_health.clone(),
@@ -249,8 +249,8 @@ impl ActiveManager {
             collected,
         ));
         let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
-        let adopting = record
-            .map(|record| tokio::spawn(crate::history::adoption::run(self.api.clone(), record, adopted)));
+        let adopting =
+            record.map(|record| tokio::spawn(crate::tasks::adoption::run(self.api.clone(), record, adopted)));
         let sharing =
             tokio::spawn(backup_health.share(self.node.members(), self.node.directory(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {

@@ -18,12 +18,12 @@ use tonic::{Code, Status};
 
 use crate::config::LinkLimits;
 use crate::groups::addresses;
-use crate::groups::boards::Boards;
-use crate::groups::demux::Demux;
 use crate::groups::documents;
-use crate::groups::input::Input;
 use crate::links::billing::AuthLink;
 use crate::links::integrations::Integrations;
+use crate::routing::boards::Boards;
+use crate::routing::demux::Demux;
+use crate::routing::input::Input;
 
 /// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
 macro_rules! call {

@@ -28,9 +28,6 @@ use tokio_util::sync::CancellationToken;
 
 use self::shell::{Clock, ManagerShell};
 use crate::config::Config;
-use crate::groups::boards::Boards;
-use crate::groups::demux::{Demux, Routes};
-use crate::groups::input::Input;
 use crate::history::writer::RecordWriter;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
@@ -39,6 +36,9 @@ use crate::links::jobs::JobLink;
 use crate::links::pbxs::PbxLink;
 use crate::links::spans::Tracer;
 use crate::metrics::{Gauges, Meters};
+use crate::routing::boards::Boards;
+use crate::routing::demux::{Demux, Routes};
+use crate::routing::input::Input;
 
 pub struct Driver {
     agent: Agent,

@@ -18,6 +18,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use tonic::{Code, Status};
 
 use crate::groups::api_link::{Api, ApiLink, call, failure};
+use crate::refusals::{full, refusal};
 
 /// The bytes of the people and audit entries in one command, which has at most 60 KiB.
 const BATCH_BYTES: usize = 40 * 1024;
@@ -267,26 +268,6 @@ pub fn refuse_lists(served: &Served, lists: &BTreeSet<PresentityKey>, person: &P
         ))),
         None => Ok(()),
     }
-}
-
-pub fn refusal(BadChange { kind, fault, remedy }: BadChange) -> Status {
-    let code = match kind {
-        BadChangeKind::Invalid => Code::InvalidArgument,
-        BadChangeKind::Forbidden => Code::PermissionDenied,
-        BadChangeKind::Missing => Code::NotFound,
-        BadChangeKind::Conflict | BadChangeKind::ConditionUnmet => Code::FailedPrecondition,
-    };
-    let status = Status::with_details(code, fault, remedy.into());
-    if kind == BadChangeKind::ConditionUnmet { RefusalCause::Condition.mark(status) } else { status }
-}
-
-/// Counts and refuses a request at the limit with this key.
-pub fn full(key: &'static str, max: usize) -> Status {
-    metrics::counter!(crate::metrics::FULL, "bound" => key).increment(1);
-    refusal(BadChangeKind::Conflict.because(
-        format!("the limit of {max} {key} is reached"),
-        format!("remove some, or ask the operator to raise `limits.{key}`"),
-    ))
 }
 
 /// Returns the id of a new person.

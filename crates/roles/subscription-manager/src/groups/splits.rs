@@ -14,8 +14,8 @@ use tonic::Status;
 use tracing::{debug, info};
 
 use crate::groups::api_link::ApiLink;
-use crate::groups::input::Input;
 use crate::metrics::FULL;
+use crate::routing::input::Input;
 
 /// Also the least time between two splits that no operator has asked for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);

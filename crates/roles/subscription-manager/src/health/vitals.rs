@@ -18,8 +18,8 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::groups::api_link::{Api, ApiLink};
-use crate::health::work::now;
 use crate::metrics::Tally;
+use crate::wall_clock::now;
 
 const SAMPLE_SECONDS: u64 = 10;
 const MAX_SAMPLES: usize = 360;

@@ -1,7 +1,7 @@
 //! Collects the health of all work in the background at this manager, for `Admin.Status` and the metrics.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use metrics::gauge;
@@ -11,10 +11,11 @@ use tokio::sync::watch;
 
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::documents;
-use crate::groups::input::Input;
 use crate::health::backups::BackupHealth;
 use crate::health::clocks::ClockHealth;
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
+use crate::routing::input::Input;
+use crate::wall_clock::now;
 
 /// This manager's part of the gauges, by kind and name: the number of failing things, and the last success.
 #[derive(Default)]
@@ -54,11 +55,6 @@ pub async fn collect(
         collected.send_replace(all);
         tokio::time::sleep(INTERVAL).await;
     }
-}
-
-/// Returns the milliseconds since 1970.
-pub fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 /// Returns nothing while the catalogue is complete and has a majority, and during the start of this manager.

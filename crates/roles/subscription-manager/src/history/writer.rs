@@ -10,8 +10,8 @@ use presence_agent::shard::{HistoryEntry, SourceEventKind};
 use proto::v1::RecordPart;
 use router::StreamId;
 
-use crate::groups::demux::Demux;
 use crate::history::codec;
+use crate::routing::demux::Demux;
 
 /// Changes that are handed over at once.
 const MANY: usize = 1_024;

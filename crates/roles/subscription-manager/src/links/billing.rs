@@ -32,12 +32,12 @@ use tonic::{Code, Status};
 use tracing::{Level, debug, enabled, info, warn};
 
 use crate::config::LinkLimits;
-use crate::groups::demux::Demux;
-use crate::groups::input::Input;
 use crate::links::billing_codec;
 use crate::metrics::{
     INVALIDATED, INVALIDATIONS_HEARD, LOGINS_REFUSED, QUESTIONS, QUESTIONS_FAILED, QUESTIONS_WAITING,
 };
+use crate::routing::demux::Demux;
+use crate::routing::input::Input;
 
 mod adapters;
 
@@ -185,7 +185,7 @@ impl AuthLink {
             {
                 accounts.extend(piece.accounts);
                 if accounts.len() > max {
-                    return Err(crate::groups::roster_link::full("people", max));
+                    return Err(crate::refusals::full("people", max));
                 }
             }
             Ok(accounts)

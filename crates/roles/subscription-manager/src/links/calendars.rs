@@ -13,9 +13,9 @@ use presence_agent::jobs::{CalendarOrder, CalendarResult, CalendarVersion, JobIn
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tracing::warn;
 
-use crate::groups::input::Input;
-use crate::health::work;
 use crate::metrics::{CALENDARS_FAILED, FULL};
+use crate::routing::input::Input;
+use crate::wall_clock;
 
 /// A file up to this size needs no permit, so slow servers with large files delay no small calendar.
 const SMALL: RequestLimits = RequestLimits { timeout: Duration::from_secs(30), body: 4 << 20 };
@@ -71,7 +71,7 @@ async fn parse(
 ) -> Result<CalendarResult, String> {
     let _permit = PARSER.acquire().await;
     let parse =
-        move || order.calendar.meetings(&file, &order.account, Timestamp(work::now()), order.max_bytes);
+        move || order.calendar.meetings(&file, &order.account, Timestamp(wall_clock::now()), order.max_bytes);
     let parsed = tokio::task::spawn_blocking(parse).await.map_err(|panic| panic.to_string())?;
     let (meetings, last_read) = parsed.map_err(refusal)?;
     Ok(CalendarResult::Read(meetings, Box::new(last_read), version))

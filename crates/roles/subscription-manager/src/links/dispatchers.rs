@@ -28,11 +28,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::config::LinkLimits;
-use crate::groups::demux::{Demux, SipReceiver};
-use crate::groups::input::Input;
 use crate::links::managers::note_dropped;
 use crate::links::stand_in::{self, Needed};
 use crate::metrics::{FULL, LINK_DROPPED, NOT_SIP, Requests, STOOD_IN};
+use crate::routing::demux::{Demux, SipReceiver};
+use crate::routing::input::Input;
 
 /// The connections of this manager. Clones share them.
 #[derive(Clone)]

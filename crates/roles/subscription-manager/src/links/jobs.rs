@@ -12,9 +12,9 @@ use proto::v1::Health;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::groups::input::{Delivered, Input};
 use crate::links::calendars::read_calendar;
 use crate::links::integrations::{IntegrationEntries, Integrations};
+use crate::routing::input::{Delivered, Input};
 
 /// The link of one group. Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct JobLink {

@@ -31,12 +31,12 @@ use tonic::Status;
 use tracing::{debug, info, warn};
 
 pub use self::replica::GroupsService;
-use crate::groups::boards::Boards;
-use crate::groups::demux::{Demux, StreamHandle};
 use crate::history::codec;
 use crate::links::dispatchers::Links;
 use crate::links::integrations::Integrations;
 use crate::metrics::{FULL, HOLDER_REACHED, RELAYED, ROUTER_DROPPED};
+use crate::routing::boards::Boards;
+use crate::routing::demux::{Demux, StreamHandle};
 use crate::wire::WireError;
 
 /// Encoded messages that wait for gRPC.

@@ -16,10 +16,10 @@ use tls::LogLimit;
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
-use crate::groups::input::{FromAmi, Input, PbxHealth};
-use crate::health::work;
 use crate::links::integrations::{IntegrationEntries, Integrations, LocatedPbx};
 use crate::metrics::FULL;
+use crate::routing::input::{FromAmi, Input, PbxHealth};
+use crate::wall_clock;
 
 /// Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct PbxLink {
@@ -349,9 +349,10 @@ impl Used {
             [self.sip_health(), self.ami.as_ref().map(|ami| ami.health.clone()).unwrap_or_default()];
         for (link, mut health) in links.iter_mut().zip(self.history.clone()) {
             if link.down > 0 {
-                health.failed(work::now(), link.error.clone());
+                health.failed(wall_clock::now(), link.error.clone());
             } else if link.up > 0 {
-                health.succeeded(work::now(), Some(link.error.clone()).filter(|error| !error.is_empty()));
+                health
+                    .succeeded(wall_clock::now(), Some(link.error.clone()).filter(|error| !error.is_empty()));
             } else {
                 continue;
             }

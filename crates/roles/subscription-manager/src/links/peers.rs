@@ -11,19 +11,10 @@ use sip::remote::RemoteServer;
 use tokio::net::lookup_host;
 use tracing::{info, warn};
 
-use crate::groups::demux::Demux;
-use crate::groups::input::Input;
+use crate::config::PeerServer;
 use crate::metrics::{PEER_SUBSCRIPTIONS, PEER_UP};
-
-/// Another presence service, and where it listens for TLS.
-#[derive(Clone, Debug)]
-pub struct PeerServer {
-    pub peer: presence_agent::config::Peer,
-
-    pub port: u16,
-    /// The most new requests per second of each group at each manager.
-    pub per_second: u32,
-}
+use crate::routing::demux::Demux;
+use crate::routing::input::Input;
 
 const LOOK_UP_EVERY: Duration = Duration::from_secs(30);
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(3);

@@ -23,10 +23,10 @@ use tonic::{Request, Response, Status};
 use tracing::info;
 
 use crate::groups::api_link::{ApiLink, OnceJoined};
-use crate::groups::input::Input;
 use crate::groups::restore::RECORD_GAPS;
 use crate::health::backups::BackupHealth;
 use crate::health::vitals::Vitals;
+use crate::routing::input::Input;
 use crate::services::codec;
 use crate::services::history::HistoryService;
 

@@ -1,7 +1,7 @@
 //! A board: the one way in which pages and programs follow state at a manager (`Readers.FollowBoard`, `Presence.Watch`).
 //!
 //! A board is authorised once for each person, and again when billing reports a change. It reads the people whom a change has marked
-//! (`groups::boards`), and sends the tiles that differ from the last ones. So a change that the rules hide causes no message.
+//! (`routing::boards`), and sends the tiles that differ from the last ones. So a change that the rules hide causes no message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -22,7 +22,7 @@ use tonic::Status;
 
 use crate::groups::addresses;
 use crate::groups::api_link::{ApiLink, call};
-use crate::groups::boards::{BoardLimit, BoardMarks};
+use crate::routing::boards::{BoardLimit, BoardMarks};
 use crate::services::codec;
 use crate::services::views::{MAX_PLACES, ReaderViews, is_undecided, no_majority, state_name};
 

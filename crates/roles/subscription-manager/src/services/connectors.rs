@@ -20,10 +20,10 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{ApiLink, refused};
 use crate::groups::documents;
-use crate::groups::input::Delivered;
-use crate::groups::input::Input;
 use crate::links::integrations::{IntegrationEntries, Integrations};
 use crate::metrics::FULL;
+use crate::routing::input::Delivered;
+use crate::routing::input::Input;
 use crate::services::writes::{for_tenant, write_of};
 
 pub struct ConnectorsService {
@@ -197,7 +197,7 @@ fn listed(
 fn shown(settings: &Settings, is_in_file: bool, problem: String, delivered: Option<&Delivered>) -> Connector {
     let Delivered { waiting, last, failure, mut health } = delivered.cloned().unwrap_or_default();
     if !problem.is_empty() {
-        health.failed(crate::health::work::now(), &problem);
+        health.failed(crate::wall_clock::now(), &problem);
     }
     Connector {
         name: settings.name.clone(),

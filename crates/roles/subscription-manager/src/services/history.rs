@@ -17,10 +17,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{ApiLink, OnceJoined, call, refused};
-use crate::groups::input::Input;
 use crate::history::codec::{fill_piece, gap, record_gap};
 use crate::history::reader::{MAX_CHANGES, RecordReader};
 use crate::history::writer::change;
+use crate::routing::input::Input;
 use crate::services::codec;
 use crate::services::writes::write_of;
 

@@ -23,10 +23,10 @@ use tonic::{Code, Request, Response, Status};
 use crate::groups::addresses;
 use crate::groups::api_link::{Api, ApiLink, failure, refused};
 use crate::groups::documents;
-use crate::groups::input::{Input, PbxHealth};
 use crate::links::integrations::{Integration, LocatedPbx};
 use crate::links::pbxs::names_in;
 use crate::metrics::FULL;
+use crate::routing::input::{Input, PbxHealth};
 use crate::services::views::ReaderViews;
 use crate::services::writes::{time_left, write_of};
 

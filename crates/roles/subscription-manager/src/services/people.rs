@@ -19,7 +19,7 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 
 use crate::groups::api_link::ApiLink;
-use crate::groups::roster_link::refusal;
+use crate::refusals::refusal;
 use crate::services::history::HistoryService;
 use crate::services::writes::write_of;
 

@@ -9,7 +9,7 @@ use proto::v1::{self, SubscriptionState};
 use tonic::Status;
 
 use crate::groups::api_link::{ApiLink, call, failure};
-use crate::groups::boards::MAX_QUESTIONS;
+use crate::routing::boards::MAX_QUESTIONS;
 
 /// The most people of one board or request.
 pub const MAX_PLACES: usize = 2_000;

@@ -21,8 +21,6 @@ use tls::LogLimit;
 use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
-use crate::groups::boards::Boards;
-use crate::groups::demux::{Demux, DriverHandle};
 use crate::history::writer::RecordWriter;
 use crate::links::billing::{self, AuthLink};
 use crate::links::dispatchers::Links;
@@ -34,6 +32,8 @@ use crate::links::spans::Tracer;
 use crate::metrics::{
     ASKED_AGAIN, DIVERGED, FULL, Meters, PENDING, PROPOSALS_FULL, QUOTA_USED_UP, REJECTED, UNREADABLE,
 };
+use crate::routing::boards::Boards;
+use crate::routing::demux::{Demux, DriverHandle};
 
 pub struct ManagerShell {
     pub clock: Clock,

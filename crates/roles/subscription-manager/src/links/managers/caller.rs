@@ -15,7 +15,7 @@ use tracing::debug;
 
 use super::{ManagerLinks, QUEUE, fail_call};
 use crate::compat::wire::{Level3Caller, MAX_LEVEL_3_BYTES};
-use crate::groups::demux::StreamHandle;
+use crate::routing::demux::StreamHandle;
 use crate::wire::{CallerCodec, MAX_MESSAGE_BYTES, ProtobufCodec};
 
 /// From this level on every manager has the service `Routing`.

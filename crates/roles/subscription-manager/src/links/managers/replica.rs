@@ -20,9 +20,9 @@ use tracing::debug;
 
 use super::{ManagerLinks, QUEUE, fail_call, note_refused};
 use crate::compat::wire::{Level3Replica, MAX_LEVEL_3_BYTES};
-use crate::groups::demux::StreamHandle;
-use crate::groups::input::Input;
 use crate::links::dispatchers::LIMITS;
+use crate::routing::demux::StreamHandle;
+use crate::routing::input::Input;
 use crate::wire::{MAX_MESSAGE_BYTES, ProtobufCodec, ReplicaCodec};
 
 /// For the first message of a stream, which names the group.

@@ -13,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::{PeopleService, Pieces};
-use crate::groups::input::Input;
+use crate::routing::input::Input;
 use crate::services::codec;
 
 /// The lines of one piece.

@@ -18,7 +18,8 @@ use tonic::{Code, Status};
 use super::{PeopleService, Pieces};
 use crate::config::LinkLimits;
 use crate::groups::api_link::{Api, ApiLink, failure, refused};
-use crate::groups::roster_link::{new_id, refusal, refuse_lists};
+use crate::groups::roster_link::{new_id, refuse_lists};
+use crate::refusals::refusal;
 use crate::services::writes::time_left;
 
 /// After 4 s without a sign of this manager the HTTP role reports an interruption. An import that went on then could undo later changes,

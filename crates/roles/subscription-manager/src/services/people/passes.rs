@@ -7,7 +7,7 @@ use proto::v1::{self, AuditEntry, Pass, PassKind};
 use tonic::Status;
 
 use crate::groups::api_link::{Api, ApiLink};
-use crate::groups::roster_link::{full, refusal};
+use crate::refusals::{full, refusal};
 
 pub fn find(api: &Api, served: &Served, request: &v1::FindPassesRequest) -> Result<Vec<Pass>, Status> {
     let rights = request.rights.clone().unwrap_or_default();

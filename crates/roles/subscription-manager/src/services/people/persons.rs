@@ -11,7 +11,8 @@ use proto::v1::{self, AuditEntry, Person, SubscriptionState};
 use tonic::Status;
 
 use crate::groups::api_link::{ApiLink, call, failure};
-use crate::groups::roster_link::{new_id, refusal, refuse_lists};
+use crate::groups::roster_link::{new_id, refuse_lists};
+use crate::refusals::refusal;
 use crate::services::views::{MAX_PLACES, ReaderViews};
 
 /// The people of an answer without a limit.

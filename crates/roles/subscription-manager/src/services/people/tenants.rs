@@ -8,7 +8,7 @@ use tonic::Status;
 
 use super::PeopleService;
 use crate::groups::api_link::{ApiLink, call};
-use crate::groups::roster_link::{full, refusal};
+use crate::refusals::{full, refusal};
 
 /// Returns the version of the roster with the change.
 pub async fn set(

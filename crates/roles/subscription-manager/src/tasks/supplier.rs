@@ -17,8 +17,8 @@ use tonic::Status;
 
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::roster_link::new_id;
-use crate::health::work::now;
 use crate::links::billing::AuthLink;
+use crate::wall_clock::now;
 
 const STEP: Duration = Duration::from_millis(250);
 const EVERY: Duration = Duration::from_secs(600);

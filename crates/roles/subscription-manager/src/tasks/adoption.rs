@@ -16,9 +16,9 @@ use tonic::Status;
 use tracing::warn;
 
 use crate::groups::api_link::ApiLink;
-use crate::groups::input::Input;
 use crate::history::reader::RecordReader;
 use crate::history::writer::change;
+use crate::routing::input::Input;
 
 /// Pause while a group does not serve.
 const CATCH_UP_AFTER: Duration = Duration::from_millis(100);

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 use tracing::debug;
 
-use crate::groups::input::Input;
+use crate::routing::input::Input;
 
 /// Shared by the links, the services and the drivers.
 #[derive(Clone)]

@@ -1,0 +1,25 @@
+//! The gRPC statuses of refused changes of the catalogue.
+
+use people::{BadChange, BadChangeKind};
+use proto::RefusalCause;
+use tonic::{Code, Status};
+
+pub fn refusal(BadChange { kind, fault, remedy }: BadChange) -> Status {
+    let code = match kind {
+        BadChangeKind::Invalid => Code::InvalidArgument,
+        BadChangeKind::Forbidden => Code::PermissionDenied,
+        BadChangeKind::Missing => Code::NotFound,
+        BadChangeKind::Conflict | BadChangeKind::ConditionUnmet => Code::FailedPrecondition,
+    };
+    let status = Status::with_details(code, fault, remedy.into());
+    if kind == BadChangeKind::ConditionUnmet { RefusalCause::Condition.mark(status) } else { status }
+}
+
+/// Counts and refuses a request at the limit with this key.
+pub fn full(key: &'static str, max: usize) -> Status {
+    metrics::counter!(crate::metrics::FULL, "bound" => key).increment(1);
+    refusal(BadChangeKind::Conflict.because(
+        format!("the limit of {max} {key} is reached"),
+        format!("remove some, or ask the operator to raise `limits.{key}`"),
+    ))
+}

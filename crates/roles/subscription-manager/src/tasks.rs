@@ -1,0 +1,4 @@
+//! Work in the background that calls the groups as a service does.
+
+pub(crate) mod adoption;
+pub(crate) mod supplier;
