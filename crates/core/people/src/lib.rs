@@ -8,7 +8,7 @@
 //! | `roster` | the replicated records, and the changes of them |
 //! | `documents` | the rules of domains, the connectors and the PBXs, which the catalogue has beside the people |
 //! | `layered` | the rule that the settings win over the catalogue |
-//! | `search` | people by name and department, and the lists that follow from them |
+//! | `roster/search`, `naming` | people by name and department, and the lists that follow from them |
 //! | `words` | when a name or a number matches a search |
 //! | `served` | the tenants and domains of the roster together with those of the settings |
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
@@ -26,10 +26,11 @@ mod holders;
 mod import;
 mod layered;
 mod makers;
+mod naming;
 mod passes;
 mod person;
+mod roles;
 mod roster;
-mod search;
 mod served;
 mod supply;
 #[cfg(test)]
@@ -43,12 +44,13 @@ pub use documents::CatalogueDocuments;
 pub use import::{ImportPlan, RowAction};
 pub use layered::Layered;
 pub use makers::Maker;
-pub use passes::{pass_id, role_name, role_of};
+pub use passes::pass_id;
 pub use person::{Editor, number, shown};
 use placement::PresentityKey;
 use proto::v1;
 pub use roster::{RightsVersion, Roster, RosterNews, RosterRefusal, names};
-pub use search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
+pub use roles::{role_name, role_of};
+pub use roster::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
 pub use served::{Configured, Served};
 pub use supply::Supply;
 pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};

@@ -8,27 +8,7 @@ use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
 use crate::account::is_blocked;
 use crate::{BadChange, Editor, Maker, Served, covers, domain_of};
 
-const ROLES: [(Role, &str); 5] = [
-    (Role::User, "user"),
-    (Role::Reception, "reception"),
-    (Role::Administrator, "administrator"),
-    (Role::Operator, "operator"),
-    (Role::Screen, "screen"),
-];
 const MAX_NAME: usize = 64;
-
-pub fn role_name(role: Role) -> &'static str {
-    ROLES.iter().find(|(known, _)| *known == role).map_or("user", |(_, name)| name)
-}
-
-pub fn role_of(typed: &str) -> Option<Role> {
-    match &*typed.trim().to_lowercase() {
-        "" => Some(Role::User),
-        "admin" => Some(Role::Administrator),
-        "receptionist" => Some(Role::Reception),
-        name => ROLES.iter().find(|(_, known)| *known == name).map(|(role, _)| *role),
-    }
-}
 
 /// Returns the id by which people name a pass. The rest of the key cannot be derived from it.
 pub fn pass_id(pass: &Pass) -> String {

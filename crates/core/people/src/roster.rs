@@ -5,6 +5,7 @@
 
 mod dates;
 mod rights;
+pub(crate) mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
@@ -18,10 +19,10 @@ use proto::v1::roster_change::Kind;
 use proto::v1::{self, Identity, Pass, PassKind, Person, Tenant};
 
 pub use self::rights::RightsVersion;
+use self::search::sort_key;
 use crate::account::is_blocked;
 use crate::documents::CatalogueDocuments;
 use crate::domain_of;
-use crate::search::sort_key;
 
 /// A change copies the chunks that it touches, with a cache miss for each record, so they are small.
 type SharedMap<K, V> = Map<K, V, 8>;

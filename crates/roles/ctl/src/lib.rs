@@ -26,6 +26,7 @@ mod probe;
 mod secret;
 mod site;
 mod sse;
+mod status;
 mod stored_tokens;
 mod table;
 mod tenant;
@@ -407,10 +408,7 @@ async fn perform(
         *uri = names::address(client, std::mem::take(uri)).await?;
     }
     match command {
-        Command::Status => {
-            answer(out, as_json, &client.call(routes::STATUS).await?, view::status)?;
-            if as_json { Ok(()) } else { pbx::add_to_status(client, out).await }
-        }
+        Command::Status => status::run(client, as_json, out).await,
         Command::Presence { uri, consistent } => answer(
             out,
             as_json,

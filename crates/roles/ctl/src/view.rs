@@ -11,8 +11,8 @@ use http_api::json::{
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, WIDTH, cut, printable, printable_lines};
 
-/// Formats the members, the state of each group at each node, and the counts of each node.
-pub fn status(cluster: &ClusterStatus) -> String {
+/// Formats the members, the state of each group at each node, and the counts of each node. `remarks` follow the summary.
+pub fn status(cluster: &ClusterStatus, remarks: impl Iterator<Item = String>) -> String {
     let names = Names::of(cluster);
     let failing = cluster
         .work
@@ -23,8 +23,7 @@ pub fn status(cluster: &ClusterStatus) -> String {
         .into_iter()
         .chain(leaderless(cluster))
         .chain(withdrawn(cluster))
-        .chain(crate::site::silent_site(cluster))
-        .chain(crate::group::progress(cluster))
+        .chain(remarks)
         .chain(failing)
         .collect::<Vec<_>>()
         .join("\n");

@@ -3,6 +3,7 @@ use std::time::Duration;
 use http_api::json::{Change, Contact, Follower, GroupStatus, Member, PresentityCounts, Watcher};
 
 use super::*;
+use crate::status::text as status;
 
 #[test]
 fn status_shows_members_leaders_positions_and_counts() {

@@ -6,20 +6,18 @@ use std::ops::Range;
 use placement::PresentityKey;
 use proto::v1::{self, Person};
 
+use crate::domain_of;
 use crate::roster::{Encoded, Roster};
 use crate::words::{Words, fold};
-use crate::{BadChange, BadChangeKind, Served, covers, domain_of};
 
 /// The user in the address of a tenant's list, and the begin of that of a department's.
-const EVERYBODY: &str = "everybody";
-const DEPARTMENT: &str = "department.";
+pub(crate) const EVERYBODY: &str = "everybody";
+pub(crate) const DEPARTMENT: &str = "department.";
 /// The address of each list that follows from the roster begins with one of these.
 pub const LIST_PREFIXES: [&str; 2] = [EVERYBODY, DEPARTMENT];
 /// Separates the parts of a sort key. It is lower than any character of a name.
 const NEXT: char = '\0';
 const HIDDEN: &str = "hidden";
-/// The least similarity of a name that is suggested for another.
-const SIMILAR: f64 = 0.85;
 
 /// Which people are found. An empty text selects all.
 #[derive(Clone, Copy, Debug, Default)]
@@ -127,91 +125,13 @@ impl Found<'_> {
         self.key.address
     }
 
+    /// Returns the folded name, department and addresses.
+    pub(crate) fn text(&self) -> &str {
+        self.key.text
+    }
+
     pub fn person(&self) -> Person {
         self.person.decoded()
-    }
-}
-
-impl Served {
-    /// Returns the main addresses in the list of a department or a tenant, at most `max`. `None` if the address is no such list, or the
-    /// watcher belongs to another tenant.
-    pub fn list(&self, address: &str, watcher: &str, max: usize) -> Option<Vec<PresentityKey>> {
-        if !LIST_PREFIXES.iter().any(|prefix| address.starts_with(prefix))
-            || self.roster.person(address).is_some()
-        {
-            return None;
-        }
-        let key = PresentityKey::restored(address);
-        let department = match &*key.user() {
-            EVERYBODY => String::new(),
-            user => Some(slug(user.strip_prefix(DEPARTMENT)?)).filter(|slug| !slug.is_empty())?,
-        };
-        let domains = self.domains_of(self.tenant_of(key.domain())?);
-        let billing_tenant = self.roster.person(watcher).unwrap_or_default().billing_tenant;
-        let query = PeopleQuery {
-            domains: &domains,
-            department: &department,
-            billing_tenant: &billing_tenant,
-            ..PeopleQuery::default()
-        };
-        let people: Vec<_> =
-            self.roster.find(query).take(max).map(|found| PresentityKey::restored(found.address())).collect();
-        (!people.is_empty() && domains.iter().any(|own| own == domain_of(watcher))).then_some(people)
-    }
-
-    /// Returns the name of a person for a watcher of the same tenant.
-    pub fn name_for(&self, watcher: &str, address: &str) -> Option<String> {
-        let person = self.roster.present(address).filter(|person| !person.name.is_empty())?;
-        let own = self.roster.person(watcher).unwrap_or_default().billing_tenant;
-        let is_colleague = self.tenant_of(domain_of(watcher)) == self.tenant_of(domain_of(address));
-        (is_colleague && are_colleagues(&own, &person.billing_tenant)).then_some(person.name)
-    }
-
-    /// Returns the address that a user, a number or a part of a name means.
-    pub fn address_of(&self, rights: &v1::ConnectorRights, name: &str) -> Result<PresentityKey, BadChange> {
-        let domains: Vec<_> =
-            self.domains().iter().filter(|domain| covers(rights, domain)).cloned().collect();
-        let number = notation::number(name).ok().flatten().filter(|_| name.trim().contains([' ', '(']));
-        let name = number.as_deref().unwrap_or(name);
-        let keys: Vec<_> = domains
-            .iter()
-            .filter_map(|domain| PresentityKey::read(&format!("{name}@{domain}")).ok())
-            .collect();
-        let mut meant: Vec<_> = keys.iter().filter_map(|key| self.roster.person(key.as_str())).collect();
-        let (all, wanted) = (PeopleQuery { domains: &domains, ..PeopleQuery::default() }, fold(name.trim()));
-        if meant.is_empty() {
-            let named = self
-                .roster
-                .find(PeopleQuery { search: name, has_hidden: true, ..all })
-                .map(|found| found.person());
-            meant = named.filter(|person| fold(&person.name) == wanted).collect();
-        }
-        meant.dedup_by_key(|person| person.id);
-        let listed = |people: &[Person]| people.iter().take(5).map(described).collect::<Vec<_>>().join(", ");
-        match (&meant[..], &keys[..]) {
-            ([one], _) => return Ok(PresentityKey::restored(&one.address)),
-            ([], _) => {}
-            (several, _) => {
-                return Err(BadChangeKind::Invalid
-                    .because(format!("{name:?} is ambiguous"), format!("write one of {}", listed(several))));
-            }
-        }
-        let is_similar = |word: &str| strsim::jaro_winkler(word, &wanted) >= SIMILAR;
-        let similar = self.roster.find(PeopleQuery { has_hidden: true, ..all }).filter(|found| {
-            found.key.text.starts_with(&wanted) || found.key.text.split([' ', NEXT]).any(is_similar)
-        });
-        let has_digits_only = wanted.chars().all(|letter| letter.is_ascii_digit() || letter == '+');
-        let similar: Vec<_> =
-            similar.filter(|_| !has_digits_only).take(5).map(|found| found.person()).collect();
-        match (&similar[..], &keys[..]) {
-            ([], [only]) if !name.trim().contains(' ') => Ok(only.clone()),
-            ([], _) => Err(BadChangeKind::Missing
-                .because(format!("no person has the name {name:?}"), "write the address with its domain")),
-            (similar, _) => Err(BadChangeKind::Missing.because(
-                format!("no person has the name {name:?}"),
-                format!("did you mean {}?", listed(similar)),
-            )),
-        }
     }
 }
 
@@ -268,16 +188,8 @@ pub fn list_address(slug: &str, domain: &str) -> String {
     if slug.is_empty() { format!("{EVERYBODY}@{domain}") } else { format!("{DEPARTMENT}{slug}@{domain}") }
 }
 
-fn are_colleagues(one: &str, other: &str) -> bool {
+pub(crate) fn are_colleagues(one: &str, other: &str) -> bool {
     one.is_empty() || other.is_empty() || one == other
-}
-
-fn described(person: &Person) -> String {
-    if person.name.is_empty() {
-        person.address.clone()
-    } else {
-        format!("{} ({})", person.address, person.name)
-    }
 }
 
 #[cfg(test)]
