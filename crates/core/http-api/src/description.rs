@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use proto::{OperationInfo, Right};
 use serde_json::{Value, json};
 use utoipa::openapi::path::ParameterIn;
 use utoipa::{IntoParams, ToSchema};
@@ -84,6 +85,7 @@ impl RouteDescription {
             _ if self.operation["security"] == json!([]) => false,
             400 | 404 => self.parameters().next().is_some() || self.operation.get("requestBody").is_some(),
             408 => self.pace == RoutePace::Upload,
+            412 => self.parameters().any(|parameter| parameter["name"] == "If-Match"),
             409 | 413 => self.is_write(),
             _ => true,
         }
@@ -126,6 +128,39 @@ impl RouteDescription {
 
 /// The statements between the braces of a route.
 impl RouteDescription {
+    /// Names the operation of the managers whose right and level the route has.
+    pub(crate) fn performs(&mut self, operation: OperationInfo) {
+        if matches!(operation.right, Right::ReadState | Right::SeeCluster) {
+            self.open();
+        }
+        self.operation["x-vedette-level"] = operation.level.into();
+        let who = match operation.right {
+            Right::Administer(_) => "Needs the token of the operator or of an administrator.",
+            Right::Operate(_) => "Needs the operator's token.",
+            Right::SeeCluster => "Where reading needs a token, the operator's.",
+            // The description of the whole API explains the rights to an address.
+            _ => return,
+        };
+        let description = self.operation["description"].as_str().unwrap_or_default();
+        self.operation["description"] = format!("{description} {who}").trim_start().into();
+    }
+
+    /// The write takes a condition.
+    pub(crate) fn conditional(&mut self) {
+        self.header(
+            "If-Match",
+            "Write only if the ETag is still this one; with `*`, only if something is stored.",
+        );
+        self.header("If-None-Match", "With `*`, write only if nothing is stored.");
+    }
+
+    /// The reply has an ETag.
+    pub(crate) fn tagged(&mut self) {
+        let about = "The revision, for If-Match. Absent if nothing is stored.";
+        self.operation["responses"]["200"]["headers"]["ETag"] =
+            json!({ "description": about, "schema": text() });
+    }
+
     /// The route needs no token.
     pub(crate) fn public(&mut self) {
         self.operation["security"] = json!([]);

@@ -12,7 +12,7 @@ use crate::routes;
 const ABOUT: &str = "Presence for programs. A tenant's token opens the presentities of its domains, a user's token that user's \
     own; the operator's opens everything. Reception and screens read what the rules of each person show a colleague. Writing needs a token; reading needs one too, unless the server is configured otherwise. \
     Unknown fields and parameters are refused. The same service is offered over gRPC on this port: `vedette.v1.Presence`, and \
-    `vedette.v1.CallPolicy` for decisions about calls.";
+    `vedette.v1.CallPolicy` for decisions about calls. `x-vedette-level` is the lowest level of the cluster that a route needs.";
 
 /// The refusals of the routes that take a token: status, name, description.
 const REFUSALS: &[(u16, &str, &str)] = &[
@@ -22,6 +22,7 @@ const REFUSALS: &[(u16, &str, &str)] = &[
     (404, "NotFound", "The path names nothing that exists."),
     (408, "TooSlow", "The file did not arrive in time."),
     (409, "Conflict", "A limit is reached, or the present state does not permit the change."),
+    (412, "PreconditionFailed", "The condition is not met, and nothing was changed."),
     (413, "TooLarge", "The body or the note is too long; the limit is named."),
     (429, "TooManyRequests", "More requests than this source or this token may send."),
     (501, "NotImplemented", "The managers run a release without this."),

@@ -1,5 +1,6 @@
 //! Tokens, invitations, sessions and the audit log.
 
+use proto::{Operation, op};
 use serde_json::json;
 
 use super::ADDRESS;
@@ -11,6 +12,7 @@ use crate::query::AuditQuery;
 routes! {
     /// The stored tokens
     TOKENS: Get "/v1/tokens", reply StoredTokens {
+        performs(op::FindPasses::INFO);
         returns(200, "Without their secrets.");
     }
 
@@ -19,6 +21,7 @@ routes! {
     /// Its scope must be within that of the maker. After a 504 the token may exist without a known secret: revoke it by its
     /// name.
     ADD_TOKEN: Post "/v1/tokens", body NewToken, reply StoredToken {
+        performs(op::AddPass::INFO);
         example(json!({ "name": "lobby", "role": "screen", "expires": "90d" }));
         returns(200, "The token with its secret, which no other answer has.");
     }
@@ -27,6 +30,7 @@ routes! {
     ///
     /// The next request is refused, and open streams end within 5 s.
     REVOKE_TOKEN: Delete "/v1/tokens/{id}", reply StoredToken {
+        performs(op::RemovePass::INFO);
         segment("id", "The id or the name of the token.");
         returns(200, "The revoked token.");
     }
@@ -35,6 +39,7 @@ routes! {
     ///
     /// The link works once, within 7 days. Vedette sends no mail.
     INVITE: Post "/v1/people/{address}/invitation", reply PersonInvited {
+        performs(op::AddPass::INFO);
         segment("address", ADDRESS);
         returns(200, "The link, which no other answer has.");
     }
@@ -43,18 +48,21 @@ routes! {
     ///
     /// For administrators, and for that person.
     SESSIONS: Get "/v1/people/{address}/sessions", reply PersonSessions {
+        performs(op::FindPasses::INFO);
         segment("address", ADDRESS);
         returns(200, "The sessions.");
     }
 
     /// End all sessions of a person
     END_SESSIONS: Delete "/v1/people/{address}/sessions", reply PersonSessions {
+        performs(op::RemovePass::INFO);
         segment("address", ADDRESS);
         returns(200, "The ended sessions.");
     }
 
     /// End a session
     END_SESSION: Delete "/v1/people/{address}/sessions/{id}", reply PersonSessions {
+        performs(op::RemovePass::INFO);
         segment("address", ADDRESS);
         segment("id", "The id of the session.");
         returns(200, "The ended session.");
@@ -64,6 +72,7 @@ routes! {
     ///
     /// Administrators get the entries about their domains.
     AUDIT: Get "/v1/audit", query AuditQuery, reply Audit {
+        performs(op::Audit::INFO);
         pace(RoutePace::Stream);
         returns_as(200, &[CSV], "Newest first. After an error the connection is closed before its end.");
     }

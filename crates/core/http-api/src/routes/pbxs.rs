@@ -1,5 +1,6 @@
 //! PBXs, and the calls that users start there.
 
+use proto::{Operation, op};
 use serde_json::json;
 
 use crate::json::{Pbx, Pbxs, PickUp, StartCall};
@@ -12,11 +13,13 @@ routes! {
     ///
     /// An operator's token lists all, a tenant's those of its domains that came through the API.
     PBXS: Get "/v1/pbxs", reply Pbxs {
+        performs(op::ListPbxs::INFO);
         returns(200, "By domain.");
     }
 
     /// The PBX of a domain
     PBX: Get "/v1/pbxs/{domain}", reply Pbx {
+        performs(op::ListPbxs::INFO);
         segment("domain", DOMAIN);
         returns(200, "The PBX without its passwords.");
     }
@@ -27,6 +30,7 @@ routes! {
     /// PBX must have a public address, or one in the tenant's `pbx_networks`. 409: the managers' settings file has a PBX for
     /// the domain.
     SET_PBX: Put "/v1/pbxs/{domain}", body Pbx, reply Pbx {
+        performs(op::SetPbx::INFO);
         segment("domain", DOMAIN);
         example(json!({ "server": "pbx.example.com", "user": "199", "password": "..." }));
         returns(200, "The PBX without its passwords; its state is not known yet.");
@@ -34,6 +38,7 @@ routes! {
 
     /// Remove the PBX of a domain
     REMOVE_PBX: Delete "/v1/pbxs/{domain}" {
+        performs(op::RemovePbx::INFO);
         segment("domain", DOMAIN);
         returns(204, "The domain has no PBX.");
     }
@@ -44,6 +49,7 @@ routes! {
     /// the operator. Every request is another call: after a 504 the call may have been started, so do not repeat it
     /// automatically.
     START_CALL: Post "/v1/calls/{uri}", body StartCall {
+        performs(op::StartCall::INFO);
         example(json!({ "to": "102" }));
         returns(202, RINGS);
     }
@@ -52,6 +58,7 @@ routes! {
     ///
     /// As a call to the pickup code of the PBX, `ami.calls.pickup`, with the extension.
     PICK_UP_CALL: Post "/v1/calls/{uri}/pickup", body PickUp {
+        performs(op::StartCall::INFO);
         example(json!({ "of": "102" }));
         returns(202, RINGS);
     }

@@ -1,5 +1,6 @@
 //! People and tenants.
 
+use proto::{Operation, op};
 use serde_json::json;
 
 use super::ADDRESS;
@@ -19,6 +20,7 @@ routes! {
     /// Operators and administrators get all people of their domains. Users, reception and screens get the people whom they
     /// may find.
     PEOPLE: Get "/v1/people", query PeopleSearch, reply People {
+        performs(op::FindPeople::INFO);
         returns_as(200, &[CSV], "A page of people, or a table of any length.");
     }
 
@@ -26,8 +28,10 @@ routes! {
     ///
     /// 409: a person has the address.
     ADD_PERSON: Post "/v1/people", body SetPerson, reply Person {
+        performs(op::SetPerson::INFO);
         example(json!({ "address": "anna@vedette.test", "name": "Anna Berg", "addresses": ["201"] }));
         returns(200, "The person as stored.");
+        tagged();
     }
 
     /// Import people from a file: ?preview=true
@@ -36,6 +40,7 @@ routes! {
     /// refused, nothing is changed. With `Accept: application/x-ndjson` the answer has the status 200, lines with `stored`
     /// and `total`, and as its last line the result or a Refusal. The import continues if the client disconnects.
     IMPORT_PEOPLE: Post "/v1/people/import", query ImportQuery, reply Imported {
+        performs(op::Import::INFO);
         takes_file();
         returns_as(200, &[NDJSON], "What happened to each row, or would happen.");
         returns(422, "Rows are refused, and nothing is changed.");
@@ -45,15 +50,20 @@ routes! {
     ///
     /// For administrators, and for that person.
     PERSON: Get "/v1/people/{address}", reply Person {
+        performs(op::GetPerson::INFO);
         segment("address", ADDRESS);
         returns(200, "The person with the registered phones.");
+        tagged();
     }
 
     /// Change a person
     CHANGE_PERSON: Patch "/v1/people/{address}", body SetPerson, reply Person {
+        performs(op::SetPerson::INFO);
         segment("address", ADDRESS);
         example(json!({ "department": "Sales", "role": "reception" }));
         returns(200, "The person as stored.");
+        conditional();
+        tagged();
     }
 
     /// Erase everything of a person
@@ -61,15 +71,18 @@ routes! {
     /// The record, state, rules, forwards, messages, calendar, history, sessions, tokens and places in lists. It cannot be
     /// undone. A further address is refused with 409, so that a repeated request cannot erase the next holder of a number.
     ERASE_PERSON: Delete "/v1/people/{address}", reply Erased {
+        performs(op::ErasePerson::INFO);
         segment("address", ADDRESS);
         returns(200, "The person is erased.");
         returns(202, "The erasure goes on. It has ended when a GET no longer has the state `erasing`.");
+        conditional();
     }
 
     /// Everything that is stored about a person
     ///
     /// For administrators, and for that person. It has no hashes and no secrets.
     EXPORT_PERSON: Get "/v1/people/{address}/export", reply PersonExport {
+        performs(op::GetPerson::INFO);
         segment("address", ADDRESS);
         pace(RoutePace::Stream);
         returns(200, "A stream of any length. After an error the connection is closed before its end.");
@@ -79,12 +92,14 @@ routes! {
     ///
     /// A refusal suggests similar names to administrators.
     NAME: Get "/v1/names/{name}", reply NamedAddress {
+        performs(op::FindName::INFO);
         segment("name", "A user, a number, or the name of a person.");
         returns(200, "The main address.");
     }
 
     /// The tenants with their domains
     TENANTS: Get "/v1/tenants", reply Tenants {
+        performs(op::FindTenants::INFO);
         returns(200, "Those that the token covers.");
     }
 
@@ -93,6 +108,7 @@ routes! {
     /// Only operators set `domains` and `watched_by`. 409: the settings file has the tenant, or another tenant has the
     /// domain.
     SET_TENANT: Patch "/v1/tenants/{name}", body SetTenant, reply Tenant {
+        performs(op::SetTenant::INFO);
         segment("name", TENANT_NAME);
         example(json!({ "domains": ["acme.example"], "forbidden_targets": ["00*"] }));
         returns(200, "The tenant without its secret.");
@@ -100,8 +116,9 @@ routes! {
 
     /// Remove a tenant
     ///
-    /// For operators. 409: the tenant has people.
+    /// Only the operator may. 409: the tenant has people.
     REMOVE_TENANT: Delete "/v1/tenants/{name}" {
+        performs(op::SetTenant::INFO);
         segment("name", TENANT_NAME);
         returns(204, "The tenant is removed.");
     }

@@ -1,5 +1,6 @@
 //! Statuses: reading, setting and following them, and their history.
 
+use proto::{Operation, op};
 use serde_json::json;
 
 use crate::description::RoutePace;
@@ -19,13 +20,13 @@ const RECORDED: &str = "The change is recorded.";
 routes! {
     /// What the watchers of a presentity see
     PRESENCE: Get "/v1/presence/{uri}", query PresenceQuery, reply PresentityState {
-        open();
+        performs(op::Get::INFO);
         returns_as(200, &["application/pidf+xml"], "The composed state; as `application/pidf+xml` the document alone.");
     }
 
     /// Who watches a presentity
     WATCHERS: Get "/v1/watchers/{uri}", reply Watchers {
-        open();
+        performs(op::Watchers::INFO);
         returns(200, "The subscriptions.");
     }
 
@@ -33,7 +34,7 @@ routes! {
     ///
     /// What programs set and phones publish at present; what watchers see is composed of it.
     SOURCES: Get "/v1/presence/{uri}/sources", reply Sources {
-        open();
+        performs(op::Sources::INFO);
         returns(200, "Programs by their names, then phones.");
     }
 
@@ -41,6 +42,7 @@ routes! {
     ///
     /// Replaces the earlier state of the same source. Answered once it is on the disks of a majority.
     SET_SOURCE: Put "/v1/presence/{uri}/sources/{id}", body SetSource, reply SourceChanged {
+        performs(op::Publish::INFO);
         segment("id", SOURCE_NAME);
         example(json!({ "status": "away", "note": "Lunch", "expires": 3600 }));
         returns(200, RECORDED);
@@ -50,6 +52,7 @@ routes! {
     ///
     /// Removing what is not there is no error.
     REMOVE_SOURCE: Delete "/v1/presence/{uri}/sources/{id}", reply SourceChanged {
+        performs(op::Remove::INFO);
         segment("id", SOURCE_NAME);
         returns(200, RECORDED);
     }
@@ -60,7 +63,7 @@ routes! {
     /// skipped, the last never. A stream ends when the server or the right to read does; `retry:` says when to come back.
     /// With the id of the last event seen, only newer states are sent. An id of another stream is ignored.
     EVENTS: Get "/v1/events", query EventsQuery, raw NotJson {
-        open();
+        performs(op::Watch::INFO);
         header("Last-Event-ID", "As `after`, and instead of it; browsers send it by themselves.");
         pace(RoutePace::Stream);
         returns_as(200, &["text/event-stream"], "Events, each with `id` and `data`.");
@@ -99,7 +102,7 @@ routes! {
 
     /// The past changes of a presentity, with source and time
     HISTORY: Get "/v1/history/{uri}", query HistoryQuery, reply History {
-        open();
+        performs(op::History::INFO);
         returns_as(200, &[NDJSON, CSV], "Oldest first.");
     }
 
@@ -107,6 +110,7 @@ routes! {
     ///
     /// At all managers; those that are down delete it later. The present state stays, and later changes are recorded.
     DELETE_HISTORY: Delete "/v1/history/{uri}" {
+        performs(op::DeleteHistory::INFO);
         returns(204, "The deletion is recorded.");
     }
 
@@ -115,12 +119,14 @@ routes! {
     /// Sorted by day (UTC), presentity and time. Needs a token, also where reading is open; that of a tenant opens its
     /// domains. A manager serves four exports at a time.
     EXPORT_HISTORY: Get "/v1/history", query ExportQuery, raw NotJson {
+        performs(op::Export::INFO);
         pace(RoutePace::Stream);
         returns_as(200, &[CSV, NDJSON], "A stream of any length. After an error the connection is closed before its end.");
     }
 
     /// A feature code, from a voice menu
     DIAL: Post "/v1/feature-codes/{code}", body FeatureCode, reply Dialled {
+        performs(op::Dial::INFO);
         segment("code", "What was dialled, percent-encoded: `%2A48`, or `%2A485` with the digit.");
         example(json!({ "account": "alice@vedette.test", "digit": "5" }));
         returns(200, "The status is set.");

@@ -8,6 +8,7 @@ mod connections;
 mod connectors;
 mod directory;
 mod documents;
+mod errors;
 mod events;
 mod grpc;
 mod grpc_tools;

@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+set -euo pipefail
+
+usage() {
+  cat <<'USAGE'
+Usage: scripts/clients/run.sh BINARY
+
+Starts `vedette up`, generates a Python and a TypeScript client from its OpenAPI description, checks the types of a program for
+each, and runs both programs: they write and read people, call rules and calendars. Generated code stays in a temporary folder.
+
+Needs curl, Node.js and the generators, which `.ci/install clients` provides. Exit status: 0 passed, 1 failed, 2 wrong usage.
+USAGE
+}
+
+main() {
+  case ${1-} in -h | --help | help) usage && exit ;; esac
+  (($# == 1)) || { usage >&2 && exit 2; }
+  binary=$(realpath -e "$1")
+  cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+  # shellcheck source=.ci/tools.sh
+  . .ci/tools.sh
+
+  folder=$(mktemp -d)
+  trap finish EXIT
+  cp scripts/clients/program.{py,mts} "$folder"
+  cd "$folder"
+  start_server
+  curl --fail --silent --show-error "$api/v1/openapi.json" >openapi.json
+  check_python
+  check_typescript
+}
+
+# Sets `server`, `api` and `token`.
+start_server() {
+  token=token-of-the-generated-clients-$SRANDOM
+  printf '[http]\ntoken = "%s"\n' "$token" >vedette.toml
+  touch server.log
+  "$binary" up --managers 1 --auth directory --sip 127.0.0.1:0 --http 127.0.0.1:0 --data data --config vedette.toml >server.log 2>&1 &
+  server=$!
+  local deadline=$((SECONDS + 60))
+  until api=$(grep -oEm 1 'http://127\.0\.0\.1:[0-9]+' server.log) && curl --fail --silent "$api/readyz" >/dev/null; do
+    ((SECONDS < deadline)) || { cat server.log >&2 && exit 1; }
+    sleep 0.2
+  done
+}
+
+check_python() {
+  local bin=$tools/python/bin
+  echo 'post_hooks: []' >generator.yaml
+  "$bin/openapi-python-client" generate --path openapi.json --config generator.yaml --meta none --output-path vedette_client
+  "$bin/mypy" --strict --follow-imports silent program.py
+  "$bin/python" program.py "$api" "$token"
+}
+
+check_typescript() {
+  ln -s "$tools/node/node_modules" .
+  node_modules/.bin/openapi-typescript openapi.json --output vedette.d.mts
+  node_modules/.bin/tsc --strict --skipLibCheck --target es2022 --module nodenext program.mts
+  node program.mjs "$api" "$token"
+}
+
+finish() {
+  if [[ -n ${server-} ]] && kill "$server"; then wait "$server" || true; fi
+  rm -rf "$folder"
+}
+
+main "$@"
