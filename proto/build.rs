@@ -3,7 +3,7 @@
 #[path = "generate/operations.rs"]
 mod operations;
 
-const FILES: [&str; 20] = [
+const FILES: [&str; 21] = [
     "auth",
     "presence",
     "call_policy",

@@ -1,4 +1,4 @@
-//! The API door: what the HTTP role (`web/src/managers.rs`) and the gRPC link of a manager do with a request.
+//! The API door: what the HTTP role (`web/src/managers`) and the gRPC link of a manager do with a request.
 //!
 //! The manager resolves the address and then calls the group of the main address. A write has one repeat key and one deadline for
 //! all attempts. After an unknown result it is retried at the next manager only from level 3, and is answered after its deadline.
@@ -64,7 +64,7 @@ enum Step {
     Perform,
 }
 
-/// In ms, as in `web/src/writes.rs`.
+/// In ms, as in `web/src/managers/writes.rs`.
 const WRITE_TIME: u64 = 3_500;
 const MARGIN: u64 = 500;
 

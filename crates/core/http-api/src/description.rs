@@ -131,7 +131,8 @@ impl RouteDescription {
     /// Names the operation of the managers whose right and level the route has.
     pub(crate) fn performs(&mut self, operation: OperationInfo) {
         if matches!(operation.right, Right::ReadState | Right::SeeCluster) {
-            self.open();
+            // No token is needed where reading is open.
+            self.operation["security"] = json!([{}, { "bearer": [] }]);
         }
         self.operation["x-vedette-level"] = operation.level.into();
         let who = match operation.right {
@@ -164,11 +165,6 @@ impl RouteDescription {
     /// The route needs no token.
     pub(crate) fn public(&mut self) {
         self.operation["security"] = json!([]);
-    }
-
-    /// The route needs no token where reading is open.
-    pub(crate) fn open(&mut self) {
-        self.operation["security"] = json!([{}, { "bearer": [] }]);
     }
 
     pub(crate) fn pace(&mut self, pace: RoutePace) {

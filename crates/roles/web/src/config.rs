@@ -9,7 +9,11 @@ use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 use tokio_util::sync::CancellationToken;
 
-use crate::{BasePath, CallState, CorsOrigin, Rates, Token, health};
+use crate::clients::throttle::Rates;
+use crate::clients::tokens::{BadToken, Token};
+use crate::server::base_path::BasePath;
+use crate::server::cors::CorsOrigin;
+use crate::server::{self, health};
 
 /// The settings of the role. A field without `skip` is a key of `[http]`; `"*"` stands for the keys of another struct.
 #[derive(Clone, Deserialize)]
@@ -122,4 +126,46 @@ impl fmt::Debug for Config {
 
 fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     u64::deserialize(deserializer).map(Duration::from_secs)
+}
+
+/// The settings of `/call_state.htm`.
+#[derive(Clone, Copy, Debug)]
+pub struct CallState {
+    /// The lifetime of a call whose end is not reported, and the maximum of `expires`.
+    pub max_call_duration: Duration,
+    /// Whether watchers see the number.
+    pub expose_remote: bool,
+}
+
+impl Default for CallState {
+    fn default() -> CallState {
+        CallState { max_call_duration: Duration::from_secs(7_200), expose_remote: false }
+    }
+}
+
+/// Why the role does not start, in one line.
+#[derive(Debug, thiserror::Error)]
+pub enum BindError {
+    #[error(transparent)]
+    Listen(#[from] server::BindError),
+    #[error(
+        "`http.managers` is missing: the API needs the gRPC address of at least one manager, as host:port"
+    )]
+    NoManagers,
+    #[error("{0:?} is not the gRPC address of a manager: write it as host:port, such as 127.0.0.1:7101")]
+    BadManager(String),
+    #[error(transparent)]
+    BadToken(#[from] BadToken),
+    #[error("a rate of `http.rate` allows no requests: `per_second` must be above 0 and `burst` at least 1")]
+    BadRate,
+}
+
+impl Rates {
+    /// Refuses a rate that allows no request.
+    pub fn check(&self) -> Result<(), BindError> {
+        let is_valid = [self.reads, self.writes, self.failures]
+            .iter()
+            .all(|rate| rate.per_second.is_finite() && rate.per_second >= 1e-6 && rate.burst >= 1);
+        is_valid.then_some(()).ok_or(BindError::BadRate)
+    }
 }

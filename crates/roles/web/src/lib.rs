@@ -4,66 +4,36 @@
 //! a client may use any of them. It authenticates clients and limits their requests. SIP and the authorisation of
 //! watchers belong to the managers.
 //!
-//! | file | what |
+//! A module imports only those below it in this table. `http_api` defines the routes and their JSON.
+//!
+//! | module | what |
 //! |---|---|
-//! | `service` | the operations of the API, with their checks |
-//! | `api` | the routes and handlers of HTTP |
-//! | `connectors`, `pbxs`, `operations` | the operations about connectors, about PBXs, and about the cluster |
-//! | `people`, `imports`, `passes` | the operations about the directory of people, and about stored tokens, invitations and sessions |
-//! | `grpc`, `reflection` | the gRPC server, on the same port, and its description |
-//! | `pages` | web pages: "My status", the wallboard, and pages for operators |
-//! | `follow`, `streams`, `events` | the one way to follow state, its limits, and server-sent events |
-//! | `caller`, `tokens`, `rights` | authentication of clients, and the rights of a token |
-//! | `gate` | the check of rights, for the present owner of an address; again while a stream lasts |
-//! | `readers` | asks managers for the owners of addresses, for sessions, and for the views of users |
-//! | `domains` | the served domains, which change at run time |
-//! | `throttle` | limits of requests |
-//! | `refusals` | logs refused requests |
-//! | `proxies`, `base_path` | the client's address and the path of this port behind a reverse proxy |
-//! | `cors` | calls by scripts of other sites |
-//! | `managers`, `address_selection` | the gRPC client, with failover between managers |
-//! | `writes` | the repeat key and the deadline of every write |
-//! | `health` | `/healthz`, `/readyz`, `/metrics` and gRPC's health service, which every role offers |
-//! | `server` | the HTTP server with limits, which every role uses |
+//! | `pages`, `api`, `xcap`, `grpc` | the doors, which only translate |
+//! | `follow` | follows the states of people, for streams and pages |
+//! | `service` | the list of the parts that the doors share |
+//! | `features` | the operations, a type for each feature |
+//! | `gate` | identifies a client, reads its addresses, and decides its rights |
+//! | `managers` | the gRPC client: failover, the idempotency key and deadline of a write, and what is cached |
+//! | `config` | the settings |
+//! | `clients` | callers, tokens, rights, and the limits of their requests |
+//! | `refusals` | labels and logs refused requests |
+//! | `server` | the HTTP server and the health checks, which every role uses; reverse proxies and CORS |
+//! | `error`, `metrics` | the errors of all doors; the metrics |
 
-mod address_selection;
 mod api;
-mod base_path;
-mod blocks;
-mod caller;
-mod checks;
-mod clock;
-mod conditions;
+mod clients;
 mod config;
-mod connectors;
-mod cors;
-mod domains;
 mod error;
-mod events;
+mod features;
 mod follow;
 mod gate;
 mod grpc;
-pub mod health;
-mod imports;
 mod managers;
 pub mod metrics;
-mod operations;
-mod outages;
 mod pages;
-mod passes;
-mod pbxs;
-mod people;
-mod proxies;
-mod readers;
-mod reflection;
 mod refusals;
-mod rights;
 pub mod server;
 mod service;
-mod streams;
-mod throttle;
-mod tokens;
-mod writes;
 mod xcap;
 
 use std::net::SocketAddr;
@@ -71,22 +41,22 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
-use http_api::json;
 use ipnet::IpNet;
 use tokio_util::sync::CancellationToken;
 
-pub use crate::api::CallState;
-pub use crate::base_path::{BadBasePath, BasePath};
-use crate::caller::{Access, OpenReads};
+use crate::clients::caller::{Access, OpenReads};
+pub use crate::clients::rights::Rights;
+pub use crate::clients::throttle::Rates;
+use crate::clients::tokens::Tokens;
+pub use crate::clients::tokens::{BadToken, Token, TokenSecret};
 pub use crate::config::*;
-pub use crate::cors::{BadCorsOrigin, CorsOrigin};
-use crate::managers::Managers;
-pub use crate::rights::Rights;
-use crate::server::Server;
+use crate::grpc::reflection;
+use crate::managers::{Managers, writes};
+pub use crate::server::base_path::{BadBasePath, BasePath};
+pub use crate::server::cors::{BadCorsOrigin, CorsOrigin};
+pub use crate::server::health;
+use crate::server::{Server, cors, proxies};
 use crate::service::Service;
-pub use crate::throttle::Rates;
-use crate::tokens::Tokens;
-pub use crate::tokens::{BadToken, Token, TokenSecret};
 
 /// The role, with an open port, before it serves.
 pub struct Web {
@@ -96,23 +66,6 @@ pub struct Web {
     managers: Arc<Managers>,
     access: Access,
     sessions: pages::Sessions,
-}
-
-/// Why the role does not start, in one line.
-#[derive(Debug, thiserror::Error)]
-pub enum BindError {
-    #[error(transparent)]
-    Listen(#[from] server::BindError),
-    #[error(
-        "`http.managers` is missing: the API needs the gRPC address of at least one manager, as host:port"
-    )]
-    NoManagers,
-    #[error("{0:?} is not the gRPC address of a manager: write it as host:port, such as 127.0.0.1:7101")]
-    BadManager(String),
-    #[error(transparent)]
-    BadToken(#[from] BadToken),
-    #[error("a rate of `http.rate` allows no requests: `per_second` must be above 0 and `burst` at least 1")]
-    BadRate,
 }
 
 impl Web {
@@ -170,18 +123,8 @@ impl Web {
         tokio::select! {
             () = server.serve(config.base_path.serve(router), shutdown) => {}
             () = managers.probe() => {}
-            () = service.domains.follow(&managers) => {}
+            () = service.addresses.domains.follow(&managers) => {}
         }
-    }
-}
-
-impl Rates {
-    /// Refuses a rate that allows no request.
-    pub fn check(&self) -> Result<(), BindError> {
-        let is_valid = [self.reads, self.writes, self.failures]
-            .iter()
-            .all(|rate| rate.per_second.is_finite() && rate.per_second >= 1e-6 && rate.burst >= 1);
-        is_valid.then_some(()).ok_or(BindError::BadRate)
     }
 }
 

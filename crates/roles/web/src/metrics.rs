@@ -22,3 +22,7 @@ metric_list! {
     counter STALLED = "vedette_http_stalled_connections_total"
         "HTTP connections closed because the client did not read the answer.";
 }
+
+pub fn refused(why: &'static str) {
+    ::metrics::counter!(REFUSED, "why" => why).increment(1);
+}

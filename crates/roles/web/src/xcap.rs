@@ -20,12 +20,12 @@ use proto::{Precondition, UnmetCondition, v1};
 use sha2::{Digest, Sha256};
 use xcap::{Refusal, Stored, Target, Tree, Usage};
 
-use crate::caller::{Caller, Door};
-use crate::conditions::etag;
+use crate::clients::caller::{Caller, Door};
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
-use crate::readers;
+use crate::features::conditions::etag;
+use crate::managers::readers;
 use crate::service::Service;
-use crate::throttle::RequestKind;
 
 const ROOT: &str = "/xcap-root";
 const OWN_LISTS_ATTEMPTS: usize = 60;
@@ -61,7 +61,7 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
                 return respond(capabilities.as_bytes(), revision, &target, &headers);
             }
         };
-        let owner = service.user(user)?;
+        let owner = service.addresses.user(user)?;
         let caller = identify(&service, guest?, &owner, &method, &headers).await?;
         let (service, caller, owner, target, headers) = (&service, &caller, &owner, &target, &headers);
         let request = Exchange { service, caller, owner, fact, target, headers };
@@ -98,10 +98,11 @@ async fn identify(
     let authorization = text(headers, header::AUTHORIZATION).unwrap_or_default();
     let is_digest = authorization.get(..7).is_some_and(|scheme| scheme.eq_ignore_ascii_case("digest "));
     if !authorization.is_empty() && !is_digest {
-        return Ok(service.identify(headers, guest.through(Door::Xcap)).await?);
+        return Ok(service.gate.identify(headers, guest.through(Door::Xcap)).await?);
     }
-    let log_in =
-        async |authorization| service.check_digest(guest.peer, owner, authorization, method.as_str()).await;
+    let log_in = async |authorization| {
+        service.gate.check_digest(guest.peer, owner, authorization, method.as_str()).await
+    };
     let found = match log_in(authorization).await {
         // Wrong credentials get a new challenge (RFC 9110 section 15.5.2), so that the client asks its user for the password.
         Err(error) if error.status() == StatusCode::FORBIDDEN => log_in("").await?,
@@ -126,7 +127,7 @@ type Lists = [Bytes; 2];
 
 impl Exchange<'_> {
     async fn read(&self) -> Result<Response, Failure> {
-        let stored = self.service.document(self.caller, self.owner, self.fact).await?;
+        let stored = self.service.documents.get(self.caller, self.owner, self.fact).await?;
         let document = Stored::parse(&stored.document).existing(self.target)?;
         respond(document, stored.position, self.target, self.headers)
     }
@@ -156,7 +157,7 @@ impl Exchange<'_> {
             }
             Ok::<_, Failure>(stored)
         };
-        let stored = self.service.change_document(self.caller, self.owner, self.fact, change).await?;
+        let stored = self.service.documents.change(self.caller, self.owner, self.fact, change).await?;
         if lists.is_some() {
             // The task outlives a request that times out, because the document is stored already.
             let task = finish_own_lists(self.service.clone(), self.caller.clone(), user);
@@ -204,12 +205,12 @@ impl Exchange<'_> {
     /// Refuses a new service at the address of another user or of a list for everybody (RFC 4826 section 4.4.5). OMA clients use
     /// their own address with a parameter.
     async fn check_new_services(&self, body: Option<&[u8]>, owner: &Owner<'_>) -> Result<(), Failure> {
-        let present = self.service.document(self.caller, self.owner, self.fact).await?;
+        let present = self.service.documents.get(self.caller, self.owner, self.fact).await?;
         let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
             .map(|services| facts::lists::service_addresses(services, owner));
         for address in new.difference(&old).filter(|address| address.domain() == owner.key.domain()) {
             let user = self.service.readers.resolve(RequestKind::Write, address).await?;
-            let is_list = !self.service.stored_document(address, Fact::List).await?.document.is_empty();
+            let is_list = !self.service.documents.stored(address, Fact::List).await?.document.is_empty();
             if is_list || user.is_account && user.main != *owner.key {
                 let path = "rls-services/service/@uri".to_owned();
                 return Err(Refusal::NotUnique { path, value: address.uri() }.into());
@@ -242,10 +243,10 @@ async fn finish_own_lists(
 /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
 async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) -> Result<(), Failure> {
     // The update may be repeated for a minute, which the admission of the request does not cover.
-    let caller = &service.identify_again(caller).await?;
+    let caller = &service.gate.identify_again(caller).await?;
     let owner = user.key;
     let store = async |document: String| {
-        service.overwrite_document(caller, owner, Fact::OwnLists, document.into(), Precondition::NONE).await
+        service.documents.overwrite(caller, owner, Fact::OwnLists, document.into(), Precondition::NONE).await
     };
     let mut used = lists(service, caller, owner).await?;
     loop {
@@ -266,7 +267,7 @@ async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) 
 }
 
 async fn lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Result<Lists, ApiError> {
-    let read = async |fact: Fact| service.document(caller, owner, fact).await;
+    let read = async |fact: Fact| service.documents.get(caller, owner, fact).await;
     Ok([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document])
 }
 

@@ -73,6 +73,7 @@ routes! {
     ///
     /// Up to 2,000 people, each as the token may see that person.
     STATES: Get "/v1/states", query WantedPeople, reply SeenStates {
+        performs(op::GetStates::INFO);
         returns(200, "In the order of the request and of its lists.");
     }
 
@@ -80,6 +81,7 @@ routes! {
     ///
     /// Changes nothing.
     STATES_OF_MANY: Post "/v1/states", body WantedPeople, reply SeenStates {
+        performs(op::GetStates::INFO);
         example(json!({ "of": ["alice@vedette.test", "201..220", "Sales"] }));
         returns(200, "In the order of the request and of its lists.");
     }
@@ -89,12 +91,14 @@ routes! {
     /// Server-sent events, each with SeenStates as its data: first all people, then those who change, at most four times a
     /// second. The last event has the type `end`, and the reason as its data.
     STATE_EVENTS: Get "/v1/states/events", query WantedPeople, raw NotJson {
+        performs(op::WatchStates::INFO);
         pace(RoutePace::Stream);
         returns_as(200, &["text/event-stream"], "Events without ids, because each stream begins with all people.");
     }
 
     /// The statuses of more people than fit into a URL, live
     STATE_EVENTS_OF_MANY: Post "/v1/states/events", body WantedPeople, raw NotJson {
+        performs(op::WatchStates::INFO);
         example(json!({ "of": ["alice@vedette.test", "201..220", "Sales"] }));
         pace(RoutePace::Stream);
         returns_as(200, &["text/event-stream"], "As for GET.");

@@ -21,9 +21,9 @@ const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
 /// callback of OpenID Connect.
 const OTHER_ROUTERS: [(&str, usize); 6] = [
     ("api/mod.rs", 1),
-    ("health.rs", 4),
+    ("server/health.rs", 4),
     ("lib.rs", 3),
-    ("reflection.rs", 2),
+    ("grpc/reflection.rs", 2),
     ("xcap.rs", 1),
     ("pages/login.rs", 1),
 ];

@@ -9,8 +9,8 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use http_api::{HttpMethod, HttpRoute, RouteDescription};
 
-use crate::conditions::Tagged;
 use crate::error::ApiError;
+use crate::features::conditions::Tagged;
 use crate::service::Service;
 
 pub struct BoundRoute {

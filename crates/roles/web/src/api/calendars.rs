@@ -5,6 +5,7 @@ use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use calendar::UserCalendar;
 use facts::Fact;
+use http_api::json::ShownCalendar;
 use http_api::query::CalendarQuery;
 use notation::quoted;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
@@ -13,13 +14,12 @@ use serde_json::{Map, Value};
 
 use super::calendar_uploads::CalendarUploads;
 use super::input::{Parameters, Presentity, Shared, accounts, body, parameters};
-use crate::caller::Caller;
-use crate::clock;
-use crate::conditions::{Conditional, Tagged, TaggedReply, revision};
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
-use crate::json::ShownCalendar;
-use crate::throttle::RequestKind;
-use crate::writes::in_own_time;
+use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
+use crate::managers::clock;
+use crate::managers::writes::in_own_time;
 
 /// The first level at which a stored calendar has `last_read`.
 const CALENDAR_HEALTH: u32 = 3;
@@ -35,7 +35,7 @@ pub async fn calendar(
     caller: Caller,
     Presentity(owner): Presentity,
 ) -> TaggedReply<ShownCalendar> {
-    let stored = service.document(&caller, &owner, Fact::Calendar).await?;
+    let stored = service.documents.get(&caller, &owner, Fact::Calendar).await?;
     if stored.document.is_empty() {
         let error = format!("{} has no calendar", owner.uri());
         return Err(ApiError::new(StatusCode::NOT_FOUND, error, "`PUT /v1/calendars/{uri}` sets one"));
@@ -59,7 +59,7 @@ pub async fn set_calendar(
 ) -> TaggedReply<ShownCalendar> {
     let options = parameters(query, "the parameters are owner, time_zone, do_not_disturb and shows_titles")?;
     // Before the body, so that only a client with the right to write makes this process hold one.
-    in_own_time(service.authorize(Right::Change, &caller, &owner)).await?;
+    in_own_time(service.gate.authorize(Right::Change, &caller, &owner)).await?;
     let upload = uploads.files.receive(&headers, sent).await?;
     let (calendar, mut passed_over) = if is_json(&upload.bytes) {
         with_url(&options, upload.bytes)?
@@ -69,7 +69,7 @@ pub async fn set_calendar(
         let parsed = uploads.parse(without_meetings(&options), upload, account, clock::now()).await;
         // A refused file counts as a write too.
         let calendar =
-            parsed.or_else(|refusal| service.count(RequestKind::Write, &caller).and(Err(refusal)))?;
+            parsed.or_else(|refusal| service.gate.count(RequestKind::Write, &caller).and(Err(refusal)))?;
         let passed_over = calendar.last_read.iter().flat_map(|read| read.passed_over.clone()).collect();
         (calendar, passed_over)
     };
@@ -80,9 +80,14 @@ pub async fn set_calendar(
     }
     let document = UserCalendar { last_read, ..calendar.clone() }.document();
     let condition = Precondition::read(&headers);
-    let stored =
-        in_own_time(service.overwrite_document(&caller, &owner, Fact::Calendar, document.into(), &condition))
-            .await?;
+    let stored = in_own_time(service.documents.overwrite(
+        &caller,
+        &owner,
+        Fact::Calendar,
+        document.into(),
+        &condition,
+    ))
+    .await?;
     let mut shown = ShownCalendar::new(calendar, clock::now());
     shown.passed_over = passed_over;
     shown.warning = accounts::warning(&service, owner.domain(), vec![owner.clone()]).await;
@@ -95,7 +100,7 @@ pub async fn remove_calendar(
     Conditional(condition): Conditional,
     Presentity(owner): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &owner, Fact::Calendar, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &owner, Fact::Calendar, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -5,8 +5,6 @@
 //! these systems send it so; therefore neither URLs nor parameters are logged here, and answers do not quote them.
 //! Watchers do not see the number, unless the operator adds it to the note.
 
-use std::time::Duration;
-
 use axum::Extension;
 use axum::extract::Query;
 use axum::http::{Method, StatusCode};
@@ -19,29 +17,15 @@ use proto::{op, v1};
 use tonic::Status;
 
 use super::input::{Parameters, Shared};
-use crate::caller::{Caller, Door};
-use crate::checks::with_plus;
+use crate::clients::caller::{Caller, Door};
+use crate::config::CallState;
 use crate::error::ApiError;
+use crate::gate::checks::with_plus;
 use crate::server::Peer;
 use crate::service::Service;
 
 /// The name of the source that represents a call.
 const SOURCE: &str = "http:call-state";
-
-/// The settings of the operator.
-#[derive(Clone, Copy, Debug)]
-pub struct CallState {
-    /// The lifetime of a call whose end is not reported, and the maximum of `expires`.
-    pub max_call_duration: Duration,
-    /// Whether watchers see the number.
-    pub expose_remote: bool,
-}
-
-impl Default for CallState {
-    fn default() -> CallState {
-        CallState { max_call_duration: Duration::from_secs(7_200), expose_remote: false }
-    }
-}
 
 /// The parameters, in their order.
 struct Call {
@@ -100,7 +84,7 @@ impl CallState {
             };
             done.map(drop).map_err(in_own_words)
         };
-        service.change_by_password(peer.0, &user, change).await?;
+        service.gate.change_by_password(peer.0, &user, change).await?;
         Ok(if ends { "the call is over" } else { "on the phone" })
     }
 

@@ -6,16 +6,17 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use call_rules::CallRules;
 use facts::Fact;
+use http_api::json;
 use http_api::query::CallQuery;
 use placement::PresentityKey;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
-use crate::caller::Caller;
-use crate::checks::with_plus;
-use crate::conditions::{Conditional, Tagged, TaggedReply, etag, revision};
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
+use crate::features::conditions::{Conditional, Tagged, TaggedReply, etag, revision};
+use crate::gate::checks::with_plus;
+use crate::managers::clock;
 use crate::service::Service;
-use crate::{clock, json};
 
 pub async fn decide(
     service: Shared,
@@ -24,8 +25,8 @@ pub async fn decide(
 ) -> Reply<json::CallDecision> {
     let hint = "ask for /v1/call-decision?called=alice@vedette.test&caller=100";
     let CallQuery { called, caller } = parameters(query, hint)?;
-    let called = service.presentity(&with_plus(&called))?;
-    Ok(Json(service.decide(&client, &called, with_plus(&caller).into_owned()).await?.into()))
+    let called = service.addresses.presentity(&with_plus(&called))?;
+    Ok(Json(service.statuses.decide(&client, &called, with_plus(&caller).into_owned()).await?.into()))
 }
 
 /// The warning is a header, so that a client can send the rules back as they are.
@@ -34,11 +35,11 @@ pub async fn rules(
     caller: Caller,
     Presentity(owner): Presentity,
 ) -> Result<Response, ApiError> {
-    let stored = service.document(&caller, &owner, Fact::CallRules).await?;
+    let stored = service.documents.get(&caller, &owner, Fact::CallRules).await?;
     let mut reasons = Vec::new();
     if let Ok(rules) = CallRules::parse(&stored.document) {
-        reasons.extend(rules.forbidden_part(&service.target_limits(&owner).await));
-        reasons.extend(service.suspended_forwards(&owner, &rules).await);
+        reasons.extend(rules.forbidden_part(&service.people.target_limits(&owner).await));
+        reasons.extend(service.people.suspended_forwards(&owner, &rules).await);
     }
     Ok((super::warning(&reasons.join("; ")), etag(revision(&stored)), written(&stored.document)?)
         .into_response())
@@ -53,7 +54,8 @@ pub async fn set_rules(
 ) -> TaggedReply<json::CallRulesDocument> {
     let rules = checked(&utf_8(sent)?, &owner)?;
     let stored = service
-        .overwrite_document(&caller, &owner, Fact::CallRules, rules.to_json().into(), &condition)
+        .documents
+        .overwrite(&caller, &owner, Fact::CallRules, rules.to_json().into(), &condition)
         .await?;
     let Json(mut shown) = written(&stored.document)?;
     shown.warning = warning(&service, &owner, &rules).await;
@@ -63,11 +65,11 @@ pub async fn set_rules(
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
 pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules) -> String {
     let now = clock::now();
-    let limits = service.target_limits(owner).await;
+    let limits = service.people.target_limits(owner).await;
     // A forward to a forbidden target has no effect, so it hides no later one.
     let mut reasons = rules.clone().within(&limits).idle_parts(now);
     reasons.extend(rules.forbidden_part(&limits));
-    reasons.extend(service.suspended_forwards(owner, rules).await);
+    reasons.extend(service.people.suspended_forwards(owner, rules).await);
     let named = rules.addresses();
     let unknown =
         accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect());
@@ -81,7 +83,7 @@ pub async fn remove_rules(
     Conditional(condition): Conditional,
     Presentity(owner): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &owner, Fact::CallRules, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &owner, Fact::CallRules, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

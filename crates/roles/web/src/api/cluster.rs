@@ -5,22 +5,22 @@ use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
+use http_api::json;
 use notation::DayEdge;
 use placement::ClusterId;
 use proto::op;
 use proto::v1::MemberChange;
 
 use super::input::{Reply, Segments, Sent, Shared, body, time};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json;
 use crate::service::Service;
 
 /// The default name of a downloaded backup.
 const BACKUP_FILE: &str = "attachment; filename=\"vedette.backup\"";
 
 pub async fn status(service: Shared, caller: Caller) -> Reply<json::ClusterStatus> {
-    let managers = service.status(&caller).await?;
+    let managers = service.cluster.status(&caller).await?;
     let work = json::Work::of(managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
     let managers = managers.into_iter().map(|(address, answer)| {
         let (status, error) = match answer {
@@ -33,7 +33,7 @@ pub async fn status(service: Shared, caller: Caller) -> Reply<json::ClusterStatu
 }
 
 pub async fn members(service: Shared, caller: Caller) -> Reply<json::Members> {
-    Ok(Json(service.members(&caller).await?.into()))
+    Ok(Json(service.cluster.members(&caller).await?.into()))
 }
 
 pub async fn add_member(service: Shared, caller: Caller, name: Segments<String>) -> Reply<json::Members> {
@@ -53,25 +53,25 @@ pub async fn split_group(
     caller: Caller,
     sent: Sent,
 ) -> Result<(StatusCode, Json<json::GroupSplit>), ApiError> {
-    service.access.check::<op::SplitGroup>(&caller)?;
+    service.gate.access.check::<op::SplitGroup>(&caller)?;
     let new = body::<json::NewGroup>(sent, r#"send {} or {"split_from": 1}"#)?;
-    Ok((StatusCode::ACCEPTED, Json(service.split_group(&caller, new.split_from).await?.into())))
+    Ok((StatusCode::ACCEPTED, Json(service.cluster.split_group(&caller, new.split_from).await?.into())))
 }
 
 pub async fn upgrade(service: Shared, caller: Caller) -> Reply<json::UpgradeStatus> {
-    Ok(Json(service.upgrade(&caller).await?.into()))
+    Ok(Json(service.cluster.upgrade(&caller).await?.into()))
 }
 
 pub async fn finish_upgrade(service: Shared, caller: Caller) -> Reply<json::UpgradeStatus> {
-    Ok(Json(service.finish_upgrade(&caller).await?.into()))
+    Ok(Json(service.cluster.finish_upgrade(&caller).await?.into()))
 }
 
 pub async fn confirm_time(service: Shared, caller: Caller, sent: Sent) -> Result<StatusCode, ApiError> {
-    service.access.check::<op::ConfirmTime>(&caller)?;
+    service.gate.access.check::<op::ConfirmTime>(&caller)?;
     let confirmed =
         body::<json::ConfirmTime>(sent, r#"send the present time, as in {"time": "2027-01-15T09:30:00Z"}"#)?;
-    service.confirm_time(&caller, time("time", &confirmed.time, DayEdge::Begin)?).await?;
-    service.note_later(&caller, "time confirmed", None);
+    service.cluster.confirm_time(&caller, time("time", &confirmed.time, DayEdge::Begin)?).await?;
+    service.audit.note_later(&caller, "time confirmed", None);
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -81,11 +81,11 @@ pub async fn promote(
     sent: Sent,
 ) -> Result<(StatusCode, Json<json::Promotion>), ApiError> {
     const HINT: &str = r#"stop the managers of the first site, and send {"first_site_is_stopped": true}"#;
-    service.access.check::<op::Promote>(&caller)?;
+    service.gate.access.check::<op::Promote>(&caller)?;
     if !body::<json::Promote>(sent, HINT)?.first_site_is_stopped {
         return Err(ApiError::bad_request("both sites would serve", HINT));
     }
-    let founder = service.promote(&caller).await?;
+    let founder = service.cluster.promote(&caller).await?;
     let groups =
         founder.groups.iter().filter(|group| group.group != 0).filter_map(json::StandbyCopy::of).collect();
     let promotion = json::Promotion {
@@ -98,8 +98,8 @@ pub async fn promote(
 }
 
 pub async fn backup(service: Shared, caller: Caller) -> Result<Response, ApiError> {
-    let pieces = service.backup(&caller).await?;
-    service.note_later(&caller, "backup taken", None);
+    let pieces = service.cluster.backup(&caller).await?;
+    service.audit.note_later(&caller, "backup taken", None);
     let pieces = pieces.map(|piece| piece.map(|piece| piece.data));
     let headers =
         [(header::CONTENT_TYPE, "application/octet-stream"), (header::CONTENT_DISPOSITION, BACKUP_FILE)];
@@ -112,5 +112,5 @@ async fn change_member(
     name: &str,
     change: MemberChange,
 ) -> Reply<json::Members> {
-    Ok(Json(service.change_member(caller, name, change).await?.into()))
+    Ok(Json(service.cluster.change_member(caller, name, change).await?.into()))
 }

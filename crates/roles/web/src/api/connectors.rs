@@ -2,15 +2,15 @@
 
 use axum::Json;
 use axum::http::StatusCode;
+use http_api::json;
 use serde_json::Value;
 
 use super::input::{Reply, Segments, Sent, Shared, body};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json;
 
 pub async fn connectors(service: Shared, caller: Caller) -> Reply<json::Connectors> {
-    let connectors = service.connectors(&caller).await?.into_iter().map(Into::into).collect();
+    let connectors = service.connectors.list(&caller).await?.into_iter().map(Into::into).collect();
     Ok(Json(json::Connectors { connectors }))
 }
 
@@ -19,7 +19,7 @@ pub async fn connector(
     caller: Caller,
     Segments(name): Segments<String>,
 ) -> Reply<json::Connector> {
-    let found = service.connectors(&caller).await?.into_iter().find(|connector| connector.name == name);
+    let found = service.connectors.list(&caller).await?.into_iter().find(|connector| connector.name == name);
     found.map(|found| Json(found.into())).ok_or_else(|| {
         let hint = "`GET /v1/connectors` lists them";
         ApiError::new(StatusCode::NOT_FOUND, format!("there is no connector {name:?}"), hint)
@@ -34,7 +34,7 @@ pub async fn set_connector(
 ) -> Reply<json::Connector> {
     let hint = r#"send {"kind": "webhook", "url": "https://example.com/presence", "secret": "whsec_..."}"#;
     let settings = body::<Value>(sent, hint)?.to_string();
-    Ok(Json(service.set_connector(&caller, &name, settings).await?.into()))
+    Ok(Json(service.connectors.set(&caller, &name, settings).await?.into()))
 }
 
 pub async fn remove_connector(
@@ -42,6 +42,6 @@ pub async fn remove_connector(
     caller: Caller,
     Segments(name): Segments<String>,
 ) -> Result<StatusCode, ApiError> {
-    service.remove_connector(&caller, &name).await?;
+    service.connectors.remove(&caller, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }

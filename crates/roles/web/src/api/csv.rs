@@ -7,9 +7,9 @@ use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use csv::{Terminator, WriterBuilder};
+use http_api::json::Change;
 
 use super::history::ExportedChange;
-use crate::json::Change;
 
 pub const CSV: &str = "text/csv; charset=utf-8; header=present";
 /// Without it Excel reads a file in the code page of the system.

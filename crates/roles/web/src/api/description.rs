@@ -8,7 +8,7 @@ use http_api::names::JSON;
 use http_api::openapi;
 
 use super::input::prefers;
-use crate::base_path::BasePath;
+use crate::server::base_path::BasePath;
 
 const INDEX_END: &str = "
 /xcap-root has rules and lists for XCAP clients (RFC 4825), with the phone's password.

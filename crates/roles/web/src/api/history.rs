@@ -9,6 +9,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use http_api::json::{Change, History};
 use http_api::names::NDJSON;
 use http_api::query::{ExportFormat, ExportQuery, HistoryFormat, HistoryQuery};
 use notation::{BadInput, DayEdge, ListedParty, Party};
@@ -22,9 +23,8 @@ use tonic::Streaming;
 use super::WARNING;
 use super::csv::{self, CSV};
 use super::input::{Parameters, Presentity, Shared, parameters, time};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json::{Change, History};
 use crate::service::Service;
 
 /// The changes that a manager returns at a time.
@@ -97,8 +97,10 @@ async fn page(
     to: u64,
     limit: u32,
 ) -> Result<Vec<v1::Change>, ApiError> {
-    let found =
-        service.history(caller, presentity, v1::HistoryRequest { to, limit, ..since.request() }).await?;
+    let found = service
+        .history
+        .changes(caller, presentity, v1::HistoryRequest { to, limit, ..since.request() })
+        .await?;
     Ok(found.changes)
 }
 
@@ -126,7 +128,7 @@ async fn latest<F: Future<Output = Result<Vec<v1::Change>, ApiError>>>(
     }
     changes.drain(..changes.len().saturating_sub(wanted));
     if changes.len() > max as usize {
-        crate::throttle::refused("history_changes");
+        crate::metrics::refused("history_changes");
         let hint = "ask for a shorter range, for the latest with `limit`, or for the export of the domain, which has any length";
         return Err(ApiError::bad_request(format!("the range has more than {max} changes"), hint));
     }
@@ -138,7 +140,7 @@ pub async fn delete(
     caller: Caller,
     Presentity(presentity): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.delete_history(&caller, &presentity).await?;
+    service.history.delete(&caller, &presentity).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -152,13 +154,13 @@ pub async fn export(
     let ExportQuery { format, domain, from, to } = parameters(query, hint)?;
     let (from, to) = range(from.as_deref(), to.as_deref())?;
     let domain = domain.as_deref().map(domain_of).transpose()?;
-    let (mut pieces, is_complete) = service.export(&caller, domain.as_deref(), from, to).await?;
+    let (mut pieces, is_complete) = service.history.export(&caller, domain.as_deref(), from, to).await?;
     let first = match &domain {
         Some(domain) => first_if_not_served(&service, domain, &mut pieces).await?,
         None => None,
     };
     let pieces = stream::iter(first.map(Ok)).chain(pieces);
-    service.note_later(&caller, "history exported", domain.as_deref());
+    service.audit.note_later(&caller, "history exported", domain.as_deref());
     let rows = pieces.and_then(move |piece| {
         let (service, caller) = (service.clone(), caller.clone());
         async move { Ok(exported(&service, &caller, piece, format).await) }
@@ -206,7 +208,7 @@ async fn first_if_not_served(
     pieces: &mut Streaming<v1::ExportPiece>,
 ) -> Result<Option<v1::ExportPiece>, ApiError> {
     // Only the managers know the served domains, and they refuse to look up a document of another domain.
-    let found = service.stored_document(&PresentityKey::of_domain(domain), Fact::CallRules).await;
+    let found = service.documents.stored(&PresentityKey::of_domain(domain), Fact::CallRules).await;
     let Some(refusal) = found.err().filter(|error| error.status() == StatusCode::BAD_REQUEST) else {
         return Ok(None);
     };
@@ -228,7 +230,8 @@ async fn exported(
     format: ExportFormat,
 ) -> String {
     let people = service
-        .named_people(caller, piece.changes.iter().map(|change| change.presentity.clone()).collect())
+        .people
+        .named(caller, piece.changes.iter().map(|change| change.presentity.clone()).collect())
         .await;
     let changes = piece.changes.into_iter().map(|v1::PresentityChange { presentity, change }| {
         let (name, department) = people

@@ -3,11 +3,12 @@
 use std::convert::Infallible;
 
 use axum::body::Body;
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::header::{self, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures_util::{StreamExt, stream};
+use http_api::json::{ImportLine, Imported, Refusal};
 use http_api::names::NDJSON;
 use http_api::query::{ImportOrigin, ImportQuery};
 use people::RowAction;
@@ -16,10 +17,9 @@ use proto::{op, v1};
 use super::history::{domain_of, lines};
 use super::input::{Parameters, Shared, parameters, prefers};
 use super::uploads::{FileKind, Upload, Uploads};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::imports::{self, Import};
-use crate::json::{ImportLine, Imported, Refusal};
+use crate::features::imports::{self, Import};
 
 pub const FILES: FileKind = FileKind {
     name: "file",
@@ -37,7 +37,7 @@ pub async fn import(
     sent: Body,
 ) -> Result<Response, ApiError> {
     // Before the body, so that only an administrator makes this process hold one.
-    service.access.check::<op::Import>(&caller)?;
+    service.gate.access.check::<op::Import>(&caller)?;
     let ImportQuery { source, preview, domain } =
         parameters(query, "there are `preview=true`, `domain` and `source=accounts` or `pbx`")?;
     let domain = domain.as_deref().map(domain_of).transpose()?;
@@ -60,20 +60,23 @@ pub async fn import(
                     "send a CSV or xlsx file, or ask for `source=accounts` or `pbx`",
                 ));
             }
-            service.import_file(&caller, bytes, domain.as_deref(), preview).await?
+            service.imports.import_file(&caller, bytes, domain.as_deref(), preview).await?
         }
         Some(ImportOrigin::Accounts) => {
-            service.import(&caller, request(v1::ImportSource::Accounts, domain.unwrap_or_default())).await?
+            service
+                .imports
+                .import(&caller, request(v1::ImportSource::Accounts, domain.unwrap_or_default()))
+                .await?
         }
         Some(ImportOrigin::Pbx) => {
-            let domain = domain.or_else(|| service.only_domain(&caller));
+            let domain = domain.or_else(|| service.addresses.only_domain(&caller));
             let domain = domain.ok_or_else(|| {
                 ApiError::bad_request(
                     "the token covers several domains",
                     "name that of the PBX with `domain`",
                 )
             })?;
-            service.import(&caller, request(v1::ImportSource::Pbx, domain)).await?
+            service.imports.import(&caller, request(v1::ImportSource::Pbx, domain)).await?
         }
     };
     let refusal = refused_rows(&import);
@@ -139,5 +142,5 @@ fn with_progress(import: Import, planned: Imported) -> Response {
     });
     let all = stream::iter([ImportLine::Progress { stored: 0, total }]).chain(progress);
     let body = Body::from_stream(all.map(|line| Ok::<_, Infallible>(lines([line].into_iter()))));
-    ([(header::CONTENT_TYPE.as_str(), NDJSON), crate::events::UNBUFFERED], body).into_response()
+    ([(header::CONTENT_TYPE.as_str(), NDJSON), crate::api::events::UNBUFFERED], body).into_response()
 }

@@ -17,14 +17,29 @@ use notation::DayEdge;
 use placement::PresentityKey;
 use serde::de::DeserializeOwned;
 
-use super::MAX_BODY;
+use crate::clients::caller::{Caller, Door};
 use crate::error::ApiError;
+use crate::server::MAX_BODY;
 use crate::service::Service;
+
+/// The beginning of the User-Agent of `vedette ctl`.
+const CTL: &[u8] = b"vedette-ctl";
 
 pub type Shared = State<Arc<Service>>;
 pub type Reply<T> = Result<Json<T>, ApiError>;
 pub type Parameters<T> = Result<Query<T>, QueryRejection>;
 pub type Sent = Result<Bytes, BytesRejection>;
+
+impl FromRequestParts<Arc<Service>> for Caller {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Caller, ApiError> {
+        let is_ctl =
+            parts.headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(CTL));
+        let door = if is_ctl { Door::Ctl } else { Door::Api };
+        service.gate.identify(&parts.headers, Caller::guest(&parts.extensions)?.through(door)).await
+    }
+}
 
 /// The variable parts of the path.
 pub struct Segments<T>(pub T);
@@ -50,7 +65,7 @@ impl FromRequestParts<Arc<Service>> for Presentity {
 
     async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Presentity, ApiError> {
         let Segments(uri) = Segments::<String>::from_request_parts(parts, service).await?;
-        service.presentity(&uri).map(Presentity)
+        service.addresses.presentity(&uri).map(Presentity)
     }
 }
 
@@ -122,7 +137,7 @@ pub fn time(name: &str, text: &str, edge: DayEdge) -> Result<u64, ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::json::{FeatureCode, SetSource};
+    use http_api::json::{FeatureCode, SetSource};
 
     #[test]
     fn a_time_may_be_written_without_an_offset_or_as_a_date() {

@@ -1,6 +1,6 @@
 //! The routes of the HTTP API.
 //!
-//! `service` checks rights and limits; this module parses paths, parameters and bodies. Every request is answered
+//! `gate` checks rights and limits; this module parses paths, parameters and bodies. Every request is answered
 //! within [`REQUEST_TIME`], for an event stream its begin; no body is longer than [`MAX_BODY`]. No response may be
 //! cached. URLs are not logged, because they contain names, and for `call_state` a password.
 
@@ -13,13 +13,14 @@ mod cluster;
 mod connectors;
 pub(crate) mod csv;
 mod description;
+pub(crate) mod events;
 pub mod history;
 mod imports;
 pub(crate) mod input;
 pub(crate) mod passes;
 mod pbxs;
 mod people;
-mod person_export;
+pub(crate) mod person_export;
 pub(crate) mod policy;
 mod presence;
 mod routes;
@@ -28,15 +29,12 @@ mod states;
 mod uploads;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use ::presence::format::pidf::DEFAULT_DOCUMENT_BYTES;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
-pub use call_state::CallState;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use http_api::json::ErrorCode;
 use http_api::{RoutePace, names};
@@ -44,14 +42,13 @@ use serde::Serialize;
 use tonic::Status;
 
 use self::binding::BoundRoute;
+use crate::config::CallState;
 use crate::error::ApiError;
 use crate::refusals::Route;
+use crate::server::{MAX_BODY, REQUEST_TIME};
 use crate::service::Service;
 use crate::{grpc, metrics};
 
-pub const REQUEST_TIME: Duration = Duration::from_secs(5);
-/// Lists, rules, calendars and imports have a higher limit.
-pub const MAX_BODY: usize = 2 * DEFAULT_DOCUMENT_BYTES;
 /// Has the warning of an answer whose format has no place for it.
 pub const WARNING: HeaderName = HeaderName::from_static(names::WARNING);
 
@@ -76,7 +73,7 @@ pub fn router(service: Arc<Service>, call_state: CallState, calendar_bytes: usiz
     router
         .layer(Extension(call_state))
         .layer(Extension(calendar_uploads::CalendarUploads::new(calendar_bytes)))
-        .layer(Extension(uploads::Uploads::new(&imports::FILES, crate::imports::MAX_IMPORT_BYTES)))
+        .layer(Extension(uploads::Uploads::new(&imports::FILES, crate::features::imports::MAX_IMPORT_BYTES)))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .layer(DefaultBodyLimit::max(MAX_BODY))

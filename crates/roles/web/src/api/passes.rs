@@ -7,6 +7,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use http_api::json::{self, AuditedChange};
 use http_api::names::JSON;
 use http_api::query::AuditQuery;
 use notation::DayEdge;
@@ -15,12 +16,11 @@ use proto::{op, v1};
 use super::history::range;
 use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, time, wants_table, whole};
 use super::{csv, warning};
-use crate::base_path::BaseUrl;
-use crate::caller::Caller;
-use crate::clock;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json::{self, AuditedChange};
-use crate::passes::NewPass;
+use crate::features::passes::NewPass;
+use crate::managers::clock;
+use crate::server::base_path::BaseUrl;
 use crate::service::Service;
 
 const DEFAULT_ENTRIES: u32 = 100;
@@ -31,12 +31,12 @@ const LATEST_END: u64 = 253_370_764_799_999;
 
 pub async fn tokens(service: Shared, caller: Caller) -> Reply<json::StoredTokens> {
     Ok(Json(json::StoredTokens {
-        tokens: service.tokens(&caller).await?.into_iter().map(Into::into).collect(),
+        tokens: service.credentials.tokens(&caller).await?.into_iter().map(Into::into).collect(),
     }))
 }
 
 pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<json::StoredToken> {
-    service.access.check::<op::AddPass>(&caller)?;
+    service.gate.access.check::<op::AddPass>(&caller)?;
     let new: json::NewToken =
         body(sent, r#"send {"name": "lobby", "role": "screen", "scope": "acme", "expires": "90d"}"#)?;
     let role = people::role_of(new.role.as_str()).ok_or_else(|| {
@@ -53,7 +53,7 @@ pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<jso
         sees_colleagues: new.colleagues,
         ..Default::default()
     };
-    let (NewPass { pass, secret }, warning) = service.add_token(&caller, pass).await?;
+    let (NewPass { pass, secret }, warning) = service.credentials.add_token(&caller, pass).await?;
     Ok(Json(json::StoredToken { token: secret, warning, ..pass.into() }))
 }
 
@@ -62,8 +62,8 @@ pub async fn revoke_token(
     caller: Caller,
     Segments(id): Segments<String>,
 ) -> Reply<json::StoredToken> {
-    let revoked = service.revoke_token(&caller, &id).await?;
-    let warning = service.tokens_left_by(&caller, people::Maker::Token(&revoked.key)).await;
+    let revoked = service.credentials.revoke_token(&caller, &id).await?;
+    let warning = service.credentials.tokens_left_by(&caller, people::Maker::Token(&revoked.key)).await;
     Ok(Json(json::StoredToken { warning, ..revoked.into() }))
 }
 
@@ -74,7 +74,7 @@ pub async fn invite(
     Segments(address): Segments<String>,
 ) -> Reply<json::PersonInvited> {
     let NewPass { pass, secret } =
-        service.invite(&caller, &service.person_address(&caller, &address)?).await?;
+        service.credentials.invite(&caller, &service.addresses.person_address(&caller, &address)?).await?;
     let link = format!("{base}/invitation?code={secret}");
     Ok(Json(json::PersonInvited { address: pass.address, link, code: secret, ends: json::date(pass.ends) }))
 }
@@ -84,7 +84,9 @@ pub async fn sessions(
     caller: Caller,
     Segments(address): Segments<String>,
 ) -> Reply<json::PersonSessions> {
-    Ok(listed(service.sessions(&caller, &service.person_address(&caller, &address)?).await?))
+    Ok(listed(
+        service.credentials.sessions(&caller, &service.addresses.person_address(&caller, &address)?).await?,
+    ))
 }
 
 pub async fn end_sessions(
@@ -92,7 +94,12 @@ pub async fn end_sessions(
     caller: Caller,
     Segments(address): Segments<String>,
 ) -> Reply<json::PersonSessions> {
-    Ok(listed(service.end_sessions(&caller, &service.person_address(&caller, &address)?, None).await?))
+    Ok(listed(
+        service
+            .credentials
+            .end_sessions(&caller, &service.addresses.person_address(&caller, &address)?, None)
+            .await?,
+    ))
 }
 
 pub async fn end_session(
@@ -100,7 +107,12 @@ pub async fn end_session(
     caller: Caller,
     Segments((address, id)): Segments<(String, String)>,
 ) -> Reply<json::PersonSessions> {
-    Ok(listed(service.end_sessions(&caller, &service.person_address(&caller, &address)?, Some(&id)).await?))
+    Ok(listed(
+        service
+            .credentials
+            .end_sessions(&caller, &service.addresses.person_address(&caller, &address)?, Some(&id))
+            .await?,
+    ))
 }
 
 /// Streams the entries, because the log has any length.
@@ -126,7 +138,7 @@ pub async fn audit(
     if is_table {
         return audit_table(&service, &caller, request).await;
     }
-    let mut pieces = service.audit(&caller, request).await?;
+    let mut pieces = service.audit.entries(&caller, request).await?;
     let first = pieces.message().await?.unwrap_or_default();
     let head = format!(r#"{{"partial":{},"entries":["#, first.is_partial);
     let warning = warning(&first.warning);
@@ -140,12 +152,12 @@ pub async fn audit_table(
     caller: &Caller,
     request: v1::AuditRequest,
 ) -> Result<Response, ApiError> {
-    let mut pieces = service.audit(caller, request).await?;
+    let mut pieces = service.audit.entries(caller, request).await?;
     let first = pieces.message().await?.unwrap_or_default();
     let warning = warning(&first.warning);
     let rows =
         stream::iter([Ok(first)]).chain(pieces).map_ok(|piece| csv::written(entries(piece).map(cells)));
-    service.note_later(caller, "audit log exported", None);
+    service.audit.note_later(caller, "audit log exported", None);
     let table = stream::iter([Ok(format!("{}{}", csv::BOM, csv::head(&AUDIT_COLUMNS)))]).chain(rows);
     Ok((warning, csv::download("audit.csv", Body::from_stream(table))).into_response())
 }

@@ -2,19 +2,19 @@
 
 use axum::Json;
 use axum::http::StatusCode;
+use http_api::json;
 use serde_json::Value;
 
 use super::input::{Presentity, Reply, Segments, Sent, Shared, body};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json;
 
 pub async fn pbxs(service: Shared, caller: Caller) -> Reply<json::Pbxs> {
-    Ok(Json(service.pbxs(&caller, "").await?.into()))
+    Ok(Json(service.pbxs.list(&caller, "").await?.into()))
 }
 
 pub async fn pbx(service: Shared, caller: Caller, Segments(domain): Segments<String>) -> Reply<json::Pbx> {
-    let json::Pbxs { mut pbxs } = service.pbxs(&caller, &domain).await?.into();
+    let json::Pbxs { mut pbxs } = service.pbxs.list(&caller, &domain).await?.into();
     let missing = || {
         ApiError::new(
             StatusCode::NOT_FOUND,
@@ -33,7 +33,7 @@ pub async fn set_pbx(
 ) -> Reply<json::Pbx> {
     let settings =
         body::<Value>(sent, r#"send {"server": "pbx.example.com", "user": "199", "password": "..."}"#)?;
-    Ok(Json(json::Pbx::new(service.set_pbx(&caller, &domain, settings.to_string()).await?, 1)))
+    Ok(Json(json::Pbx::new(service.pbxs.set(&caller, &domain, settings.to_string()).await?, 1)))
 }
 
 pub async fn remove_pbx(
@@ -41,7 +41,7 @@ pub async fn remove_pbx(
     caller: Caller,
     Segments(domain): Segments<String>,
 ) -> Result<StatusCode, ApiError> {
-    service.remove_pbx(&caller, &domain).await?;
+    service.pbxs.remove(&caller, &domain).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -52,7 +52,7 @@ pub async fn call(
     sent: Sent,
 ) -> Result<StatusCode, ApiError> {
     let json::StartCall { to } = body(sent, r#"send {"to": "102"}"#)?;
-    service.start_call(&caller, &user, to, false).await?;
+    service.pbxs.start_call(&caller, &user, to, false).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
@@ -63,6 +63,6 @@ pub async fn pick_up(
     sent: Sent,
 ) -> Result<StatusCode, ApiError> {
     let json::PickUp { of } = body(sent, r#"send {"of": "102"}"#)?;
-    service.start_call(&caller, &user, of, true).await?;
+    service.pbxs.start_call(&caller, &user, of, true).await?;
     Ok(StatusCode::ACCEPTED)
 }

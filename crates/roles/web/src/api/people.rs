@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
+use http_api::json;
 use http_api::query::PeopleSearch;
 use people::PERSON_TEXTS;
 use placement::PresentityKey;
@@ -12,12 +13,11 @@ use proto::{Operation as _, Precondition, op, v1};
 
 use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, wants_table, whole};
 use super::{csv, warning};
-use crate::caller::Caller;
-use crate::checks::with_plus;
-use crate::conditions::{Conditional, Tagged, TaggedReply};
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json;
-use crate::people::MAX_PAGE;
+use crate::features::conditions::{Conditional, Tagged, TaggedReply};
+use crate::features::people::MAX_PAGE;
+use crate::gate::checks::with_plus;
 
 const DEFAULT_PAGE: u32 = 100;
 /// An address can have state without a person, so its erasure and its export are not refused.
@@ -44,14 +44,14 @@ pub async fn people(
         limit: limit.unwrap_or(if is_table { u32::MAX } else { DEFAULT_PAGE }),
         ..Default::default()
     };
-    let found = service.find_people(&caller, request.clone()).await?;
+    let found = service.people.find(&caller, request.clone()).await?;
     if found.count == 0 {
         // Before an upgrade is finished the directory is empty, which is no true answer.
         service.managers.check_level(op::SetPerson::INFO.level).await?;
     }
     let warning = warning(&found.warning);
     if is_table {
-        service.note_later(&caller, "people exported", None);
+        service.audit.note_later(&caller, "people exported", None);
         return Ok((warning, table(service, caller, request, found)).into_response());
     }
     let people = json::People {
@@ -68,9 +68,9 @@ pub async fn person(
     caller: Caller,
     Segments(address): Segments<String>,
 ) -> TaggedReply<json::Person> {
-    let address = service.person_address(&caller, &address)?;
-    let details = service.person(&caller, &address).await?;
-    let warning = service.denial_by_billing(&details).await.unwrap_or_default();
+    let address = service.addresses.person_address(&caller, &address)?;
+    let details = service.people.get(&caller, &address).await?;
+    let warning = service.people.denial_by_billing(&details).await.unwrap_or_default();
     let v1::PersonDetails { person, phones, tenant, .. } = details;
     let person = person.ok_or_else(|| no_person(&address))?;
     let phones = phones.into_iter().map(Into::into).collect();
@@ -79,15 +79,16 @@ pub async fn person(
 }
 
 pub async fn add_person(service: Shared, caller: Caller, sent: Sent) -> TaggedReply<json::Person> {
-    service.access.check::<op::SetPerson>(&caller)?;
+    service.gate.access.check::<op::SetPerson>(&caller)?;
     let set: json::SetPerson = body(sent, PERSON_HINT)?;
     if set.address.trim().is_empty() {
         return Err(ApiError::bad_request("a new person needs an `address`", PERSON_HINT));
     }
-    let address = service.new_address(&caller, &set.address)?.to_string();
+    let address = service.addresses.new_address(&caller, &set.address)?.to_string();
     Ok(changed(
         service
-            .set_person(&caller, v1::PersonFields { address, ..set.into() }, true, Precondition::NONE)
+            .people
+            .set(&caller, v1::PersonFields { address, ..set.into() }, true, Precondition::NONE)
             .await?,
     ))
 }
@@ -99,18 +100,20 @@ pub async fn change_person(
     Segments(address): Segments<String>,
     sent: Sent,
 ) -> TaggedReply<json::Person> {
-    service.access.check::<op::SetPerson>(&caller)?;
+    service.gate.access.check::<op::SetPerson>(&caller)?;
     let (address, set) =
-        (service.person_address(&caller, &address)?, body::<json::SetPerson>(sent, PERSON_HINT)?);
+        (service.addresses.person_address(&caller, &address)?, body::<json::SetPerson>(sent, PERSON_HINT)?);
     // The path may have an alias.
-    let details = service.person(&caller, &address).await?;
-    let address = crate::people::record(&details).ok_or_else(|| no_person(&address))?.address.clone();
-    if !set.address.is_empty() && service.person_address(&caller, &set.address)?.as_str() != address {
+    let details = service.people.get(&caller, &address).await?;
+    let address =
+        crate::features::people::record(&details).ok_or_else(|| no_person(&address))?.address.clone();
+    if !set.address.is_empty() && service.addresses.person_address(&caller, &set.address)?.as_str() != address
+    {
         let hint = "add a further address with `addresses`, or erase the person and add a new one";
         return Err(ApiError::bad_request(format!("the main address {address} cannot be changed"), hint));
     }
     Ok(changed(
-        service.set_person(&caller, v1::PersonFields { address, ..set.into() }, false, &condition).await?,
+        service.people.set(&caller, v1::PersonFields { address, ..set.into() }, false, &condition).await?,
     ))
 }
 
@@ -120,9 +123,9 @@ pub async fn erase_person(
     Conditional(condition): Conditional,
     Segments(address): Segments<String>,
 ) -> Result<(StatusCode, Json<json::Erased>), ApiError> {
-    let address = service.person_address(&caller, &address)?;
-    let is_unknown_address = service.is_unknown_address(&caller, &address).await;
-    let erasure = service.erase_person(&caller, &address, &condition).await?;
+    let address = service.addresses.person_address(&caller, &address)?;
+    let is_unknown_address = service.people.is_unknown_address(&caller, &address).await;
+    let erasure = service.people.erase(&caller, &address, &condition).await?;
     let warning = match erasure.has_account {
         true => format!(
             "{} has an account in the accounts file or at billing, so the person will return; remove the account there",
@@ -137,7 +140,7 @@ pub async fn erase_person(
         }
         false => String::new(),
     };
-    let warning = crate::people::joined(&warning, &erasure.tokens_left);
+    let warning = crate::features::people::joined(&warning, &erasure.tokens_left);
     let status = if erasure.is_finished { StatusCode::OK } else { StatusCode::ACCEPTED };
     Ok((status, Json(json::Erased { address: erasure.address, finished: erasure.is_finished, warning })))
 }
@@ -147,11 +150,13 @@ pub async fn name(
     caller: Caller,
     Segments(name): Segments<String>,
 ) -> Reply<json::NamedAddress> {
-    Ok(Json(json::NamedAddress { address: service.find_name(&caller, &name).await?.to_string() }))
+    Ok(Json(json::NamedAddress { address: service.people.find_name(&caller, &name).await?.to_string() }))
 }
 
 pub async fn tenants(service: Shared, caller: Caller) -> Reply<json::Tenants> {
-    Ok(Json(json::Tenants { tenants: service.tenants(&caller).await?.into_iter().map(Into::into).collect() }))
+    Ok(Json(json::Tenants {
+        tenants: service.tenants.list(&caller).await?.into_iter().map(Into::into).collect(),
+    }))
 }
 
 pub async fn set_tenant(
@@ -160,12 +165,12 @@ pub async fn set_tenant(
     Segments(name): Segments<String>,
     sent: Sent,
 ) -> Reply<json::Tenant> {
-    service.access.check::<op::SetTenant>(&caller)?;
+    service.gate.access.check::<op::SetTenant>(&caller)?;
     let set: json::SetTenant =
         body(sent, r#"send {"domains": ["acme.example"], "forbidden_targets": ["00*"]}"#)?;
-    service.set_tenant(&caller, v1::SetTenantRequest { name: name.clone(), ..set.into() }).await?;
+    service.tenants.set(&caller, v1::SetTenantRequest { name: name.clone(), ..set.into() }).await?;
     // The change is stored, so the answer must not be 503.
-    let tenants = service.tenants(&caller).await.map_err(|_| ApiError::timed_out())?;
+    let tenants = service.tenants.list(&caller).await.map_err(|_| ApiError::timed_out())?;
     tenants
         .into_iter()
         .map(json::Tenant::from)
@@ -180,7 +185,8 @@ pub async fn remove_tenant(
     Segments(name): Segments<String>,
 ) -> Result<StatusCode, ApiError> {
     service
-        .set_tenant(&caller, v1::SetTenantRequest { name, is_removal: true, ..Default::default() })
+        .tenants
+        .set(&caller, v1::SetTenantRequest { name, is_removal: true, ..Default::default() })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -196,7 +202,7 @@ fn table(
         let (service, caller) = (service.clone(), caller.clone());
         async move {
             let Some(request) = request else { return Ok::<_, ApiError>(None) };
-            let found = service.find_people(&caller, request.clone()).await?;
+            let found = service.people.find(&caller, request.clone()).await?;
             let next = next_request(request, &found);
             Ok(Some((rows(found), next)))
         }

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
+use http_api::json;
 use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
@@ -13,11 +14,10 @@ use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
 use proto::Right;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, parameters};
-use crate::caller::Caller;
-use crate::checks::with_plus;
-use crate::conditions::{Conditional, Tagged, TaggedReply, revision};
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json;
+use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
+use crate::gate::checks::with_plus;
 
 pub async fn explain(
     service: Shared,
@@ -26,10 +26,12 @@ pub async fn explain(
 ) -> Reply<json::Explanation> {
     let hint = "ask for /v1/explain?watcher=bob@vedette.test&presentity=alice@vedette.test";
     let ExplainQuery { watcher, presentity, event } = parameters(query, hint)?;
-    let (watcher, presentity) =
-        (service.presentity(&with_plus(&watcher))?, service.presentity(&with_plus(&presentity))?);
-    let found = service.explain(&caller, &watcher, &presentity, &event).await?;
-    let sources = service.sources(&caller, &presentity).await?.sources;
+    let (watcher, presentity) = (
+        service.addresses.presentity(&with_plus(&watcher))?,
+        service.addresses.presentity(&with_plus(&presentity))?,
+    );
+    let found = service.statuses.explain(&caller, &watcher, &presentity, &event).await?;
+    let sources = service.statuses.sources(&caller, &presentity).await?.sources;
     Ok(Json(json::Explanation {
         watcher: watcher.uri(),
         presentity: presentity.uri(),
@@ -51,7 +53,7 @@ pub async fn list(
     query: Parameters<ListQuery>,
 ) -> TaggedReply<json::List> {
     let ListQuery { names } = parameters(query, "there is `names=true`")?;
-    let found = service.document(&caller, &address, Fact::List).await?;
+    let found = service.documents.get(&caller, &address, Fact::List).await?;
     if found.document.is_empty() {
         let hint = "`PUT /v1/lists/{uri}` makes one";
         return Err(ApiError::new(StatusCode::NOT_FOUND, format!("{} is no list", address.uri()), hint));
@@ -97,12 +99,12 @@ pub async fn set_list(
         return Err(ApiError::bad_request(format!("{uri} has a name and is not in `entries`"), hint));
     }
     if !doubts.is_empty() {
-        service.authorize(Right::Change, &caller, &address).await?;
+        service.gate.authorize(Right::Change, &caller, &address).await?;
         accounts::settle_entries(&service, address.domain(), doubts).await?;
     }
     let document = facts::lists::list(&entries, address.domain());
     let stored =
-        service.overwrite_document(&caller, &address, Fact::List, document.into(), &condition).await?;
+        service.documents.overwrite(&caller, &address, Fact::List, document.into(), &condition).await?;
     let list = written(&address, &stored.document)?;
     // Older clients refuse a field that they do not know.
     let checked = list.entries.iter().filter(|_| warning).filter_map(|uri| PresentityKey::read(uri).ok());
@@ -116,7 +118,7 @@ pub async fn remove_list(
     Conditional(condition): Conditional,
     Presentity(address): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.overwrite_document(&caller, &address, Fact::List, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &address, Fact::List, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -3,15 +3,14 @@
 use axum::Json;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use http_api::json;
 use http_api::query::PresenceQuery;
 use proto::v1;
 
-use super::input::accounts;
-use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, body, parameters};
-use crate::caller::Caller;
-use crate::checks::lifetime;
+use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, accounts, body, parameters};
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json;
+use crate::gate::checks::lifetime;
 
 const PIDF: &str = "application/pidf+xml";
 
@@ -23,7 +22,7 @@ pub async fn presence(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let PresenceQuery { consistent } = parameters(query, "there is `consistent=true` and nothing else")?;
-    let found = service.get(&caller, &presentity, consistent).await?;
+    let found = service.statuses.get(&caller, &presentity, consistent).await?;
     if wants_document(&headers) {
         return Ok(([(header::CONTENT_TYPE, PIDF)], found.document).into_response());
     }
@@ -35,7 +34,8 @@ pub async fn watchers(
     caller: Caller,
     Presentity(presentity): Presentity,
 ) -> Reply<json::Watchers> {
-    let v1::WatchersResponse { watchers, followers } = service.watchers(&caller, &presentity).await?;
+    let v1::WatchersResponse { watchers, followers } =
+        service.statuses.watchers(&caller, &presentity).await?;
     Ok(Json(json::Watchers {
         presentity: presentity.uri(),
         watchers: watchers.into_iter().map(Into::into).collect(),
@@ -48,7 +48,7 @@ pub async fn sources(
     caller: Caller,
     Presentity(presentity): Presentity,
 ) -> Reply<json::Sources> {
-    let sources = service.sources(&caller, &presentity).await?.sources;
+    let sources = service.statuses.sources(&caller, &presentity).await?.sources;
     let sources = sources.into_iter().map(Into::into).collect();
     Ok(Json(json::Sources { presentity: presentity.uri(), sources }))
 }
@@ -59,7 +59,7 @@ pub async fn set_source(
     Segments((uri, source)): Segments<(String, String)>,
     sent: Sent,
 ) -> Reply<json::SourceChanged> {
-    let presentity = service.presentity(&uri)?;
+    let presentity = service.addresses.presentity(&uri)?;
     let hint = r#"send {"status": "away", "note": "Lunch", "expires": 3600, "contacts": [{"uri": "tel:+4930123456", "priority": 0.8}]}; a status or contacts are needed"#;
     let set: json::SetSource = body(sent, hint)?;
     let expires = lifetime(set.expires)?;
@@ -74,7 +74,7 @@ pub async fn set_source(
     };
     // A shared mailbox needs no account.
     let is_of_user = request.mailbox.is_none();
-    let done = service.publish(&caller, &presentity, request).await?;
+    let done = service.statuses.publish(&caller, &presentity, request).await?;
     let users = Vec::from_iter(is_of_user.then(|| presentity.clone()));
     let warning = accounts::warning(&service, presentity.domain(), users).await;
     Ok(Json(json::SourceChanged {
@@ -91,8 +91,8 @@ pub async fn remove_source(
     caller: Caller,
     Segments((uri, source)): Segments<(String, String)>,
 ) -> Reply<json::SourceChanged> {
-    let presentity = service.presentity(&uri)?;
-    let done = service.remove(&caller, &presentity, &source).await?;
+    let presentity = service.addresses.presentity(&uri)?;
+    let done = service.statuses.remove(&caller, &presentity, &source).await?;
     Ok(Json(json::SourceChanged {
         presentity: presentity.uri(),
         source,
@@ -109,9 +109,9 @@ pub async fn dial(
 ) -> Reply<json::Dialled> {
     let hint = r#"send {"account": "alice@vedette.test", "digit": "5"} to /v1/feature-codes/%2A48, with a "note" for a custom status"#;
     let json::FeatureCode { account, digit, note } = body(sent, hint)?;
-    let account = service.presentity(&account)?;
+    let account = service.addresses.presentity(&account)?;
     let request = v1::DialRequest { account: account.uri(), code, digit, note };
-    let done = service.dial(&caller, &account, request).await?;
+    let done = service.statuses.dial(&caller, &account, request).await?;
     Ok(Json(json::Dialled { account: account.uri(), status: done.status, position: done.position }))
 }
 

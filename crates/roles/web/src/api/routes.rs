@@ -7,7 +7,7 @@ use super::{
     calendars, call_state, calls, cluster, connectors, description, history, imports, passes, pbxs, people,
     person_export, policy, presence, rules, states,
 };
-use crate::events;
+use crate::api::events;
 
 pub fn all() -> Vec<BoundRoute> {
     vec![

@@ -8,6 +8,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
 use futures_util::future::join_all;
+use http_api::json;
 use jiff::Timestamp as Moment;
 use notation::{BadInput, DayEdge, Doubt, Party};
 use placement::PresentityKey;
@@ -20,11 +21,11 @@ use proto::{Precondition, Right};
 use xcap::Stored;
 
 use super::input::{Segments, Sent, Shared, accounts, body, time};
-use crate::caller::Caller;
-use crate::conditions::{self, Conditional, Tagged, TaggedReply, revision};
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json;
-use crate::service::{self, Service};
+use crate::features::conditions::{self, Conditional, Tagged, TaggedReply, revision};
+use crate::gate::addresses::address;
+use crate::service::Service;
 
 const EVERYTHING: &str = "everything";
 /// Whether the presentity can be reached, and how.
@@ -41,8 +42,8 @@ pub async fn rules(
     caller: Caller,
     Segments(owner): Segments<String>,
 ) -> TaggedReply<json::Rules> {
-    let owner = service.owner(&owner)?;
-    let stored = service.document(&caller, &owner, Fact::Rules).await?;
+    let owner = service.addresses.owner(&owner)?;
+    let stored = service.documents.get(&caller, &owner, Fact::Rules).await?;
     Ok(Tagged(listed(&owner, &parsed(&stored.document)?), revision(&stored)))
 }
 
@@ -53,7 +54,7 @@ pub async fn set_rule(
     Segments((owner, id)): Segments<(String, String)>,
     sent: Sent,
 ) -> TaggedReply<json::Rules> {
-    let owner = service.owner(&owner)?;
+    let owner = service.addresses.owner(&owner)?;
     let hint =
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
     let mut doubts = Vec::new();
@@ -61,7 +62,7 @@ pub async fn set_rule(
     let further = further_addresses(&service, &caller, &owner, &sent.except).await?;
     let rule = rule(sent, owner.domain(), &further, &mut doubts)?;
     if !doubts.is_empty() {
-        service.authorize(Right::Change, &caller, &owner).await?;
+        service.gate.authorize(Right::Change, &caller, &owner).await?;
         accounts::settle(&service, owner.domain(), doubts).await?;
     }
     let set = |present: &Ruleset| {
@@ -83,7 +84,7 @@ pub async fn remove_rule(
     Conditional(condition): Conditional,
     Segments((owner, id)): Segments<(String, String)>,
 ) -> TaggedReply<json::Rules> {
-    let owner = service.owner(&owner)?;
+    let owner = service.addresses.owner(&owner)?;
     let remove = |present: &Ruleset| {
         let rules: Vec<_> = present.rules().iter().filter(|rule| rule.id != id).cloned().collect();
         if rules.len() == present.rules().len() {
@@ -114,7 +115,7 @@ pub async fn change(
         let stored = Stored { document: document.as_bytes(), ..Stored::parse(&present.document) };
         Ok::<_, ApiError>(Bytes::from(stored.to_bytes()))
     };
-    let stored = service.change_document(caller, owner, Fact::Rules, change).await?;
+    let stored = service.documents.change(caller, owner, Fact::Rules, change).await?;
     Ok(Tagged(rules, revision(&stored)))
 }
 
@@ -142,7 +143,7 @@ pub fn refused(bad: BadDocument) -> ApiError {
 
 fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
     json::Rules {
-        owner: service::address(owner),
+        owner: address(owner),
         from_client: rules.is_from_client(),
         rules: rules.rules().iter().map(written).collect(),
         warning: String::new(),
@@ -165,7 +166,7 @@ async fn further_addresses(
         });
     let users: Vec<_> = users.take(service.limits.name_lookups).collect();
     if !users.is_empty() {
-        service.authorize(Right::Change, caller, owner).await?;
+        service.gate.authorize(Right::Change, caller, owner).await?;
     }
     let ask = async |user: PresentityKey| (user.uri(), accounts::further_addresses(service, &user).await);
     Ok(join_all(users.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().collect())

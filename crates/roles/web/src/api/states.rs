@@ -7,11 +7,11 @@ use futures_util::{StreamExt, stream};
 use http_api::json;
 
 use super::input::{Parameters, Reply, Sent, Shared, body, parameters};
-use crate::caller::Caller;
-use crate::checks::with_plus;
+use crate::api::events;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::events;
 use crate::follow::states;
+use crate::gate::checks::with_plus;
 
 type Pairs = Parameters<Vec<(String, String)>>;
 

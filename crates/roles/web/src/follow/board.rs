@@ -8,9 +8,9 @@ use proto::{Right, v1};
 use tokio::time::timeout;
 
 use super::feed::{Feed, Outage};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
 use crate::error::ApiError;
-use crate::rights::Rights;
 use crate::service::Service;
 
 pub struct StatusBoard {
@@ -85,7 +85,8 @@ impl StatusBoard {
                 (&mut seen, &self.seen[place])
                 && tile.since == 0
             {
-                tile.since = if tile.status == former.status { former.since } else { crate::clock::now().0 };
+                tile.since =
+                    if tile.status == former.status { former.since } else { crate::managers::clock::now().0 };
             }
             if seen != self.seen[place] {
                 self.seen[place] = seen;
@@ -121,16 +122,16 @@ impl Sight {
         match &caller.rights {
             Some(Rights::User(user)) if caller.sees_only_itself() => {
                 for person in people {
-                    service.authorize(Right::ReadState, caller, person).await?;
+                    service.gate.authorize(Right::ReadState, caller, person).await?;
                 }
-                let main = service.authorize(Right::ReadState, caller, user).await?;
+                let main = service.gate.authorize(Right::ReadState, caller, user).await?;
                 Ok(Sight::Token(Rights::User(main)))
             }
             Some(_) if caller.reader().is_some() => Ok(Sight::Rules),
             Some(rights) => Ok(Sight::Token(rights.clone())),
             None => {
                 if let Some(person) = people.first() {
-                    service.authorize(Right::ReadState, caller, person).await?;
+                    service.gate.authorize(Right::ReadState, caller, person).await?;
                 }
                 Ok(Sight::Open)
             }

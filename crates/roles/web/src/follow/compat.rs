@@ -10,7 +10,7 @@ use tonic::Status;
 
 use super::feed::{TileStream, has_ended};
 use crate::managers::Managers;
-use crate::readers::RECHECK;
+use crate::managers::readers::RECHECK;
 
 /// `statuses` is the board that the manager has opened for the request.
 pub async fn follow_documents(

@@ -44,7 +44,7 @@ pub async fn follow(
 }
 
 async fn end(service: Arc<Service>, grant: Grant) -> ApiError {
-    let revoked = service.closing.run_until_cancelled(service.clone().revoked(grant)).await;
+    let revoked = service.closing.run_until_cancelled(service.gate.clone().revoked(grant)).await;
     revoked.unwrap_or_else(|| {
         ApiError::busy("this process stops", "call again with the last `position` as `after`")
     })

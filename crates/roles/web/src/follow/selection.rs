@@ -18,13 +18,13 @@ use proto::{op, v1};
 use tokio::time::timeout;
 
 use super::board::{SeenPerson, StatusBoard};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
+use crate::managers::readers::CONCURRENT;
 use crate::metrics;
-use crate::readers::CONCURRENT;
-use crate::rights::Rights;
 use crate::service::Service;
-use crate::throttle::RequestKind;
 
 /// For a lookup that can only refuse a request. A board does not wait for billing or for a majority that is down.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -61,7 +61,7 @@ impl PeopleSelector<'_> {
     /// Counts a request, and finds the people behind its texts with the newest entries of its lists. Without texts a user gets its own
     /// lists. Refuses a text that means no person, such as a pattern, a domain or an unknown name.
     pub async fn select(&self, texts: &[&str]) -> Result<SelectedPeople, ApiError> {
-        for list in texts.iter().filter_map(|text| self.service.user_for(self.caller, text).ok()) {
+        for list in texts.iter().filter_map(|text| self.service.addresses.user_for(self.caller, text).ok()) {
             self.service.streams.lists.forget(&list);
         }
         let (selected, refusal) = self.interpret(texts).await?;
@@ -80,7 +80,7 @@ impl PeopleSelector<'_> {
 
     /// Also returns the refusal of the first text that means no person.
     async fn interpret(&self, texts: &[&str]) -> Result<(SelectedPeople, Option<ApiError>), ApiError> {
-        self.service.count(RequestKind::Read, self.caller)?;
+        self.service.gate.count(RequestKind::Read, self.caller)?;
         let names: Vec<_> =
             texts.iter().flat_map(|text| numbers_of(text, self.max + 1)).take(self.max + 1).collect();
         if names.len() > self.max {
@@ -88,7 +88,7 @@ impl PeopleSelector<'_> {
         }
         let mut addresses = names
             .iter()
-            .map(|name| self.service.user_for(self.caller, name))
+            .map(|name| self.service.addresses.user_for(self.caller, name))
             .collect::<Result<Vec<_>, _>>()?;
         let selected = self.collect(addresses.clone(), &[]).await?;
 
@@ -131,14 +131,14 @@ impl PeopleSelector<'_> {
             let request =
                 v1::FindPeopleRequest { addresses: vec![literal.to_string()], ..Default::default() };
             // Below level 3 there is no directory.
-            let found = service.find_people(caller, request).await.unwrap_or_default();
+            let found = service.people.find(caller, request).await.unwrap_or_default();
             if !found.people.is_empty() {
                 return Ok(literal.clone());
             }
             if found.departments.iter().any(|department| department.slug == slug) {
-                return service.presentity(&people::list_address(&slug, literal.domain()));
+                return service.addresses.presentity(&people::list_address(&slug, literal.domain()));
             }
-            match service.find_name(caller, word).await {
+            match service.people.find_name(caller, word).await {
                 Ok(person) if person != *literal => return Ok(person),
                 Err(ambiguous) if ambiguous.status() == StatusCode::BAD_REQUEST => return Err(ambiguous),
                 _ => {}
@@ -189,7 +189,7 @@ impl PeopleSelector<'_> {
     /// Adds the named lists that the user's clients have stored; all of them if nothing is named.
     async fn add_own_lists(&self, selected: &mut SelectedPeople) -> Result<(), ApiError> {
         let Some(user) = self.caller.own_address() else { return Ok(()) };
-        let stored = self.service.document(self.caller, user, Fact::OwnLists).await?.document;
+        let stored = self.service.documents.get(self.caller, user, Fact::OwnLists).await?.document;
         for list in parse_own(&stored).map_err(unreadable)? {
             let address = PresentityKey::restored(&list.address);
             let is_named = address != *user && selected.named.contains(&address);
@@ -228,6 +228,7 @@ impl PeopleSelector<'_> {
                     Ok(Some(_)) if self.caller.rights.is_none() => {
                         return Err(self
                             .service
+                            .gate
                             .access
                             .needs_token("the people of a list need a token or a log-in"));
                     }
@@ -289,8 +290,8 @@ impl PeopleSelector<'_> {
     /// Returns `None` if the address is no list.
     async fn entries(&self, address: &PresentityKey) -> Result<Option<Entries>, ApiError> {
         let read = async {
-            self.service.count(RequestKind::Read, self.caller)?;
-            let document = self.service.stored_document(address, Fact::List).await?.document;
+            self.service.gate.count(RequestKind::Read, self.caller)?;
+            let document = self.service.documents.stored(address, Fact::List).await?.document;
             let entries = parse_stored(&document).map_err(unreadable)?;
             let entries: Entries = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
             Ok(Some(entries).filter(|entries| !entries.is_empty()))
@@ -372,7 +373,7 @@ pub async fn refuse_list(service: &Service, address: &PresentityKey) -> Result<(
             return Some(false);
         }
         if people::is_list_name(&address.user()) {
-            return match service.stored_document(address, Fact::List).await {
+            return match service.documents.stored(address, Fact::List).await {
                 Ok(list) => Some(!list.document.is_empty()),
                 // The list has too many people.
                 Err(error) => Some(error.status() == StatusCode::CONFLICT),

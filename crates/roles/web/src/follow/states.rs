@@ -14,10 +14,10 @@ use tracing::debug;
 
 use super::board::{SeenPerson, StatusBoard};
 use super::selection::{PeopleSelector, SelectedPeople};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
 use crate::error::ApiError;
-use crate::readers::RECHECK;
-use crate::rights::Rights;
+use crate::managers::readers::RECHECK;
 use crate::service::Service;
 
 /// The people of one answer or stream.
@@ -74,7 +74,7 @@ pub async fn follow(
 }
 
 async fn select(service: &Service, caller: &Caller, of: &[String]) -> Result<SelectedPeople, ApiError> {
-    service.access.check::<op::GetStates>(caller)?;
+    service.gate.access.check::<op::GetStates>(caller)?;
     if of.is_empty() {
         return Err(ApiError::bad_request(
             "`of` is missing",
@@ -137,12 +137,12 @@ impl Checks {
 
     async fn check(&mut self) -> Result<Option<States>, ApiError> {
         let service = &*self.service;
-        let caller = &service.identify_again(&self.caller).await?;
+        let caller = &service.gate.identify_again(&self.caller).await?;
         if caller.rights != self.caller.rights {
             return Err(ApiError::forbidden("the rights of the token have changed", "open the stream again"));
         }
         if let Some(Rights::User(user)) = &caller.rights {
-            service.authorize(Right::ReadState, caller, user).await?;
+            service.gate.authorize(Right::ReadState, caller, user).await?;
         }
         if !self.selected.may_change() || self.selected_at.elapsed() < SELECT_AGAIN {
             return Ok(None);

@@ -16,9 +16,9 @@ use tonic::{Request, Status};
 use tracing::{info, warn};
 
 use super::{Manager, Managers, PROBE_TIMEOUT, READ_TIMEOUT, send, timed_out};
-use crate::address_selection::{ObservedAddress, select, select_cluster};
-use crate::outages::{HealthChange, ProbeResult};
-use crate::writes::LogClock;
+use crate::managers::address_selection::{ObservedAddress, select, select_cluster};
+use crate::managers::outages::{HealthChange, ProbeResult};
+use crate::managers::writes::LogClock;
 
 /// The interval of status requests to every manager.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -135,7 +135,7 @@ impl Managers {
             if let Some(status) = answer.as_ref().filter(|status| has_leaders(status)) {
                 self.level.store(status.level, Ordering::Relaxed);
                 *self.clock.lock() = clock;
-                crate::clock::follow(status);
+                crate::managers::clock::follow(status);
             }
             (answer, result)
         });

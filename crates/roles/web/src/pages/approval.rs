@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use facts::Fact;
 use placement::PresentityKey;
-pub use presence::policy::Approval;
 use presence::policy::{Handling, Ruleset, Watcher};
 use proto::Precondition;
 
 use crate::api::rules::{change, parsed, refused};
-use crate::caller::Caller;
-use crate::clock;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
+use crate::managers::clock;
 use crate::service::Service;
-use crate::throttle::RequestKind;
+
+pub use presence::policy::Approval;
 
 /// Returns the watchers that rules name, each with the handling that counts.
 pub async fn named(
@@ -21,7 +22,7 @@ pub async fn named(
     caller: &Caller,
     owner: &PresentityKey,
 ) -> Result<BTreeMap<PresentityKey, Handling>, ApiError> {
-    let stored = service.document(caller, owner, Fact::Rules).await?;
+    let stored = service.documents.get(caller, owner, Fact::Rules).await?;
     let mut named = BTreeMap::new();
     for (uri, handling) in parsed(&stored.document)?.handlings_by_name() {
         if let Some(watcher) = PresentityKey::of(uri) {
@@ -40,7 +41,7 @@ pub async fn set(
     approval: Approval,
 ) -> Result<(), ApiError> {
     let domain = PresentityKey::of_domain(owner.domain());
-    let defaults = parsed(&service.stored_document(&domain, Fact::Rules).await?.document)?;
+    let defaults = parsed(&service.documents.stored(&domain, Fact::Rules).await?.document)?;
     let now = clock::now();
     let user = service.readers.resolve(RequestKind::Write, watcher).await?;
     let others: Vec<_> =

@@ -21,12 +21,12 @@ use super::Pages;
 use super::session::unix_now;
 use super::view::Shown;
 use super::visitor::{Answer, Fields, Visitor, lasts};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::follow::Outage;
 use crate::follow::board::{SeenPerson, StatusBoard};
-use crate::readers::RECHECK;
-use crate::throttle::RequestKind;
+use crate::managers::readers::RECHECK;
 
 /// How long a page waits for the first statuses.
 const PATIENCE: Duration = Duration::from_millis(1500);

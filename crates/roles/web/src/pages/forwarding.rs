@@ -20,7 +20,7 @@ use super::person::{Refused, back, owner};
 use super::view::{CHOICES, label};
 use super::visitor::{Answer, Fields, Visitor, see_other, sentence};
 use crate::api::calls::{self, checked};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::service::Service;
 
@@ -91,7 +91,7 @@ impl CallFields {
         caller: &Caller,
         who: &PresentityKey,
     ) -> Result<CallFields, ApiError> {
-        let rules = parsed(&service.document(caller, who, Fact::CallRules).await?);
+        let rules = parsed(&service.documents.get(caller, who, Fact::CallRules).await?);
         Ok(CallFields {
             stored: values(&rules),
             rules,
@@ -155,7 +155,7 @@ impl CallFields {
 
 /// Returns why a part of a person's call rules probably has no effect; empty if there is no such part.
 pub async fn warning(service: &Service, caller: &Caller, who: &PresentityKey) -> Result<String, ApiError> {
-    match checked(&service.document(caller, who, Fact::CallRules).await?.document, who) {
+    match checked(&service.documents.get(caller, who, Fact::CallRules).await?.document, who) {
         Ok(rules) => Ok(calls::warning(service, who, &rules).await),
         Err(_) => Ok(String::new()),
     }
@@ -181,7 +181,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
         Ok::<_, BadForm>(Bytes::from(if document == "{}" { String::new() } else { document }))
     };
     let Err(BadForm(field, error)) =
-        pages.service.change_document(caller, &who, Fact::CallRules, change).await
+        pages.service.documents.change(caller, &who, Fact::CallRules, change).await
     else {
         return Ok(see_other(&back(caller, &who, "forwards")));
     };

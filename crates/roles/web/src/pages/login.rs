@@ -16,7 +16,6 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use proto::v1::{self, PassKind};
-pub(super) use provider::{CALLBACK, ISSUERS_AGE};
 use tracing::info;
 
 use super::session::{LIFETIME, Session, User, removal, unix_now};
@@ -25,13 +24,15 @@ use super::visitor::{
     sentence, stated_caller,
 };
 use super::{Pages, Shared, menu};
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
+use crate::clients::tokens::{self, TOKEN_PREFIX, TokenId};
 use crate::error::ApiError;
+use crate::features::passes::among;
+use crate::gate::of_domain;
 use crate::managers::NO_ANSWER;
-use crate::passes::{TOKEN_PREFIX, among};
-use crate::people::of_domain;
-use crate::throttle::RequestKind;
-use crate::tokens::{self, TokenId};
+
+pub(super) use provider::{CALLBACK, ISSUERS_AGE};
 
 /// Seconds by which the clocks of instances may differ.
 const CLOCK_SKEW: u64 = 60;
@@ -179,7 +180,7 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
         ..session.pass()
     };
     let caller = Caller::user(visitor.caller.peer, address.clone());
-    match pages.service.store_pass(&caller, of_domain(address.domain()), pass).await {
+    match pages.service.credentials.store_pass(&caller, of_domain(address.domain()), pass).await {
         // The upgrade is not finished.
         Err(error) if has_proof && error.status() == StatusCode::CONFLICT => Ok(false),
         stored => stored.map(|_| true),
@@ -188,7 +189,7 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
 
 async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
     let (service, Visitor { caller, session, .. }) = (&pages.service, visitor);
-    service.count(RequestKind::Write, caller)?;
+    service.gate.count(RequestKind::Write, caller)?;
     let Some(address) = caller.own_address().filter(|_| session.is_stored) else {
         // A copy of the cookie may have been renewed just now, by an instance whose clock is ahead.
         return Ok(service
@@ -200,7 +201,7 @@ async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
         rights: Some(of_domain(address.domain())),
         ..among(PassKind::Session, address.as_str())
     };
-    let removed = service.remove_pass(caller, own, &people::pass_id(&session.pass())).await;
+    let removed = service.credentials.remove_pass(caller, own, &people::pass_id(&session.pass())).await;
     service.readers.forget_session(session.id);
     match removed {
         Err(error) if error.status() != StatusCode::NOT_FOUND => Err(error),
@@ -215,7 +216,7 @@ async fn page(pages: &Pages, visitor: &Visitor, next: &str) -> LoginPage {
         wants_token: next.starts_with("/operator"),
         next: next.to_owned(),
         account: String::new(),
-        example: pages.service.example(&visitor.caller, "alice"),
+        example: pages.service.addresses.example(&visitor.caller, "alice"),
         problem: String::new(),
         has_expired: false,
     }
@@ -260,10 +261,10 @@ fn local(next: &str) -> &str {
 }
 
 async fn by_token(pages: &Pages, visitor: &Visitor, token: &str) -> Result<User, ApiError> {
-    if pages.service.access.tokens.is_empty() && !token.starts_with(TOKEN_PREFIX) {
+    if pages.service.gate.access.tokens.is_empty() && !token.starts_with(TOKEN_PREFIX) {
         return Err(ApiError::no_tokens());
     }
-    let caller = pages.service.identify_by(token, visitor.caller.clone()).await?;
+    let caller = pages.service.gate.identify_by(token, visitor.caller.clone()).await?;
     info!(client = %visitor.caller.ip(), "A browser logged in with a token");
     Ok(match caller.token {
         Some(TokenId::Stored(key)) => User::StoredToken(key),

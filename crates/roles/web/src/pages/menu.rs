@@ -1,8 +1,8 @@
 //! The pages that each role may open, and the page on which it lands after the log-in.
 
-use crate::caller::Caller;
-use crate::rights::Rights;
-use crate::tokens::TokenId;
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
+use crate::clients::tokens::TokenId;
 
 /// An entry of a menu.
 pub struct MenuLink {

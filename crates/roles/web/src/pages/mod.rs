@@ -44,15 +44,16 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-pub use session::Sessions;
 use session::unix_now;
 use sha2::{Digest, Sha256};
 use visitor::{Refusal, Visitor};
 
 use crate::api;
 use crate::error::ApiError;
-use crate::readers::Recent;
+use crate::managers::readers::Recent;
 use crate::service::Service;
+
+pub use session::Sessions;
 
 /// The longest form, in bytes: the addresses of some hundred extensions.
 const MAX_FORM: usize = 64 * 1024;

@@ -31,10 +31,10 @@ use super::wall::{ShownGroup, addresses, events_path, found, groups};
 use super::{Pages, Shared};
 use crate::api::input::accounts;
 use crate::api::policy::read_entries;
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::follow::selection::{key_of, unreadable};
-use crate::throttle::RequestKind;
 
 /// The first level at which a stored list has display names.
 const NAMED_LISTS: u32 = 3;
@@ -82,7 +82,7 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
         return Err(ApiError::forbidden(error, "log out, and log in with a token").into());
     }
     visitor.log_exception("extensions");
-    let default = pages.service.user_for(caller, EXTENSIONS)?;
+    let default = pages.service.addresses.user_for(caller, EXTENSIONS)?;
     let mut of = addresses(&query);
     if of.is_empty() {
         of.push(default.as_str());
@@ -115,7 +115,7 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
         choices: choices(None),
         durations: durations(""),
         list: match &*of {
-            [one] => Some(pages.service.user_for(caller, one)?)
+            [one] => Some(pages.service.addresses.user_for(caller, one)?)
                 .filter(|list| !people::is_list_name(&list.user()))
                 .map(|list| list.to_string())
                 .unwrap_or_default(),
@@ -141,7 +141,7 @@ pub async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answe
 pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
-    let chosen = fields.all("who").map(|name| pages.service.user_for(caller, name));
+    let chosen = fields.all("who").map(|name| pages.service.addresses.user_for(caller, name));
     let chosen = chosen.collect::<Result<Vec<_>, _>>()?;
     let done = match fields.get("do") {
         "add" => {
@@ -183,11 +183,14 @@ async fn typed_entries(pages: &Pages, caller: &Caller, fields: &Fields) -> Resul
         true => vec![typed.to_owned()],
         false => typed.split_whitespace().map(str::to_owned).collect(),
     };
-    let (own, list) = (service.user_for(caller, EXTENSIONS)?, service.user_for(caller, fields.get("list"))?);
+    let (own, list) = (
+        service.addresses.user_for(caller, EXTENSIONS)?,
+        service.addresses.user_for(caller, fields.get("list"))?,
+    );
     let (mut entries, mut doubts) = read_entries(&texts, own.domain())?;
     // A user may get an account later. `Bob Miller` is the name of a person.
     doubts.retain(|doubt| doubt.is_likely || doubt.user.user().starts_with(char::is_uppercase));
-    service.authorize(Right::Change, caller, &list).await?;
+    service.gate.authorize(Right::Change, caller, &list).await?;
     accounts::settle(service, list.domain(), doubts).await?;
     if !service.managers.has_level(NAMED_LISTS) {
         entries.iter_mut().for_each(|entry| entry.name.clear());
@@ -221,7 +224,7 @@ async fn change_list(
     added: &[Entry],
     removed: &[PresentityKey],
 ) -> Result<(), ApiError> {
-    let list = pages.service.user_for(caller, fields.get("list"))?;
+    let list = pages.service.addresses.user_for(caller, fields.get("list"))?;
     if people::is_list_name(&list.user()) {
         return Err(ApiError::bad_request(
             format!("{list} follows the directory"),
@@ -259,7 +262,7 @@ async fn change_list(
         };
         Ok(Bytes::from(document))
     };
-    pages.service.change_document(caller, &list, Fact::List, changed).await?;
+    pages.service.documents.change(caller, &list, Fact::List, changed).await?;
     pages.service.streams.lists.forget(&list);
     Ok(())
 }
@@ -283,11 +286,15 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
     let (mut found, mut owners, mut problem) = (v1::WatchersResponse::default(), Vec::new(), String::new());
     if of.is_empty() {
         // A tenant may not see the state of the cluster.
-        let status = pages.service.status(caller).await.unwrap_or_default();
+        let status = pages.service.cluster.status(caller).await.unwrap_or_default();
         let answered = status.into_iter().filter_map(|(_, answer)| answer.ok());
         owners.extend(answered.map(|node| (node.name.clone(), cluster::sum(&node, |counts| counts.owned))));
     } else {
-        match async { pages.service.watchers(caller, &pages.service.user_for(caller, of)?).await }.await {
+        match async {
+            pages.service.statuses.watchers(caller, &pages.service.addresses.user_for(caller, of)?).await
+        }
+        .await
+        {
             Ok(watchers) => found = watchers,
             Err(error) => problem = explained(&error).1,
         }
@@ -295,7 +302,7 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
     let page = SubscriptionsPage {
         frame: visitor.frame(),
         of: of.to_owned(),
-        example: pages.service.example(caller, "alice"),
+        example: pages.service.addresses.example(caller, "alice"),
         subscriptions: view::subscriptions(&found.watchers),
         programs: found.followers,
         owners,
@@ -333,11 +340,11 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
             return Ok(None);
         }
         let named = async |text: &str| match text.trim().contains(' ') {
-            true => pages.service.find_name(caller, text).await,
-            false => pages.service.user_for(caller, text),
+            true => pages.service.people.find_name(caller, text).await,
+            false => pages.service.addresses.user_for(caller, text),
         };
         let (watcher, presentity) = (named(watcher).await?, named(presentity).await?);
-        let found = pages.service.explain(caller, &watcher, &presentity, event).await?;
+        let found = pages.service.statuses.explain(caller, &watcher, &presentity, event).await?;
         Ok::<_, ApiError>(Some(explanation(&watcher, &presentity, found)))
     };
     let (found, problem) = match answer.await {
@@ -349,7 +356,10 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         watcher: watcher.to_owned(),
         presentity: presentity.to_owned(),
         event: event.to_owned(),
-        example: (pages.service.example(caller, "bob"), pages.service.example(caller, "alice")),
+        example: (
+            pages.service.addresses.example(caller, "bob"),
+            pages.service.addresses.example(caller, "alice"),
+        ),
         found,
         problem,
     };

@@ -4,6 +4,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use calendar::UserCalendar;
 use facts::Fact;
+use http_api::json::{Health, ShownCalendar};
 use placement::PresentityKey;
 use presence::time::Timestamp;
 use proto::v1;
@@ -15,9 +16,8 @@ use super::session::unix_now;
 use super::view::Moment;
 use super::visitor::{Answer, Fields, Visitor, see_other, sentence};
 use crate::api::calendars::web_url;
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::json::{Health, ShownCalendar};
 use crate::service::Service;
 
 const URL: &str = "url";
@@ -36,7 +36,7 @@ impl CalendarFields {
         caller: &Caller,
         who: &PresentityKey,
     ) -> Result<CalendarFields, ApiError> {
-        let stored = parsed(&service.document(caller, who, Fact::Calendar).await?);
+        let stored = parsed(&service.documents.get(caller, who, Fact::Calendar).await?);
         let UserCalendar { url, do_not_disturb, shows_titles, .. } = stored.clone().unwrap_or_default();
         Ok(CalendarFields {
             url: Field {
@@ -91,7 +91,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
             UserCalendar { url, owner, time_zone, do_not_disturb, shows_titles, ..UserCalendar::default() };
         Ok(calendar.document().into())
     };
-    match pages.service.change_document(caller, &who, Fact::Calendar, change).await {
+    match pages.service.documents.change(caller, &who, Fact::Calendar, change).await {
         Ok(_) => Ok(see_other(&back(caller, &who, if is_removal { "no-calendar" } else { "calendar" }))),
         Err(error) if error.status() == StatusCode::BAD_REQUEST => {
             // The remedy for an empty URL describes the JSON of the API.

@@ -29,9 +29,10 @@ use super::view::{
 use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, explained, rendered, see_other, sentence};
 use super::wall::events_path;
 use super::{Pages, Shared, session};
-use crate::caller::Caller;
+use crate::api::person_export::export_person;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
-use crate::throttle::RequestKind;
 
 /// The source that holds what was chosen here.
 const SOURCE: &str = "portal";
@@ -155,7 +156,7 @@ pub async fn me(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 }
 
 pub async fn other(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
-    let who = pages.service.user_for(visitor.logged_in()?, query.get("of"))?;
+    let who = pages.service.addresses.user_for(visitor.logged_in()?, query.get("of"))?;
     visitor.log_exception("person");
     let page = page(&pages, &visitor, &who, query.get("done"), Refused::default()).await?;
     Ok(rendered(&page).into_response())
@@ -167,7 +168,7 @@ pub async fn export(pages: Shared, visitor: Visitor) -> Answer {
     let me = caller
         .own_address()
         .ok_or_else(|| ApiError::forbidden("a token has no data of its own", "log in as a person"))?;
-    Ok(pages.service.export_person(caller, me).await?)
+    Ok(export_person(&pages.service, caller, me).await?)
 }
 
 async fn page(
@@ -180,14 +181,14 @@ async fn page(
     let (service, caller) = (&pages.service, &visitor.caller);
     // Directly after a change another manager might still have the old state.
     let (state, sources, watchers, history, named, mut calls, mut calendar, details) = tokio::try_join!(
-        service.get(caller, who, !done.is_empty()),
-        service.sources(caller, who),
-        service.watchers(caller, who),
-        service.history(caller, who, v1::HistoryRequest::default()),
+        service.statuses.get(caller, who, !done.is_empty()),
+        service.statuses.sources(caller, who),
+        service.statuses.watchers(caller, who),
+        service.history.changes(caller, who, v1::HistoryRequest::default()),
         approval::named(service, caller, who),
         CallFields::read(service, caller, who),
         CalendarFields::read(service, caller, who),
-        async { Ok(service.person(caller, who).await.ok()) },
+        async { Ok(service.people.get(caller, who).await.ok()) },
     )?;
     if let Some(details) = &details {
         calls.limits =
@@ -391,7 +392,7 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
         let change = StatusChange::parse(&fields)?;
         // "Save" means the status that the page showed.
         if let Some(was) = fields.all("was").next().filter(|_| fields.get("click").is_empty()) {
-            let sources = pages.service.sources(caller, &who).await?.sources;
+            let sources = pages.service.statuses.sources(caller, &who).await?.sources;
             if chosen(&sources).map_or("", |source| &source.position) != was {
                 return Err(ApiError::bad_request(
                     "the status has changed since the page was opened",
@@ -483,8 +484,8 @@ impl StatusChange {
     pub async fn apply(&self, pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(), ApiError> {
         let is_plain = self.status == Status::Available && self.note.is_empty();
         // Reception may not read the sources, and is shown nothing of them.
-        pages.service.count(RequestKind::Write, caller)?;
-        let presentity = pages.service.authorize(Right::SetStatus, caller, who).await?.uri();
+        pages.service.gate.count(RequestKind::Write, caller)?;
+        let presentity = pages.service.gate.authorize(Right::SetStatus, caller, who).await?.uri();
         let request = v1::SourcesRequest { presentity };
         let sources = pages.service.managers.read::<op::Sources>(request).await?.sources;
         let of = |origin| {
@@ -497,13 +498,13 @@ impl StatusChange {
                 source: source.to_owned(),
                 status: self.status.name().to_owned(),
                 note: self.note.clone(),
-                expires: if is_plain { 0 } else { crate::checks::lifetime(self.expires)? },
+                expires: if is_plain { 0 } else { crate::gate::checks::lifetime(self.expires)? },
                 ..v1::PublishRequest::default()
             };
-            pages.service.publish(caller, who, request).await?;
+            pages.service.statuses.publish(caller, who, request).await?;
         }
         for earlier in of(Origin::Person).filter(|name| Some(*name) != written) {
-            pages.service.remove(caller, who, earlier).await?;
+            pages.service.statuses.remove(caller, who, earlier).await?;
         }
         Ok(())
     }
@@ -524,7 +525,7 @@ pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
     let who = owner(&pages, caller, &fields)?;
-    let watcher = pages.service.user_for(caller, fields.get("watcher"))?;
+    let watcher = pages.service.addresses.user_for(caller, fields.get("watcher"))?;
     let approval = Approval::parse(fields.get("do"))
         .ok_or_else(|| ApiError::bad_request("nothing is chosen", "use the buttons of the page"))?;
     approval::set(&pages.service, caller, &who, &watcher, approval).await?;
@@ -535,7 +536,7 @@ pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer
 pub fn owner(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<PresentityKey, Refusal> {
     match (fields.get("who"), caller.own_address()) {
         ("", Some(me)) => Ok(me.clone()),
-        (who, _) => Ok(pages.service.user_for(caller, who)?),
+        (who, _) => Ok(pages.service.addresses.user_for(caller, who)?),
     }
 }
 

@@ -21,10 +21,10 @@ use super::view::{Shown, is_number, label};
 use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, explained, rendered, see_other};
 use super::wall::{events_path, no_log_in};
 use super::{Pages, Shared};
-use crate::BasePath;
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
-use crate::throttle::RequestKind;
+use crate::server::base_path::BasePath;
 
 /// People of one page, beside the favourites.
 const PAGE: u32 = 200;
@@ -165,9 +165,9 @@ impl Found {
         // The results of a search are few, and need no second copy.
         let has_favourites = !favourites.is_empty() && search.offset == 0 && search.words.is_empty();
         let of_favourites = v1::FindPeopleRequest { addresses: favourites, ..request.clone() };
-        let (found, favourites) = tokio::try_join!(pages.service.find_people(caller, request), async {
+        let (found, favourites) = tokio::try_join!(pages.service.people.find(caller, request), async {
             match has_favourites {
-                true => pages.service.find_people(caller, of_favourites).await,
+                true => pages.service.people.find(caller, of_favourites).await,
                 false => Ok(v1::FoundPeople::default()),
             }
         })?;
@@ -236,7 +236,7 @@ struct DetailsPage {
 }
 
 pub async fn details(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields) -> Answer {
-    let who = pages.service.user_for(visitor.logged_in()?, query.get("of"))?;
+    let who = pages.service.addresses.user_for(visitor.logged_in()?, query.get("of"))?;
     let done = match query.get("done") {
         "status" => {
             "Saved. Watchers see the status above; a call and do not disturb of the PBX or the clock come first."
@@ -259,9 +259,9 @@ impl DetailsPage {
         let (service, caller) = (&pages.service, &visitor.caller);
         let own_pbx = async {
             let own = caller.own_address().filter(|own| *own != who && own.domain() == who.domain())?;
-            service.person(caller, own).await.ok()
+            service.people.get(caller, own).await.ok()
         };
-        let may_set_status = service.authorize(Right::SetStatus, caller, who);
+        let may_set_status = service.gate.authorize(Right::SetStatus, caller, who);
         let (found, pbx, may_set_status) = tokio::join!(one(pages, caller, who), own_pbx, may_set_status);
         let ((person, shown), pbx) = (found?, pbx.unwrap_or_default());
         Ok(DetailsPage {
@@ -293,7 +293,7 @@ async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(v1:
         ApiError::new(StatusCode::NOT_FOUND, error, "search for the person on the reception page")
     };
     let person =
-        present(pages.service.find_people(caller, request).await?.people).pop().ok_or_else(missing)?;
+        present(pages.service.people.find(caller, request).await?.people).pop().ok_or_else(missing)?;
     let board = Board::open(pages, caller, Arc::new([who.clone()])).await?;
     let shown = shown(&board, 0, &person).ok_or_else(missing)?;
     Ok((person, shown))
@@ -347,7 +347,7 @@ pub async fn call(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Byt
             ));
         }
         let number = if shown.number.is_empty() { who.user().into_owned() } else { shown.number };
-        pages.service.start_call(caller, own, number, is_pickup).await?;
+        pages.service.pbxs.start_call(caller, own, number, is_pickup).await?;
         Ok(if is_pickup { "pickup" } else { "call" })
     };
     after(&pages, &visitor, &headers, &who, started.await).await
@@ -356,7 +356,7 @@ pub async fn call(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Byt
 /// Changes only the cookie, so a screen may do it too.
 pub async fn set_favourite(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
     let (fields, who) = form(&pages, &visitor, &body)?;
-    pages.service.count(RequestKind::Read, &visitor.caller)?;
+    pages.service.gate.count(RequestKind::Read, &visitor.caller)?;
     let mut favourites = favourites(&headers);
     favourites.retain(|address| address != who.as_str());
     favourites.extend((fields.get("do") != "remove").then(|| who.to_string()));
@@ -374,7 +374,7 @@ pub async fn set_favourite(pages: Shared, visitor: Visitor, headers: HeaderMap, 
 fn form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<(Fields, PresentityKey), Refusal> {
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(pages, visitor, body)?;
-    let who = pages.service.user_for(caller, fields.get("who"))?;
+    let who = pages.service.addresses.user_for(caller, fields.get("who"))?;
     Ok((fields, who))
 }
 

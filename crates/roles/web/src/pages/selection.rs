@@ -6,7 +6,7 @@ use placement::PresentityKey;
 
 use super::Pages;
 use super::board::Board;
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::follow::selection::{BoardSection, PeopleSelector, SelectedPeople};
 

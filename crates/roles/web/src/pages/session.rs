@@ -18,9 +18,9 @@ use placement::PresentityKey;
 use proto::v1::Pass;
 use sip::{Secret, hex};
 
-use crate::clock;
-use crate::rights::Rights;
-use crate::tokens::{Token, TokenSecret, from_hex};
+use crate::clients::rights::Rights;
+use crate::clients::tokens::{Token, TokenSecret, from_hex};
+use crate::managers::clock;
 
 /// The lifetime of a session in seconds. Those of tokens are renewed while they are used; those of accounts are not.
 pub const LIFETIME: u64 = 12 * 3600;
@@ -208,7 +208,7 @@ pub fn unix_now() -> u64 {
 pub fn set_cookie(name: &str, value: &str, lifetime: u64, secure: bool) -> String {
     let secure = if secure { "; Secure" } else { "" };
     // Other programs behind the same proxy do not get the cookie.
-    let base = crate::BasePath::current();
+    let base = crate::server::base_path::BasePath::current();
     let path = if base.is_root() { "/".to_owned() } else { base.to_string() };
     format!("{name}={value}; Path={path}; Max-Age={lifetime}; HttpOnly; SameSite=Lax{secure}")
 }

@@ -7,10 +7,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::session::{LIFETIME, User};
 use super::*;
-use crate::caller::{Access, OpenReads};
+use crate::clients::caller::{Access, OpenReads};
+use crate::clients::tokens::Tokens;
 use crate::managers::Managers;
 use crate::server::Server;
-use crate::tokens::Tokens;
 
 #[tokio::test]
 async fn an_expired_session_leads_to_the_log_in_which_says_so() {
@@ -19,7 +19,10 @@ async fn an_expired_session_leads_to_the_log_in_which_says_so() {
     absent.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let managers = Managers::new(&[absent.local_addr().unwrap().to_string()], &InternalTls::plain()).unwrap();
     let access = Access { tokens: Tokens::new(vec![]).unwrap(), open_reads: OpenReads::All };
-    let config = crate::Config { domains: vec!["vedette.test".to_owned()], ..crate::Config::default() };
+    let config = crate::config::Config {
+        domains: vec!["vedette.test".to_owned()],
+        ..crate::config::Config::default()
+    };
     let closing = CancellationToken::new();
     let service = Service::new(Arc::new(managers), access, &config, closing.clone());
     let sessions = Sessions::new(&[]);

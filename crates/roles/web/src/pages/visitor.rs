@@ -20,15 +20,14 @@ use tracing::info;
 use super::Pages;
 use super::menu::{self, MenuLink};
 use super::session::{Session, User, escape, has_cookie, unix_now};
-use crate::BasePath;
-use crate::base_path::BaseUrl;
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::managers::NO_ANSWER;
-use crate::proxies::Https;
-use crate::readers::SessionCheck;
-use crate::rights::Rights;
-use crate::throttle::RequestKind;
+use crate::managers::readers::SessionCheck;
+use crate::server::base_path::{BasePath, BaseUrl};
+use crate::server::proxies::Https;
 
 /// The pages that work while no manager can check a session. They show nothing about people.
 const WITHOUT_MANAGERS: [&str; 4] = ["/login", "/logout", "/operator/cluster", "/operator/overview"];
@@ -230,7 +229,7 @@ pub async fn identify(
         User::Guest => return Ok(Some(SessionHolder::unnamed(client.clone()))),
         // Without a proof a new password is not noticed.
         User::Account(_, proof) if proof.is_empty() && service.managers.supports::<op::AddPass>() => None,
-        User::StoredToken(key) => service.identify_key(*key, client.clone()).await?,
+        User::StoredToken(key) => service.gate.identify_key(*key, client.clone()).await?,
         _ => stated_caller(pages, session, client),
     };
     let Some(caller) = caller else { return Ok(None) };
@@ -257,7 +256,7 @@ pub fn stated_caller(pages: &Pages, session: &Session, client: &Caller) -> Optio
         User::Account(address, _) | User::Person(address) => Some(Caller::user(client.peer, address.clone())),
         User::Token(fingerprint) => {
             let is_it = |hash: &[u8; 32]| pages.sessions.is_fingerprint(hash, fingerprint);
-            let (token, rights) = pages.service.access.tokens.find_hash(is_it)?;
+            let (token, rights) = pages.service.gate.access.tokens.find_hash(is_it)?;
             Some(client.with_token(token, rights))
         }
     }

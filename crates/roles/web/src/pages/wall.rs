@@ -127,7 +127,7 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         of: of.join(", "),
         search: search.to_owned(),
         hidden: selection.hidden.iter().map(ToString::to_string).collect(),
-        example: pages.service.example(&visitor.caller, "alice"),
+        example: pages.service.addresses.example(&visitor.caller, "alice"),
     };
     Ok(rendered(&page).into_response())
 }
@@ -135,7 +135,9 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 /// Where reading needs no token, the wallboard needs no log-in.
 fn may_watch(pages: &Pages, visitor: &Visitor) -> Result<(), Refusal> {
     match visitor.session.user {
-        User::Guest if pages.service.access.is_open_to(&visitor.caller) && !visitor.has_expired => Ok(()),
+        User::Guest if pages.service.gate.access.is_open_to(&visitor.caller) && !visitor.has_expired => {
+            Ok(())
+        }
         _ => visitor.logged_in().map(drop),
     }
 }

@@ -3,7 +3,11 @@
 //! hyper is used directly (`connection`) instead of `axum::serve`, which has neither a limit on connections nor a
 //! timeout for an incomplete head. TLS is deliberately absent.
 
+pub(crate) mod base_path;
 mod connection;
+pub(crate) mod cors;
+pub mod health;
+pub(crate) mod proxies;
 mod write_timeout;
 
 use std::io;
@@ -18,6 +22,7 @@ use axum::http::{Extensions, HeaderValue, Version, header};
 use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::FutureExt;
+use presence::format::pidf::DEFAULT_DOCUMENT_BYTES;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -26,6 +31,11 @@ use tracing::warn;
 
 use crate::error::ApiError;
 use crate::metrics;
+
+/// The time in which every request is answered, or its stream begins.
+pub const REQUEST_TIME: Duration = Duration::from_secs(5);
+/// Lists, rules, calendars and imports have a higher limit.
+pub const MAX_BODY: usize = 2 * DEFAULT_DOCUMENT_BYTES;
 
 /// Concurrent connections. Others wait in the kernel's backlog until one ends; idle connections then end early.
 pub const MAX_CONNECTIONS: usize = 4096;

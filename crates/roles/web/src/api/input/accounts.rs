@@ -9,10 +9,10 @@ use notation::Doubt;
 use placement::PresentityKey;
 use tokio::time::timeout;
 
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::metrics;
 use crate::service::Service;
-use crate::throttle::RequestKind;
 
 /// A request does not depend on the answer, so it does not wait for a billing server that is down.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -109,7 +109,7 @@ async fn unknown(service: &Service, address: &PresentityKey) -> Option<(String, 
 }
 
 async fn is_list(service: &Service, address: &PresentityKey) -> bool {
-    let stored = timeout(PATIENCE, service.stored_document(address, Fact::List)).await;
+    let stored = timeout(PATIENCE, service.documents.stored(address, Fact::List)).await;
     matches!(stored, Ok(Ok(list)) if !list.document.is_empty())
 }
 

@@ -1,14 +1,14 @@
 //! Finds why a stored rule probably does not have the effect that its author means.
 
 use futures_util::future::join_all;
+use http_api::json;
 use placement::PresentityKey;
 use presence::policy::{Condition, Handling, Rule, Ruleset, Watcher};
 use presence::time::Timestamp;
 
 use super::written;
 use crate::api::input::accounts;
-use crate::clock;
-use crate::json;
+use crate::managers::clock;
 use crate::service::Service;
 
 /// A user and a domain that no rule names.

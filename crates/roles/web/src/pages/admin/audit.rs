@@ -1,6 +1,7 @@
 //! The audit log: who changed what of whom, when, and through which door.
 
 use askama::Template;
+use http_api::json;
 use jiff::civil::Date;
 use proto::v1;
 
@@ -9,7 +10,6 @@ use super::timeline::begin_of;
 use super::{Visit, link};
 use crate::api::passes::audit_table;
 use crate::error::ApiError;
-use crate::json;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Fields, Frame};
 
@@ -52,7 +52,8 @@ pub async fn export(visit: Visit) -> Answer {
 }
 
 async fn find(visit: &Visit) -> Result<Found, ApiError> {
-    let mut pieces = visit.service().audit(visit.caller(), request(visit, MAX_ENTRIES as u32 + 1)?).await?;
+    let mut pieces =
+        visit.service().audit.entries(visit.caller(), request(visit, MAX_ENTRIES as u32 + 1)?).await?;
     let mut found = Found::default();
     while let Some(piece) = pieces.message().await? {
         found.is_partial |= piece.is_partial;

@@ -22,8 +22,8 @@ use tokio::time::{Instant, timeout_at};
 use super::form::{Form, answer};
 use super::timeline::{STEP, Timeline, Times, begin_of};
 use super::{Scope, Visit, link, missing};
-use crate::clock;
 use crate::error::ApiError;
+use crate::managers::clock;
 use crate::pages::view::{label, span};
 use crate::pages::visitor::{Answer, Fields, Frame};
 
@@ -82,7 +82,7 @@ pub async fn page(visit: Visit) -> Answer {
     let request = v1::FindPeopleRequest { limit: 1, ..Default::default() };
     // The chart of a person needs no directory.
     let mut departments =
-        visit.service().find_people(&scope.caller, request).await.unwrap_or_default().departments;
+        visit.service().people.find(&scope.caller, request).await.unwrap_or_default().departments;
     departments.retain(|department| !department.slug.is_empty());
     let (form, chart) = match chart(&visit, &scope).await {
         Ok(chart) => (Form::after(&visit.query), chart),
@@ -170,17 +170,19 @@ async fn chosen(visit: &Visit, scope: &Scope) -> Result<Option<(String, Vec<Pres
                 limit: MAX_PEOPLE,
                 ..Default::default()
             };
-            let found = service.find_people(caller, request).await?;
+            let found = service.people.find(caller, request).await?;
             let people: Vec<_> = found.people.into_iter().filter_map(|shown| shown.person).collect();
             let title = people.first().ok_or_else(|| missing("department", slug))?.department.clone();
             let people = people.iter().map(|person| PresentityKey::restored(&person.address)).collect();
             Ok(Some((title, people, found.count)))
         }
         name => {
-            let address =
-                service.find_name(if name.contains('@') { visit.caller() } else { caller }, name).await?;
-            let details = service.person(visit.caller(), &address).await.unwrap_or_default();
-            let person = crate::people::record(&details).filter(|person| !person.name.is_empty());
+            let address = service
+                .people
+                .find_name(if name.contains('@') { visit.caller() } else { caller }, name)
+                .await?;
+            let details = service.people.get(visit.caller(), &address).await.unwrap_or_default();
+            let person = crate::features::people::record(&details).filter(|person| !person.name.is_empty());
             Ok(Some((
                 person.map_or_else(|| address.to_string(), |person| person.name.clone()),
                 vec![address],
@@ -197,7 +199,7 @@ async fn changes(
     range: Range<u64>,
 ) -> Result<v1::HistoryResponse, ApiError> {
     let read = |from, to, limit| {
-        visit.service().history(
+        visit.service().history.changes(
             visit.caller(),
             person,
             v1::HistoryRequest { from, to, limit, ..Default::default() },

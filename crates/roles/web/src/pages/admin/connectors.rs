@@ -1,7 +1,7 @@
 //! Connectors, which report presence to other systems: their health, and a form for each kind.
 
 use askama::Template;
-use http_api::json::DefinedIn;
+use http_api::json::{self, DefinedIn};
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
@@ -9,7 +9,6 @@ use super::settings::Kind::{self, Json, List, Secret, Text};
 use super::settings::{Section, Setting, Settings, changed, setting};
 use super::{Editor, Visit, missing, taken};
 use crate::error::ApiError;
-use crate::json;
 use crate::pages::visitor::{Answer, Fields, Frame};
 
 const PATH: &str = "/admin/connectors";
@@ -86,7 +85,7 @@ impl Editor for ConnectorsEditor {
         let (service, caller) = (visit.service(), visit.caller());
         let name = fields.all("name").next().unwrap_or(visit.query.get("name"));
         if fields.get("do") == "remove" {
-            service.remove_connector(caller, name).await?;
+            service.connectors.remove(caller, name).await?;
             return Ok(Outcome::done(Done::Removed, PATH, &[]));
         }
         let connectors = connectors(visit).await?;
@@ -102,13 +101,13 @@ impl Editor for ConnectorsEditor {
         if had_headers && table.iter().any(|setting| setting.path == "headers") {
             settings.entry("headers").or_insert_with(|| Settings::new().into());
         }
-        service.set_connector(caller, name, Value::Object(settings).to_string()).await?;
+        service.connectors.set(caller, name, Value::Object(settings).to_string()).await?;
         Ok(Outcome::done(Done::Saved, PATH, &[]))
     }
 }
 
 async fn connectors(visit: &Visit) -> Result<Vec<json::Connector>, ApiError> {
-    Ok(visit.service().connectors(visit.caller()).await?.into_iter().map(Into::into).collect())
+    Ok(visit.service().connectors.list(visit.caller()).await?.into_iter().map(Into::into).collect())
 }
 
 /// Returns the settings with which the form begins.

@@ -6,9 +6,9 @@ use askama::Template;
 use axum::response::IntoResponse;
 
 use super::link;
-use crate::BasePath;
 use crate::error::ApiError;
 use crate::pages::visitor::{Answer, Fields, explained, rendered, sentence};
+use crate::server::base_path::BasePath;
 
 pub struct Form {
     pub base: BasePath,

@@ -20,7 +20,7 @@ use super::form::{Form, answer};
 use super::upload::Upload;
 use super::{Scope, Visit};
 use crate::error::ApiError;
-use crate::imports::{Import, MAX_IMPORT_BYTES};
+use crate::features::imports::{Import, MAX_IMPORT_BYTES};
 use crate::pages::visitor::{Answer, Fields, Frame, sentence};
 
 /// The largest file that a preview carries, in bytes.
@@ -111,7 +111,7 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form,
             let source = if source == "pbx" { ImportSource::Pbx } else { ImportSource::Accounts }.into();
             let request =
                 v1::ImportRequest { source, domain: domain.to_owned(), is_preview, ..Default::default() };
-            service.import(caller, request).await?
+            service.imports.import(caller, request).await?
         }
         _ => {
             let file;
@@ -124,6 +124,7 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form,
                 kept = URL_SAFE_NO_PAD.encode(&file);
             }
             service
+                .imports
                 .import_file(caller, file, Some(domain).filter(|domain| !domain.is_empty()), is_preview)
                 .await?
         }

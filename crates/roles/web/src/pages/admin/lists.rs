@@ -4,18 +4,17 @@ use askama::Template;
 use axum::extract::Query;
 use axum::http::Uri;
 use facts::Fact;
+use http_api::json;
 use placement::PresentityKey;
-use presence::format::resource_lists::MAX_ENTRIES;
-use presence::format::resource_lists::{self, Entry};
+use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
 use proto::v1;
 
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, missing, taken, texts};
 use crate::api::input::Presentity;
 use crate::api::policy;
-use crate::conditions::Conditional;
 use crate::error::ApiError;
-use crate::json;
+use crate::features::conditions::Conditional;
 use crate::pages::view::short;
 use crate::pages::visitor::{Answer, Fields, Frame, explained};
 
@@ -50,7 +49,7 @@ impl Editor for ListsEditor {
         let (mut edited, mut entries) = (String::new(), String::new());
         if !visit.query.get("list").is_empty() {
             let address = address(visit, visit.query.get("list"))?;
-            let document = service.document(visit.caller(), &address, Fact::List).await?.document;
+            let document = service.documents.get(visit.caller(), &address, Fact::List).await?.document;
             if document.is_empty() {
                 return Err(missing("list", address.as_str()).into());
             }
@@ -61,8 +60,10 @@ impl Editor for ListsEditor {
             (edited, entries) = (address.to_string(), lines.iter().map(line).collect());
         }
         let request = v1::FindPeopleRequest { limit: 1, ..Default::default() };
-        let found =
-            tokio::try_join!(service.lists(&scope.caller), service.find_people(&scope.caller, request));
+        let found = tokio::try_join!(
+            service.documents.lists(&scope.caller),
+            service.people.find(&scope.caller, request)
+        );
         let mut gap = found.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
         let (mut stored, found) = found.unwrap_or_default();
         stored.retain(|list| people::domain_of(list) == scope.domain);
@@ -101,7 +102,7 @@ impl Editor for ListsEditor {
             return Ok(Outcome::done(Done::Removed, PATH, &[domain]));
         }
         if edited.is_empty()
-            && !visit.service().document(&caller, &list, Fact::List).await?.document.is_empty()
+            && !visit.service().documents.get(&caller, &list, Fact::List).await?.document.is_empty()
         {
             return Err(taken("list", list.as_str()));
         }
@@ -130,8 +131,8 @@ impl Editor for ListsEditor {
 /// A name alone is in the domain of the page.
 fn address(visit: &Visit, typed: &str) -> Result<PresentityKey, ApiError> {
     match typed.contains('@') {
-        true => visit.service().presentity(typed),
-        false => visit.service().presentity(&format!("{typed}@{}", visit.domain())),
+        true => visit.service().addresses.presentity(typed),
+        false => visit.service().addresses.presentity(&format!("{typed}@{}", visit.domain())),
     }
 }
 

@@ -43,9 +43,9 @@ use proto::Right;
 use super::Pages;
 use super::visitor::{Answer, Fields, Refusal, Visitor, see_other};
 use crate::api::input::Shared;
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
 use crate::error::ApiError;
-use crate::rights::Rights;
 use crate::service::Service;
 
 /// The longest form with a list or a rule, in bytes. A form escapes most punctuation as three bytes.
@@ -110,7 +110,7 @@ impl FromRequestParts<Arc<Pages>> for Visit {
 
     async fn from_request_parts(parts: &mut Parts, pages: &Arc<Pages>) -> Result<Visit, Refusal> {
         let visitor = Visitor::from_request_parts(parts, pages).await?;
-        pages.service.access.scope(Right::Administer("these pages"), visitor.logged_in()?)?;
+        pages.service.gate.access.scope(Right::Administer("these pages"), visitor.logged_in()?)?;
         let query = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
         Ok(Visit { pages: pages.clone(), visitor, query })
     }
@@ -137,7 +137,7 @@ impl Visit {
     /// Returns the domain of the query, or else the visitor's own domain.
     fn domain(&self) -> String {
         match self.query.get("domain") {
-            "" => ::people::domain_of(&self.service().example(self.caller(), "user")).to_owned(),
+            "" => ::people::domain_of(&self.service().addresses.example(self.caller(), "user")).to_owned(),
             domain => domain.to_ascii_lowercase(),
         }
     }
@@ -147,7 +147,7 @@ impl Visit {
         let mut domains = caller.rights.iter().flat_map(Rights::domains).cloned().collect::<Vec<_>>();
         if self.is_operator() {
             // Managers of level 2 list no tenants. Rules and PBXs work without them.
-            let tenants = self.service().tenants(&caller).await.unwrap_or_default();
+            let tenants = self.service().tenants.list(&caller).await.unwrap_or_default();
             for tenant in tenants.into_iter().filter_map(|shown| shown.tenant) {
                 if tenant.domains.contains(&domain) {
                     caller.rights = Some(Rights::Domains(tenant.domains.clone().into()));

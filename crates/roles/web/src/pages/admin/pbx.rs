@@ -1,17 +1,16 @@
 //! The PBX of a domain: whether it is reached, and its settings.
 
 use askama::Template;
-use http_api::json::DefinedIn;
+use http_api::json::{self, DefinedIn};
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
 use super::settings::Kind::{self, Flag, List, Secret, Text};
 use super::settings::{Section, Setting, changed, setting};
 use super::{Editor, Scope, Visit};
+use crate::clients::rights::Rights;
 use crate::error::ApiError;
-use crate::json;
 use crate::pages::visitor::{Answer, Fields, Frame};
-use crate::rights::Rights;
 
 const PATH: &str = "/admin/pbx";
 static SECTIONS: [(&str, &[Setting]); 4] = [
@@ -98,7 +97,7 @@ impl Editor for PbxEditor {
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller, domain) = (visit.service(), visit.caller(), visit.domain());
         if fields.get("do") == "remove" {
-            service.remove_pbx(caller, &domain).await?;
+            service.pbxs.remove(caller, &domain).await?;
             return Ok(Outcome::done(Done::Removed, PATH, &[("domain", &domain)]));
         }
         let settings = stored(visit).await?.map(|(pbx, _)| pbx.settings).unwrap_or_default();
@@ -109,14 +108,14 @@ impl Editor for PbxEditor {
                 ami.retain(|name, value| name != part || main.iter().any(|field| value.get(field).is_some()));
             }
         }
-        service.set_pbx(caller, &domain, Value::Object(settings).to_string()).await?;
+        service.pbxs.set(caller, &domain, Value::Object(settings).to_string()).await?;
         Ok(Outcome::done(Done::Saved, PATH, &[("domain", &domain)]))
     }
 }
 
 /// Returns the PBX, and whether the operator has entered it.
 async fn stored(visit: &Visit) -> Result<Option<(json::Pbx, bool)>, ApiError> {
-    let found = visit.service().pbxs(visit.caller(), &visit.domain()).await?;
+    let found = visit.service().pbxs.list(visit.caller(), &visit.domain()).await?;
     let by_operator = found.pbxs.last().is_some_and(|pbx| pbx.by_operator);
     Ok(json::Pbxs::from(found).pbxs.pop().map(|pbx| (pbx, by_operator)))
 }

@@ -1,13 +1,13 @@
 //! The directory of people, a page at a time, with their live statuses.
 
 use askama::Template;
+use http_api::json;
 use placement::PresentityKey;
 use presence::status::Status;
 use proto::v1;
 
 use super::form::{Form, answer};
 use super::{Visit, link};
-use crate::json;
 use crate::pages::board::Board;
 use crate::pages::view::{Shown, label};
 use crate::pages::visitor::{Answer, Frame};
@@ -47,7 +47,7 @@ pub async fn page(visit: Visit) -> Answer {
         limit: PAGE,
         ..Default::default()
     };
-    let found = visit.service().find_people(visit.caller(), request).await?;
+    let found = visit.service().people.find(visit.caller(), request).await?;
     visit.visitor.log_exception("people");
     let people: Vec<_> = found.people.into_iter().map(json::Person::from).collect();
     let (mut shown, mut events) = (Vec::new(), String::new());

@@ -2,17 +2,18 @@
 
 use askama::Template;
 use axum::http::StatusCode;
+use http_api::json;
 use people::PersonTextKind;
 use placement::PresentityKey;
 use proto::{Precondition, v1};
 
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit, missing, texts};
+use crate::api::person_export::export_person;
 use crate::error::ApiError;
-use crate::json;
+use crate::features::people::record;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Fields, Frame};
-use crate::people::record;
 
 const PATH: &str = "/admin/person";
 /// The departments that the field suggests.
@@ -51,24 +52,25 @@ struct ErasePage {
 impl Editor for PersonEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
         let (service, caller, frame) = (visit.service(), visit.caller(), visit.visitor.frame());
-        let (of, example) = (visit.query.get("of"), service.example(caller, "101"));
-        let address = service.user_for(caller, if of.is_empty() { &example } else { of })?;
-        let mut details = service.person(caller, &address).await?;
+        let (of, example) = (visit.query.get("of"), service.addresses.example(caller, "101"));
+        let address = service.addresses.user_for(caller, if of.is_empty() { &example } else { of })?;
+        let mut details = service.people.get(caller, &address).await?;
         let revision = record(&details).map(|person| person.revision.to_string()).unwrap_or_default();
         let (mut person, mut sessions) = (json::Person::default(), Vec::new());
         if !of.is_empty() {
             person = details.person.take().ok_or_else(|| missing("person", of))?.into();
             if !visit.query.get("erase").is_empty() {
                 let tokens_left =
-                    service.tokens_left_by(caller, people::Maker::Person(&person.address)).await;
+                    service.credentials.tokens_left_by(caller, people::Maker::Person(&person.address)).await;
                 return answer(form, |form| ErasePage { frame, form, person, tokens_left });
             }
-            let passes = service.sessions(caller, &PresentityKey::restored(&person.address)).await?;
+            let passes =
+                service.credentials.sessions(caller, &PresentityKey::restored(&person.address)).await?;
             let row = |pass: v1::Pass| (people::pass_id(&pass), pass.clone(), Moment::of(pass.began));
             sessions = passes.into_iter().rev().map(row).collect();
         }
         let request = v1::FindPeopleRequest { limit: 1, ..Default::default() };
-        let mut departments = service.find_people(caller, request).await?.departments;
+        let mut departments = service.people.find(caller, request).await?.departments;
         departments.truncate(MAX_SUGGESTIONS);
         let v1::PersonDetails { has_accounts, phones, .. } = details;
         answer(form, |form| PersonPage {
@@ -87,13 +89,14 @@ impl Editor for PersonEditor {
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller) = (visit.service(), visit.caller());
         if visit.query.get("of").is_empty() {
-            return save(visit, &service.new_address(caller, fields.get("address"))?, fields, true).await;
+            return save(visit, &service.addresses.new_address(caller, fields.get("address"))?, fields, true)
+                .await;
         }
         let address = holder(visit, fields).await?;
         let page = [("of", address.as_str())];
         match fields.get("do") {
             "invite" => {
-                let code = service.invite(caller, &address).await?.secret;
+                let code = service.credentials.invite(caller, &address).await?.secret;
                 let notice =
                     "Send this link to the person. It works once, within 7 days, and is not shown again.";
                 Ok(Outcome::secret(
@@ -103,7 +106,7 @@ impl Editor for PersonEditor {
             }
             "log-out" => {
                 let id = Some(fields.get("session")).filter(|id| !id.is_empty());
-                service.end_sessions(caller, &address, id).await?;
+                service.credentials.end_sessions(caller, &address, id).await?;
                 Ok(Outcome::done(Done::LoggedOut, PATH, &page))
             }
             "reset" => {
@@ -112,14 +115,14 @@ impl Editor for PersonEditor {
                     resets_login: true,
                     ..Default::default()
                 };
-                let warning = service.set_person(caller, fields, false, Precondition::NONE).await?.warning;
+                let warning = service.people.set(caller, fields, false, Precondition::NONE).await?.warning;
                 if !warning.is_empty() {
                     return Ok(Outcome::saved(&warning, PATH, &page));
                 }
                 Ok(Outcome::done(Done::Reset, PATH, &page))
             }
             "erase" => {
-                let erasure = service.erase_person(caller, &address, Precondition::NONE).await?;
+                let erasure = service.people.erase(caller, &address, Precondition::NONE).await?;
                 let done = match erasure.is_finished {
                     _ if erasure.has_account => Done::Returning,
                     _ if erasure.is_unchecked => Done::Unchecked,
@@ -135,14 +138,14 @@ impl Editor for PersonEditor {
 }
 
 pub async fn export(visit: Visit) -> Answer {
-    let address = visit.service().user_for(visit.caller(), visit.query.get("of"))?;
-    Ok(visit.pages.service.export_person(visit.caller(), &address).await?)
+    let address = visit.service().addresses.user_for(visit.caller(), visit.query.get("of"))?;
+    Ok(export_person(&visit.pages.service, visit.caller(), &address).await?)
 }
 
 /// Returns the main address of the person whom the form was shown for. The address may have another holder by now.
 async fn holder(visit: &Visit, fields: &Fields) -> Result<PresentityKey, ApiError> {
     let (service, caller, of) = (visit.service(), visit.caller(), visit.query.get("of"));
-    let details = service.person(caller, &service.user_for(caller, of)?).await?;
+    let details = service.people.get(caller, &service.addresses.user_for(caller, of)?).await?;
     let person = record(&details).ok_or_else(|| missing("person", of))?;
     if u64::from_str_radix(fields.get("id"), 16) != Ok(person.id) {
         let error = format!("{of} has another holder than when the page was opened");
@@ -181,6 +184,6 @@ async fn save(
         }
     }
     let warning =
-        visit.service().set_person(visit.caller(), fields, is_new, Precondition::NONE).await?.warning;
+        visit.service().people.set(visit.caller(), fields, is_new, Precondition::NONE).await?.warning;
     Ok(Outcome::saved(&warning, PATH, &[("of", address.as_str())]))
 }

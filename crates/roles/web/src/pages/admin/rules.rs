@@ -1,14 +1,14 @@
 //! The default rules of a domain, which decide about a watcher whom no rule of the user matches.
 
 use askama::Template;
+use http_api::json;
 
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, taken, texts};
 use crate::api::input::Segments;
 use crate::api::rules;
-use crate::conditions::Conditional;
 use crate::error::ApiError;
-use crate::json;
+use crate::features::conditions::Conditional;
 use crate::pages::view::short;
 use crate::pages::visitor::{Answer, Fields, Frame};
 

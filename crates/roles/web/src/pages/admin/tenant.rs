@@ -45,7 +45,7 @@ impl Editor for TenantEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
         let (frame, is_operator, name) =
             (visit.visitor.frame(), visit.is_operator(), visit.query.get("name"));
-        let all = visit.service().tenants(visit.caller()).await?;
+        let all = visit.service().tenants.list(visit.caller()).await?;
         if name.is_empty() && (is_operator || all.len() != 1) {
             let search = visit.query.get("search");
             let word = search.to_lowercase();
@@ -80,7 +80,7 @@ impl Editor for TenantEditor {
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller, action) = (visit.service(), visit.caller(), fields.get("do"));
         let name = if action == "add" { fields.get("name") } else { visit.query.get("name") };
-        if action == "add" && service.tenants(caller).await?.iter().any(|shown| has_name(shown, name)) {
+        if action == "add" && service.tenants.list(caller).await?.iter().any(|shown| has_name(shown, name)) {
             return Err(taken("tenant", name));
         }
         // Each form has only some of the fields, and an absent field stays as it is.
@@ -104,7 +104,7 @@ impl Editor for TenantEditor {
             }),
             is_removal: action == "remove",
         };
-        service.set_tenant(caller, request).await?;
+        service.tenants.set(caller, request).await?;
         Ok(match action {
             "remove" => Outcome::done(Done::Removed, PATH, &[]),
             _ => Outcome::done(Done::Saved, PATH, &[("name", name)]),

@@ -50,7 +50,7 @@ struct Token {
 impl Editor for TokensEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
         let search = visit.query.get("search");
-        let (all, words) = (visit.service().tokens(visit.caller()).await?, search.to_lowercase());
+        let (all, words) = (visit.service().credentials.tokens(visit.caller()).await?, search.to_lowercase());
         let is_found = |token: &Token| {
             let text = format!("{} {} {}", token.name, token.role, token.scope).to_lowercase();
             words.split_whitespace().all(|word| text.contains(word))
@@ -72,14 +72,17 @@ impl Editor for TokensEditor {
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller) = (visit.service(), visit.caller());
         if let Some(id) = fields.all("revoke").next() {
-            let revoked = service.revoke_token(caller, id).await?;
-            let warning = service.tokens_left_by(caller, people::Maker::Token(&revoked.key)).await;
+            let revoked = service.credentials.revoke_token(caller, id).await?;
+            let warning =
+                service.credentials.tokens_left_by(caller, people::Maker::Token(&revoked.key)).await;
             return Ok(Outcome::warned(Done::Revoked, &warning, "/admin/tokens", &[]));
         }
         let unknown = || ApiError::bad_request(format!("{:?} is no role", fields.get("role")), "choose one");
         let role = people::role_of(fields.get("role")).ok_or_else(unknown)?;
         let scope = match fields.get("scope") {
-            user if role == v1::Role::User && !user.is_empty() => service.user_for(caller, user)?.to_string(),
+            user if role == v1::Role::User && !user.is_empty() => {
+                service.addresses.user_for(caller, user)?.to_string()
+            }
             scope => scope.to_owned(),
         };
         let ends = match fields.get("ends") {
@@ -96,7 +99,7 @@ impl Editor for TokensEditor {
             ..Default::default()
         };
         // The page shows the end of the token in its list.
-        let (new, _) = service.add_token(caller, pass).await?;
+        let (new, _) = service.credentials.add_token(caller, pass).await?;
         let notice = format!("Copy the token “{}” now. It is not shown again.", new.pass.name);
         Ok(Outcome::secret(notice, new.secret))
     }

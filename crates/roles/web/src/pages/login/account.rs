@@ -72,9 +72,10 @@ pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
     let (service, id, current) = (&pages.service, fields.get("id"), visitor.session.pass().key);
     let is_chosen =
         |pass: &v1::Pass| if id.is_empty() { pass.key != current } else { people::pass_id(pass) == id };
-    let sessions = service.sessions(&visitor.caller, address).await?;
+    let sessions = service.credentials.sessions(&visitor.caller, address).await?;
     let ends = sessions.into_iter().filter(is_chosen).map(async |pass| {
-        let ended = service.end_sessions(&visitor.caller, address, Some(&people::pass_id(&pass))).await;
+        let ended =
+            service.credentials.end_sessions(&visitor.caller, address, Some(&people::pass_id(&pass))).await;
         pass.key[..]
             .try_into()
             .into_iter()
@@ -88,7 +89,7 @@ pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
 async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, Refusal> {
     let (service, caller, address) = (&pages.service, &visitor.caller, own_address(visitor)?);
     let (details, sessions) =
-        tokio::try_join!(service.person(caller, address), service.sessions(caller, address))?;
+        tokio::try_join!(service.people.get(caller, address), service.credentials.sessions(caller, address))?;
     let person = details.person.unwrap_or_default();
     let record = person.person.as_ref();
     let row = |pass: v1::Pass| SessionRow {

@@ -10,11 +10,11 @@ use placement::PresentityKey;
 use proto::{op, v1};
 
 use super::{begin_session, guest_cookie, new_password, password, problem, session_form};
+use crate::clients::tokens;
 use crate::error::ApiError;
 use crate::pages::session::User;
 use crate::pages::visitor::{Answer, Fields, Frame, Visitor, refusal_page, rendered};
 use crate::pages::{Pages, Shared};
-use crate::tokens;
 
 #[derive(Template)]
 #[template(path = "login_invitation.html")]
@@ -27,7 +27,7 @@ struct InvitationPage<'a> {
 
 pub async fn form(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let code = query.get("code");
-    let Some(holder) = pages.service.invited(&visitor.caller, code).await? else { return Ok(gone()) };
+    let Some(holder) = pages.service.gate.invited(&visitor.caller, code).await? else { return Ok(gone()) };
     let page = InvitationPage { frame: visitor.frame(), code, holder, problem: String::new() };
     Ok((guest_cookie(&pages, &visitor), rendered(&page)).into_response())
 }
@@ -35,7 +35,7 @@ pub async fn form(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
 pub async fn set_password(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let fields = session_form(&pages, &visitor, &body)?;
     let code = fields.get("code");
-    let Some(holder) = pages.service.invited(&visitor.caller, code).await? else { return Ok(gone()) };
+    let Some(holder) = pages.service.gate.invited(&visitor.caller, code).await? else { return Ok(gone()) };
     let address = PresentityKey::restored(&holder.address);
     let request =
         v1::SetPasswordRequest { invitation: tokens::hash(code).to_vec().into(), ..Default::default() };

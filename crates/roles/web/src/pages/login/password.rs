@@ -9,11 +9,12 @@ use proto::{op, v1};
 use sip::digest::{self, Credentials};
 use tonic::{Code, Status};
 
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
+use crate::metrics::refused;
 use crate::pages::session::User;
 use crate::service::Service;
-use crate::throttle::{RequestKind, refused};
 
 /// The method and the URI in the digest.
 const METHOD: &str = "POST";
@@ -31,7 +32,7 @@ pub async fn check(
     if account.is_empty() || password.is_empty() {
         return Err(ApiError::bad_request("the account or the password is missing", "write both"));
     }
-    let (owner, has_domain) = (service.user_for(guest, account)?, account.contains('@'));
+    let (owner, has_domain) = (service.addresses.user_for(guest, account)?, account.contains('@'));
     let account = if has_domain { account.to_owned() } else { owner.to_string() };
     let request = v1::CheckPasswordRequest { account, password: password.to_owned() };
     let refusal =
@@ -55,13 +56,13 @@ pub async fn check(
     match (refusal.code(), of_phone.map_err(with_domain)) {
         (code, Ok(user)) => {
             if code == Code::NotFound {
-                service.throttle.refund_attempt(guest.ip(), &counted_as(&owner));
+                service.gate.throttle.refund_attempt(guest.ip(), &counted_as(&owner));
             }
             Ok((user, people::BY_SIP_PASSWORD))
         }
         (Code::NotFound, Err(error)) if error.status() == StatusCode::FORBIDDEN => {
             // Both checks were counted for the source. The refund is for the source only, because this key is no account's.
-            service.throttle.refund_attempt(guest.ip(), &PresentityKey::restored(""));
+            service.gate.throttle.refund_attempt(guest.ip(), &PresentityKey::restored(""));
             Err(error)
         }
         // The domain of a mail address need not be served.
@@ -84,11 +85,11 @@ pub async fn attempt<T>(
     account: &PresentityKey,
     call: impl Future<Output = Result<T, Status>>,
 ) -> Result<Result<T, Status>, ApiError> {
-    service.count(RequestKind::Write, client)?;
-    service.throttle.attempt(client.ip(), &counted_as(account))?;
+    service.gate.count(RequestKind::Write, client)?;
+    service.gate.throttle.attempt(client.ip(), &counted_as(account))?;
     let answer = call.await;
     if !answer.as_ref().is_err_and(|refusal| refusal.code() == Code::NotFound) {
-        service.throttle.refund_attempt(client.ip(), &counted_as(account));
+        service.gate.throttle.refund_attempt(client.ip(), &counted_as(account));
     }
     Ok(answer)
 }
@@ -106,7 +107,7 @@ async fn by_digest(
 ) -> Result<User, ApiError> {
     let mut authorization = String::new();
     for _ in 0..=ATTEMPTS {
-        let found = service.check_digest(guest.peer, owner, &authorization, METHOD).await?;
+        let found = service.gate.check_digest(guest.peer, owner, &authorization, METHOD).await?;
         if let Some(account) = PresentityKey::of(&found.account) {
             return Ok(User::Account(account, found.proof));
         }

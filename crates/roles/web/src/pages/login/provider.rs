@@ -17,12 +17,12 @@ use tokio::time::timeout;
 use super::{
     LoginPage, continue_session, guest_cookie, invitation, local, page, password, problem, session_form,
 };
+use crate::clients::throttle::RequestKind;
+use crate::clients::tokens::{self, from_hex};
 use crate::error::ApiError;
 use crate::pages::session::{User, cookie_value, escape, set_cookie, unescape};
 use crate::pages::visitor::{Answer, Fields, Frame, Visitor, cookies, rendered};
 use crate::pages::{Pages, Shared};
-use crate::throttle::RequestKind;
-use crate::tokens::{self, from_hex};
 
 /// The path of the redirect URI.
 pub const CALLBACK: &str = "/login/callback";
@@ -160,7 +160,7 @@ fn check_no_error(code: &str) -> Result<(), ApiError> {
 /// Shows the page on which the log-in began, so that the next attempt has the invitation too.
 async fn refused(pages: &Pages, visitor: &Visitor, next: &str, code: &str, error: ApiError) -> Response {
     if !code.is_empty()
-        && let Ok(Some(holder)) = pages.service.invited(&visitor.caller, code).await
+        && let Ok(Some(holder)) = pages.service.gate.invited(&visitor.caller, code).await
     {
         return invitation::refused(pages, visitor, code, holder, error);
     }

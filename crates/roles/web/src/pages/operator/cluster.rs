@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use askama::Template;
 use axum::response::IntoResponse;
+use http_api::json::{StandbyCopy, Work};
 use proto::v1;
 
 use crate::error::ApiError;
-use crate::json::{StandbyCopy, Work};
 use crate::pages::Shared;
 use crate::pages::view::span;
 use crate::pages::visitor::{Answer, Frame, Visitor, rendered};
@@ -65,9 +65,9 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
     let caller = visitor.logged_in()?;
     let service = &pages.service;
     let (status, members, upgrade) = tokio::join!(
-        service.status(caller),
-        optional(service.members(caller)),
-        optional(service.upgrade(caller))
+        service.cluster.status(caller),
+        optional(service.cluster.members(caller)),
+        optional(service.cluster.upgrade(caller))
     );
     let (status, members) = (status?, members.unwrap_or_default().members);
     let nodes: Vec<_> = status.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
@@ -166,7 +166,7 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
     }
     let newest = nodes.iter().max_by_key(|node| node.directory);
     let splitting = newest.and_then(|node| node.splitting);
-    let directory = newest.map(|node| crate::json::NodeStatus::from((*node).clone()));
+    let directory = newest.map(|node| http_api::json::NodeStatus::from((*node).clone()));
     let moves: BTreeMap<_, _> = directory.iter().flat_map(|node| node.moves()).collect();
     // No holder of such a group may answer.
     newest

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use axum::response::IntoResponse;
 use futures_util::future::join_all;
+use http_api::json::{BackgroundWork, StandbyCopy, Work};
 use proto::op;
 use proto::v1::{self, VitalsSample};
 
 use super::cluster::{Manager, managers, optional, replicas};
 use super::graph::{Graph, Unit, summed};
-use crate::json::{BackgroundWork, StandbyCopy, Work};
 use crate::pages::session::unix_now;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Frame, Visitor, rendered, sentence};
@@ -62,9 +62,9 @@ struct Event {
 
 pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
     let caller = visitor.logged_in()?;
-    pages.service.access.check::<op::Vitals>(caller)?;
+    pages.service.gate.access.check::<op::Vitals>(caller)?;
     let (status, members) =
-        tokio::join!(pages.service.status(caller), optional(pages.service.members(caller)));
+        tokio::join!(pages.service.cluster.status(caller), optional(pages.service.cluster.members(caller)));
     let (status, members) = (status?, members.unwrap_or_default().members);
     let nodes: Vec<_> = status.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
     let answering = status.iter().filter(|(_, answer)| answer.is_ok()).map(|(address, _)| &**address);

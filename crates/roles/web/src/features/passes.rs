@@ -3,6 +3,8 @@
 //! No answer about a token is cached, and a change is answered when all serving managers have it. So the next request with a revoked
 //! token is refused by every instance.
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::SignedDuration;
@@ -10,17 +12,13 @@ use people::Maker;
 use placement::PresentityKey;
 use proto::op;
 use proto::v1::{self, PassKind};
-use tonic::Code;
 
-use crate::caller::Caller;
-use crate::clock;
+use crate::clients::caller::Caller;
+use crate::clients::tokens::{self, TOKEN_PREFIX, TokenId};
 use crate::error::ApiError;
-use crate::service::Service;
-use crate::throttle::RequestKind;
-use crate::tokens::{self, TokenId};
+use crate::gate::ApiGate;
+use crate::managers::{Managers, clock};
 
-/// The beginning of a stored token and of the code of an invitation, by which scanners of secrets recognise them.
-pub const TOKEN_PREFIX: &str = "vdt_";
 /// The first level that stores `Pass.sees_colleagues`.
 const COLLEAGUES_LEVEL: u32 = 4;
 /// The tokens that a warning names.
@@ -33,24 +31,16 @@ pub struct NewPass {
     pub secret: String,
 }
 
-impl Service {
-    /// Identifies the holder of the stored token with this SHA-256; `None` if there is no such token.
-    pub async fn identify_key(&self, key: [u8; 32], guest: Caller) -> Result<Option<Caller>, ApiError> {
-        let Some(holder) = self.holder(PassKind::Token, key).await? else { return Ok(None) };
-        let (token, who) = (Some(TokenId::Stored(key)), format!("token {}", holder.name));
-        Ok(guest.holding(&holder).map(|caller| Caller { token, who, ..caller }))
-    }
+#[derive(Clone)]
+pub struct CredentialApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+}
 
-    /// Returns a caller with its present rights. Refuses a stored token that was revoked or has ended.
-    pub async fn identify_again(&self, caller: &Caller) -> Result<Caller, ApiError> {
-        let Some(TokenId::Stored(key)) = caller.token else { return Ok(caller.clone()) };
-        let found = self.identify_key(key, caller.clone()).await?;
-        found.ok_or_else(|| ApiError::unauthorized("the token was revoked or has ended"))
-    }
-
+impl CredentialApi {
     /// Returns the tokens that the caller's domains cover, oldest first.
     pub async fn tokens(&self, caller: &Caller) -> Result<Vec<v1::Pass>, ApiError> {
-        Ok(self.call::<op::FindPasses>(caller, among(PassKind::Token, "")).await?.passes)
+        Ok(self.gate.call::<op::FindPasses>(caller, among(PassKind::Token, "")).await?.passes)
     }
 
     /// Makes a token with the name, role, scope and end of `pass`. Also returns a warning if the token got an earlier end.
@@ -74,7 +64,7 @@ impl Service {
         if new.pass.ends != ends {
             warning = format!(
                 "the token ends with the token that made it, at {}",
-                crate::json::date(new.pass.ends)
+                http_api::json::date(new.pass.ends)
             );
         }
         Ok((new, warning))
@@ -83,7 +73,7 @@ impl Service {
     /// Revokes the token with this id or name.
     pub async fn revoke_token(&self, caller: &Caller, id: &str) -> Result<v1::Pass, ApiError> {
         let request = v1::RemovePassRequest { among: Some(among(PassKind::Token, "")), id: id.to_owned() };
-        let request = self.admit::<op::RemovePass>(caller, request).await?;
+        let request = self.gate.admit::<op::RemovePass>(caller, request).await?;
         self.remove_pass(caller, request.among.unwrap_or_default(), id).await
     }
 
@@ -94,7 +84,7 @@ impl Service {
             Maker::Token(_) => "this token",
         };
         let listed = async {
-            let rights = Some(self.access.check::<op::FindPasses>(caller)?);
+            let rights = Some(self.gate.access.check::<op::FindPasses>(caller)?);
             self.passes(v1::FindPassesRequest { rights, ..among(PassKind::Token, "") }).await
         };
         // The change of the maker is stored, so the request must not fail.
@@ -126,23 +116,13 @@ impl Service {
         self.store_with_secret(caller, pass).await
     }
 
-    /// Returns the person whom the code of an invitation is for; `None` if the code is wrong, used or too old. Counts a wrong code.
-    pub async fn invited(&self, guest: &Caller, code: &str) -> Result<Option<v1::Holder>, ApiError> {
-        self.count(RequestKind::Read, guest)?;
-        let holder = self.holder(PassKind::Invitation, tokens::hash(code)).await?;
-        if holder.is_none() {
-            self.throttle.wrong_token(guest.ip())?;
-        }
-        Ok(holder)
-    }
-
     /// Returns the sessions of a person, oldest first, to an administrator or to that person.
     pub async fn sessions(
         &self,
         caller: &Caller,
         address: &PresentityKey,
     ) -> Result<Vec<v1::Pass>, ApiError> {
-        Ok(self.call::<op::FindPasses>(caller, among(PassKind::Session, &address.uri())).await?.passes)
+        Ok(self.gate.call::<op::FindPasses>(caller, among(PassKind::Session, &address.uri())).await?.passes)
     }
 
     /// Ends one session of a person, or all sessions without an id. Returns the ended sessions.
@@ -156,7 +136,7 @@ impl Service {
             among: Some(among(PassKind::Session, &address.uri())),
             id: String::new(),
         };
-        let among = self.admit::<op::RemovePass>(caller, request).await?.among.unwrap_or_default();
+        let among = self.gate.admit::<op::RemovePass>(caller, request).await?.among.unwrap_or_default();
         if let Some(id) = id {
             return Ok(vec![self.remove_pass(caller, among, id).await?]);
         }
@@ -204,7 +184,8 @@ impl Service {
     }
 
     async fn store_with_secret(&self, caller: &Caller, pass: v1::Pass) -> Result<NewPass, ApiError> {
-        let rights = self.admit::<op::AddPass>(caller, Default::default()).await?.rights.unwrap_or_default();
+        let rights =
+            self.gate.admit::<op::AddPass>(caller, Default::default()).await?.rights.unwrap_or_default();
         let secret = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()));
         let maker_token = match caller.token {
             Some(TokenId::Stored(key)) => key.to_vec().into(),
@@ -217,15 +198,6 @@ impl Service {
             ..pass
         };
         Ok(NewPass { pass: self.store_pass(caller, rights, pass).await?, secret })
-    }
-
-    async fn holder(&self, kind: PassKind, key: [u8; 32]) -> Result<Option<v1::Holder>, ApiError> {
-        let request = v1::IdentifyRequest { kind: kind.into(), key: key.to_vec().into() };
-        match self.managers.read::<op::Identify>(request).await {
-            Ok(holder) => Ok(Some(holder)),
-            Err(status) if status.code() == Code::Unauthenticated => Ok(None),
-            Err(status) => Err(status.into()),
-        }
     }
 }
 

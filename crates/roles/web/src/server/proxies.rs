@@ -15,8 +15,8 @@ use axum::middleware::Next;
 use axum::response::Response;
 use ipnet::IpNet;
 
-use crate::BasePath;
 use crate::server::Peer;
+use crate::server::base_path::BasePath;
 
 const FORWARDED: &str = "forwarded";
 const FORWARDED_FOR: &str = "x-forwarded-for";

@@ -1,15 +1,23 @@
 //! Connectors of operators and tenants. The managers store, check and run them.
 
+use std::sync::Arc;
+
 use proto::{op, v1};
 
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::Service;
+use crate::gate::ApiGate;
+use crate::managers::Managers;
 
-impl Service {
+pub struct ConnectorApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+}
+
+impl ConnectorApi {
     /// Returns the connectors that the client may manage. The deliveries are those of all leaders.
-    pub async fn connectors(&self, caller: &Caller) -> Result<Vec<v1::Connector>, ApiError> {
-        let request = self.admit::<op::ListConnectors>(caller, Default::default()).await?;
+    pub async fn list(&self, caller: &Caller) -> Result<Vec<v1::Connector>, ApiError> {
+        let request = self.gate.admit::<op::ListConnectors>(caller, Default::default()).await?;
         let found = self.managers.read::<op::ListConnectors>(request.clone());
         let (found, all) = tokio::join!(found, self.managers.each::<op::ListConnectors>(request));
         let mut found = found?.connectors;
@@ -25,7 +33,7 @@ impl Service {
         Ok(found)
     }
 
-    pub async fn set_connector(
+    pub async fn set(
         &self,
         caller: &Caller,
         name: &str,
@@ -33,12 +41,12 @@ impl Service {
     ) -> Result<v1::Connector, ApiError> {
         let request =
             v1::SetConnectorRequest { rights: None, name: name.to_owned(), settings: settings.into() };
-        self.call::<op::SetConnector>(caller, request).await
+        self.gate.call::<op::SetConnector>(caller, request).await
     }
 
-    pub async fn remove_connector(&self, caller: &Caller, name: &str) -> Result<(), ApiError> {
+    pub async fn remove(&self, caller: &Caller, name: &str) -> Result<(), ApiError> {
         let request = v1::RemoveConnectorRequest { rights: None, name: name.to_owned() };
-        self.call::<op::RemoveConnector>(caller, request).await.map(drop)
+        self.gate.call::<op::RemoveConnector>(caller, request).await.map(drop)
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! An import takes longer than a request may, so a task of its own reads the progress, and continues if the client disconnects.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -11,10 +12,12 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::Service;
-use crate::throttle::refused;
+use crate::gate::ApiGate;
+use crate::gate::addresses::AddressReader;
+use crate::managers::Managers;
+use crate::metrics::refused;
 
 /// The largest file, in bytes: 100,000 rows of 300 bytes.
 pub const MAX_IMPORT_BYTES: usize = 32 << 20;
@@ -41,7 +44,13 @@ struct Progress {
     failure: Option<Status>,
 }
 
-impl Service {
+pub struct ImportApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+    pub addresses: Arc<AddressReader>,
+}
+
+impl ImportApi {
     /// Imports a CSV file, a workbook or the export of a PBX. `domain` is for rows whose address has no domain.
     pub async fn import_file(
         &self,
@@ -50,13 +59,13 @@ impl Service {
         domain: Option<&str>,
         is_preview: bool,
     ) -> Result<Import, ApiError> {
-        self.admit::<op::Import>(caller, Default::default()).await?;
+        self.gate.admit::<op::Import>(caller, Default::default()).await?;
         if file.len() > MAX_IMPORT_BYTES {
             return Err(too_large(MAX_IMPORT_BYTES));
         }
         let _place = FILES.try_acquire().map_err(|_| busy())?;
         let permit = timeout(STEP_TIME, PARSER.acquire()).await.map_err(|_| busy())?;
-        let domain = domain.map(str::to_owned).or_else(|| self.only_domain(caller));
+        let domain = domain.map(str::to_owned).or_else(|| self.addresses.only_domain(caller));
         let parse = move || {
             // The thread has the permit, because it continues if the client disconnects.
             let _permit = permit;
@@ -74,7 +83,7 @@ impl Service {
 
     /// Begins an import, and returns with its plan. Sets `rights` of the request.
     pub async fn import(&self, caller: &Caller, request: v1::ImportRequest) -> Result<Import, ApiError> {
-        let request = self.admit::<op::Import>(caller, request).await?;
+        let request = self.gate.admit::<op::Import>(caller, request).await?;
         let planned = async {
             let mut pieces = self.managers.perform::<op::Import>(caller, request).await?;
             Ok::<_, Status>((pieces.message().await?.unwrap_or_default(), pieces))

@@ -9,16 +9,16 @@ use placement::PresentityKey;
 use proto::v1;
 use tokio::time::timeout;
 
-use crate::service::Service;
-use crate::throttle::RequestKind;
+use crate::clients::throttle::RequestKind;
+use crate::features::people::PeopleApi;
 
 /// A request does not depend on a warning, so it does not wait for a billing server that is down.
 const BILLING_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl Service {
+impl PeopleApi {
     /// Returns a warning if billing denies a person who had an account. The directory does not store the blocks of billing.
     pub async fn denial_by_billing(&self, details: &v1::PersonDetails) -> Option<String> {
-        let person = crate::people::record(details)?;
+        let person = crate::features::people::record(details)?;
         if details.has_accounts || !(person.is_supplied || person.login_needs_account) {
             return None;
         }
@@ -43,7 +43,7 @@ impl Service {
         if self.suspension(&self.details_or_default(user).await).await.is_some() {
             return None;
         }
-        let stored = self.stored_document(user, Fact::CallRules).await.ok()?;
+        let stored = self.documents.stored(user, Fact::CallRules).await.ok()?;
         let rules = CallRules::parse(&stored.document).ok()?.within(&self.target_limits(user).await);
         let targets = Vec::from_iter(rules.targets()).join(", ");
         (!targets.is_empty()).then(|| format!("the forwards to {targets} apply again; check them"))

@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use tokio_util::sync::CancellationToken;
 use tonic_reflection::server::Builder;
 
-use crate::api::MAX_BODY;
+use crate::server::MAX_BODY;
 
 const PATH: &str = "/grpc.reflection.v1.ServerReflection/{*method}";
 /// Many clients know only this version.

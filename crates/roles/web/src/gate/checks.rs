@@ -9,6 +9,9 @@ use proto::v1;
 
 use crate::error::ApiError;
 
+/// The longest search, in bytes.
+const MAX_SEARCH: usize = 256;
+
 /// Other contacts in one source.
 const MAX_CONTACTS: usize = 8;
 /// Presentities that one stream follows.
@@ -133,6 +136,16 @@ pub fn check_followed(presentities: usize) -> Result<(), ApiError> {
             let error = format!("{presentities} presentities are too many for one stream");
             Err(ApiError::bad_request(error, hint))
         }
+    }
+}
+
+pub fn check_search(search: &str) -> Result<(), ApiError> {
+    match search.len() {
+        0..=MAX_SEARCH => Ok(()),
+        bytes => Err(ApiError::bad_request(
+            format!("the search has {bytes} bytes"),
+            format!("at most {MAX_SEARCH} are allowed"),
+        )),
     }
 }
 

@@ -11,10 +11,10 @@ use proto::{RefusalCause, op, v1};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::managers::Managers;
-use crate::throttle::RequestKind;
 
 /// The interval at which streams are authorised again.
 pub const RECHECK: Duration = Duration::from_secs(3);

@@ -5,7 +5,10 @@
 
 use sha2::{Digest, Sha256};
 
-use crate::rights::Rights;
+use crate::clients::rights::Rights;
+
+/// The beginning of a stored token and of the code of an invitation, by which scanners of secrets recognise them.
+pub const TOKEN_PREFIX: &str = "vdt_";
 
 /// The maximum number of tokens, because a request is compared with each of them.
 pub const MAX_TOKENS: usize = 4096;

@@ -7,8 +7,8 @@ use placement::PresentityKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::error::ApiError;
+use crate::managers::readers::Recent;
 use crate::metrics;
-use crate::readers::Recent;
 
 /// Live pages and streams of states. Beyond it the answer is 503.
 const MAX_BOARDS: usize = 2_000;

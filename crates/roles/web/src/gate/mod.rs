@@ -1,7 +1,11 @@
-//! Decides the [`Right`] that an operation needs. Every door calls its operations through [`Service::call`] or [`Service::admit`].
+//! Decides the [`Right`] that an operation needs. Every door calls its operations through [`ApiGate::call`] or [`ApiGate::admit`].
 //!
 //! Rights belong to users, not to addresses: an address is resolved to its present owner, the rights are compared
 //! with the owner's main address, and the operation uses that main address. A stream repeats the check.
+
+pub mod addresses;
+pub mod checks;
+mod identity;
 
 use std::sync::Arc;
 
@@ -12,13 +16,14 @@ use proto::v1::{self, ConnectorRights};
 use proto::{Operation, Right, op};
 use tokio::time::sleep;
 
-use crate::caller::{Access, Caller, outside};
+use crate::clients::caller::{Access, Caller, outside};
+use crate::clients::rights::Rights;
+use crate::clients::throttle::{RequestKind, Throttle};
 use crate::error::ApiError;
-use crate::people::of_domain;
-use crate::readers::RECHECK;
-use crate::rights::Rights;
-use crate::service::{Service, address};
-use crate::throttle::{RequestKind, refused};
+use crate::gate::addresses::{AddressReader, address};
+use crate::managers::Managers;
+use crate::managers::readers::{RECHECK, Readers};
+use crate::metrics::refused;
 
 const RECORDS: &str = "tokens and the records of people";
 const FOR_SERVERS: &str = "this operation is not for clients";
@@ -31,7 +36,15 @@ pub struct Grant {
     pub owners: Vec<PresentityKey>,
 }
 
-impl Service {
+pub struct ApiGate {
+    pub managers: Arc<Managers>,
+    pub addresses: Arc<AddressReader>,
+    pub readers: Arc<Readers>,
+    pub access: Access,
+    pub throttle: Throttle,
+}
+
+impl ApiGate {
     /// Admits a request, and performs it.
     pub async fn call<O: Operation>(
         &self,
@@ -55,7 +68,8 @@ impl Service {
         let scope = match O::address(&mut request) {
             Some(text) if right == Right::OwnRecord && text.is_empty() => self.access.scope(right, caller)?,
             Some(text) => {
-                let (main, scope) = self.decide_for(right, kind, caller, &self.subject(text)?).await?;
+                let (main, scope) =
+                    self.decide_for(right, kind, caller, &self.addresses.subject(text)?).await?;
                 *text = address(&main);
                 scope
             }
@@ -65,43 +79,6 @@ impl Service {
             *field = scope;
         }
         Ok(request)
-    }
-
-    /// Parses the address in a request: a URI, or a domain as `@example.com`.
-    pub fn subject(&self, text: &str) -> Result<PresentityKey, ApiError> {
-        match text.strip_prefix('@') {
-            Some(domain) => Ok(PresentityKey::of_domain(domain)),
-            None => self.presentity(text),
-        }
-    }
-
-    /// Decides a right for an address. Returns the address and the domains for the call to a manager.
-    async fn decide_for(
-        &self,
-        right: Right,
-        kind: RequestKind,
-        caller: &Caller,
-        address: &PresentityKey,
-    ) -> Result<(PresentityKey, ConnectorRights), ApiError> {
-        let right = match right {
-            // The directory decides whose record an address is, so an administrator needs no answer of billing.
-            Right::OwnRecord if caller.reader().is_none() => {
-                let scope = self.access.scope(right, caller)?;
-                return match &caller.rights {
-                    Some(own) if !own.cover(address) => Err(not_opened(own, address)),
-                    _ => Ok((address.clone(), scope)),
-                };
-            }
-            Right::OwnRecord if kind == RequestKind::Read => Right::ReadPrivate,
-            Right::OwnRecord => Right::Change,
-            right => right,
-        };
-        let main = self.authorize(right, caller, address).await?;
-        if right == Right::StartCall {
-            check_starts_calls(caller, &main)?;
-        }
-        let scope = of_domain(main.domain());
-        Ok((main, scope))
     }
 
     /// Decides whether the caller covers the user of an address, and returns the main address. Does not count the request.
@@ -208,19 +185,38 @@ impl Service {
         }
     }
 
-    /// Refuses to make a list of an account's address, because its watchers would get the list instead of the user.
-    pub async fn check_no_account(&self, caller: &Caller, address: &PresentityKey) -> Result<(), ApiError> {
-        // A user's rights cover only the user, also where billing knows no accounts.
-        let is_user = matches!(caller.rights, Some(Rights::User(_) | Rights::Reception(_)));
-        if is_user || self.readers.resolve(RequestKind::Write, address).await?.is_account {
-            let error = format!("{} is the address of a user, so it cannot be a list", address.uri());
-            return Err(ApiError::new(
-                StatusCode::CONFLICT,
-                error,
-                "give the list an address that no account has",
-            ));
+    /// Counts a request for the limits of the caller.
+    pub fn count(&self, kind: RequestKind, caller: &Caller) -> Result<(), ApiError> {
+        Ok(self.throttle.request(kind, caller.ip(), caller.token)?)
+    }
+
+    /// Decides a right for an address. Returns the address and the domains for the call to a manager.
+    async fn decide_for(
+        &self,
+        right: Right,
+        kind: RequestKind,
+        caller: &Caller,
+        address: &PresentityKey,
+    ) -> Result<(PresentityKey, ConnectorRights), ApiError> {
+        let right = match right {
+            // The directory decides whose record an address is, so an administrator needs no answer of billing.
+            Right::OwnRecord if caller.reader().is_none() => {
+                let scope = self.access.scope(right, caller)?;
+                return match &caller.rights {
+                    Some(own) if !own.cover(address) => Err(not_opened(own, address)),
+                    _ => Ok((address.clone(), scope)),
+                };
+            }
+            Right::OwnRecord if kind == RequestKind::Read => Right::ReadPrivate,
+            Right::OwnRecord => Right::Change,
+            right => right,
+        };
+        let main = self.authorize(right, caller, address).await?;
+        if right == Right::StartCall {
+            check_starts_calls(caller, &main)?;
         }
-        Ok(())
+        let scope = of_domain(main.domain());
+        Ok((main, scope))
     }
 
     async fn owners(
@@ -322,4 +318,9 @@ fn check_starts_calls(caller: &Caller, user: &PresentityKey) -> Result<(), ApiEr
 /// Names the requested address, and not its user.
 fn not_opened(rights: &Rights, address: &PresentityKey) -> ApiError {
     outside(rights, &format!("this token does not open {}", address.uri()))
+}
+
+/// Returns the rights of an administrator of one domain, for a call whose rights were checked.
+pub fn of_domain(domain: &str) -> v1::ConnectorRights {
+    v1::ConnectorRights { is_operator: false, domains: vec![domain.to_owned()] }
 }

@@ -3,7 +3,13 @@
 //! Any manager can answer for any presentity, so requests are distributed in turn, to serving managers first. The
 //! [`OperationKind`] decides when a call is repeated at the next manager. A write fails with UNAVAILABLE only if it was certainly not stored.
 
+mod address_selection;
+pub mod clock;
+pub mod domains;
+mod outages;
 mod probing;
+pub mod readers;
+pub mod writes;
 
 use std::error::Error;
 use std::sync::Arc;
@@ -14,9 +20,9 @@ use axum::http::uri::PathAndQuery;
 use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
 use placement::host_port;
-use proto::OperationKind::{Control, Lookup, Read, SlowRead, Write, WriteOnce, WriteSeries};
+use proto::OperationKind::{self, Control, Lookup, Read, SlowRead, Write, WriteOnce, WriteSeries};
 use proto::v1::{ExportPiece, ExportRequest, RosterChanged};
-use proto::{Operation, OperationKind, Unstamped, op};
+use proto::{Operation, Unstamped, op};
 use tls::InternalTls;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::client::Grpc;
@@ -24,10 +30,11 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, ConnectError, IntoRequest, Request, Status, Streaming};
 use tracing::debug;
 
-use crate::caller::Caller;
-use crate::outages::Outages;
-use crate::writes::{LogClock, Stamp};
-use crate::{BindError, metrics};
+use crate::clients::caller::Caller;
+use crate::config::BindError;
+use crate::managers::outages::Outages;
+use crate::managers::writes::{LogClock, Stamp};
+use crate::metrics;
 
 /// The timeout after which a read is repeated at the next manager.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);

@@ -20,8 +20,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use crate::api::MAX_BODY;
-use crate::server::MAX_CONNECTIONS;
+use crate::server::{MAX_BODY, MAX_CONNECTIONS};
 
 /// Returns the reason why the process should get no requests now. Called by every probe, so it must not block.
 /// `Ok` may have a warning about a problem that does not affect readiness.
@@ -109,7 +108,7 @@ impl Health for GrpcHealth {
         request: Request<HealthCheckRequest>,
     ) -> Result<tonic::Response<Self::WatchStream>, Status> {
         let permit = self.watches.clone().try_acquire_owned().map_err(|_| {
-            crate::throttle::refused("health_watches");
+            crate::metrics::refused("health_watches");
             Status::resource_exhausted(format!("{MAX_WATCHES} clients watch the health; use `Check`"))
         })?;
         let watch = (self.clone(), request.into_inner().service, permit);

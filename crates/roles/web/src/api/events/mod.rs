@@ -19,15 +19,15 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use event_id::{EventId, InvalidEventId};
 use futures_util::{Stream, StreamExt, stream};
+use http_api::json::PresentityState;
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
 
-use crate::caller::Caller;
-use crate::checks::{check_followed, with_plus};
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::follow::documents;
-use crate::json::PresentityState;
+use crate::gate::checks::{check_followed, with_plus};
 use crate::service::Service;
 
 /// The interval of comments, which show the client and every proxy that the stream works.
@@ -45,7 +45,7 @@ pub async fn follow(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let (presentities, after) = parse(query, &service)?;
-    let grant = service.grant(caller, presentities).await?;
+    let grant = service.gate.grant(caller, presentities).await?;
     let mut seen = EventId::start(service.managers.cluster().await, &grant.owners);
     match headers.get("last-event-id") {
         // Newer than `after` in the URL, which a browser repeats. An invalid id is ignored and all states are sent,
@@ -78,7 +78,7 @@ fn parse(
     let (mut presentities, mut after) = (Vec::new(), None);
     for (name, value) in pairs {
         match &*name {
-            "presentity" => presentities.push(service.presentity(&with_plus(&value))?),
+            "presentity" => presentities.push(service.addresses.presentity(&with_plus(&value))?),
             "after" => after = Some(value),
             _ => {
                 let hint = "there are `presentity`, as often as you like, and `after`";

@@ -3,6 +3,8 @@
 //!
 //! Passwords (`credentials`) are accepted only between this role and a manager; clients authenticate by a token.
 
+pub mod reflection;
+
 use std::sync::Arc;
 
 use axum::http::{HeaderMap, header};
@@ -25,11 +27,12 @@ use tokio::time::timeout;
 use tonic::codegen::Service as _;
 use tonic::{Code, Request, Response, Status};
 
-use crate::api::{MAX_BODY, REQUEST_TIME};
-use crate::caller::{Caller, Door};
+use crate::clients::caller::{Caller, Door};
 use crate::error::ApiError;
 use crate::follow::{documents, states};
-use crate::service::{Service, address};
+use crate::gate::addresses::address;
+use crate::server::{MAX_BODY, REQUEST_TIME};
+use crate::service::Service;
 use crate::{metrics, refusals};
 
 pub const SERVICES: [&str; 3] = ["vedette.v1.Presence", "vedette.v1.States", "vedette.v1.CallPolicy"];
@@ -55,7 +58,7 @@ impl Grpc {
             let is_document = request.uri().path().ends_with("/SetDocument");
             let (head, body) = request.into_parts();
             let limit = match Caller::guest(&head.extensions) {
-                Ok(guest) if is_document && service.has_token(&head.headers, guest.clone()).await => {
+                Ok(guest) if is_document && service.gate.has_token(&head.headers, guest.clone()).await => {
                     MAX_DOCUMENT_MESSAGE
                 }
                 _ => MAX_BODY,
@@ -84,7 +87,7 @@ impl Grpc {
         let client = guest.as_ref().ok().map(|guest| guest.peer);
         let answer = async {
             let (metadata, _, message) = request.into_parts();
-            let caller = self.0.identify(&metadata.into_headers(), guest?.through(Door::Grpc)).await?;
+            let caller = self.0.gate.identify(&metadata.into_headers(), guest?.through(Door::Grpc)).await?;
             perform(caller, message).await
         };
         let answer = timeout(REQUEST_TIME, answer).await.unwrap_or_else(|_| Err(ApiError::timed_out()));
@@ -112,7 +115,10 @@ fn no_passwords() -> ApiError {
 impl CallPolicy for Grpc {
     async fn decide(&self, request: Request<DecideRequest>) -> Answer<CallDecision> {
         self.answer("Decide", request, async |caller, message| {
-            self.0.decide(&caller, &self.0.presentity(&message.called)?, message.caller).await
+            self.0
+                .statuses
+                .decide(&caller, &self.0.addresses.presentity(&message.called)?, message.caller)
+                .await
         })
         .await
     }
@@ -127,7 +133,10 @@ impl Presence for Grpc {
             if message.credentials.is_some() {
                 return Err(no_passwords());
             }
-            self.0.publish(&caller, &self.0.presentity(&message.presentity)?, message).await
+            self.0
+                .statuses
+                .publish(&caller, &self.0.addresses.presentity(&message.presentity)?, message)
+                .await
         })
         .await
     }
@@ -137,65 +146,79 @@ impl Presence for Grpc {
             if message.credentials.is_some() {
                 return Err(no_passwords());
             }
-            self.0.remove(&caller, &self.0.presentity(&message.presentity)?, &message.source).await
+            self.0
+                .statuses
+                .remove(&caller, &self.0.addresses.presentity(&message.presentity)?, &message.source)
+                .await
         })
         .await
     }
 
     async fn dial(&self, request: Request<DialRequest>) -> Answer<DialResponse> {
         self.answer("Dial", request, async |caller, message| {
-            self.0.dial(&caller, &self.0.presentity(&message.account)?, message).await
+            self.0.statuses.dial(&caller, &self.0.addresses.presentity(&message.account)?, message).await
         })
         .await
     }
 
     async fn get(&self, request: Request<GetRequest>) -> Answer<PresentityState> {
         self.answer("Get", request, async |caller, message| {
-            self.0.get(&caller, &self.0.presentity(&message.presentity)?, message.consistent).await
+            self.0
+                .statuses
+                .get(&caller, &self.0.addresses.presentity(&message.presentity)?, message.consistent)
+                .await
         })
         .await
     }
 
     async fn watchers(&self, request: Request<WatchersRequest>) -> Answer<WatchersResponse> {
         self.answer("Watchers", request, async |caller, message| {
-            self.0.watchers(&caller, &self.0.presentity(&message.presentity)?).await
+            self.0.statuses.watchers(&caller, &self.0.addresses.presentity(&message.presentity)?).await
         })
         .await
     }
 
     async fn sources(&self, request: Request<SourcesRequest>) -> Answer<SourcesResponse> {
         self.answer("Sources", request, async |caller, message| {
-            self.0.sources(&caller, &self.0.presentity(&message.presentity)?).await
+            self.0.statuses.sources(&caller, &self.0.addresses.presentity(&message.presentity)?).await
         })
         .await
     }
 
     async fn history(&self, request: Request<HistoryRequest>) -> Answer<HistoryResponse> {
         self.answer("History", request, async |caller, message| {
-            self.0.history(&caller, &self.0.presentity(&message.presentity)?, message).await
+            self.0.history.changes(&caller, &self.0.addresses.presentity(&message.presentity)?, message).await
         })
         .await
     }
 
     async fn get_document(&self, request: Request<GetDocumentRequest>) -> Answer<Document> {
         self.answer("GetDocument", request, async |caller, message| {
-            let presentity = address(&self.0.owner(&message.presentity)?);
-            self.0.call::<op::GetDocument>(&caller, GetDocumentRequest { presentity, ..message }).await
+            let presentity = address(&self.0.addresses.owner(&message.presentity)?);
+            self.0.gate.call::<op::GetDocument>(&caller, GetDocumentRequest { presentity, ..message }).await
         })
         .await
     }
 
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Answer<Document> {
         self.answer("SetDocument", request, async |caller, message| {
-            self.0.set_document(&caller, &self.0.owner(&message.presentity)?, message).await
+            self.0.documents.set(&caller, &self.0.addresses.owner(&message.presentity)?, message).await
         })
         .await
     }
 
     async fn explain(&self, request: Request<ExplainRequest>) -> Answer<Explanation> {
         self.answer("Explain", request, async |caller, message| {
-            let watcher = self.0.presentity(&message.watcher)?;
-            self.0.explain(&caller, &watcher, &self.0.presentity(&message.presentity)?, &message.event).await
+            let watcher = self.0.addresses.presentity(&message.watcher)?;
+            self.0
+                .statuses
+                .explain(
+                    &caller,
+                    &watcher,
+                    &self.0.addresses.presentity(&message.presentity)?,
+                    &message.event,
+                )
+                .await
         })
         .await
     }
@@ -206,7 +229,7 @@ impl Presence for Grpc {
 
     async fn watch(&self, request: Request<WatchRequest>) -> Answer<Self::WatchStream> {
         self.answer("Watch", request, async |caller, message| {
-            let wanted = self.0.presentity(&message.presentity)?;
+            let wanted = self.0.addresses.presentity(&message.presentity)?;
             let seen = match &*message.after {
                 "" => None,
                 after => Some(Position::parse(after).ok_or_else(|| {
@@ -214,7 +237,7 @@ impl Presence for Grpc {
                     ApiError::bad_request(format!("{after:?} is not a position"), hint)
                 })?),
             };
-            let grant = self.0.grant(caller, vec![wanted]).await?;
+            let grant = self.0.gate.grant(caller, vec![wanted]).await?;
             let states = documents::follow(&self.0, grant, vec![seen]).await?;
             Ok(states.map_ok(|(_, state)| state).map_err(Status::from).boxed())
         })

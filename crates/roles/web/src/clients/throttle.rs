@@ -15,8 +15,8 @@ use parking_lot::{Mutex, MutexGuard};
 use placement::PresentityKey;
 use sip::{Instant, Rate, RateLimiter, SourceNetwork, TooOften};
 
-use crate::metrics;
-use crate::tokens::TokenId;
+use crate::clients::tokens::TokenId;
+use crate::metrics::refused;
 
 /// Sources, tokens and accounts that are counted. Beyond it those without requests for the longest time are dropped.
 const MAX_KEYS: usize = 65_536;
@@ -145,10 +145,6 @@ impl Throttle {
     fn open(&self) -> (MutexGuard<'_, Tables>, Instant) {
         (self.tables.lock(), Instant::default() + self.started.elapsed())
     }
-}
-
-pub fn refused(why: &'static str) {
-    ::metrics::counter!(metrics::REFUSED, "why" => why).increment(1);
 }
 
 #[cfg(test)]

@@ -13,9 +13,9 @@ use proto::WriteMetadata;
 use proto::v1::NodeStatus;
 use tokio::time::Instant;
 
-use crate::api::REQUEST_TIME;
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
+use crate::server::REQUEST_TIME;
 
 /// The time until the deadline. A manager without a leader keeps a write for up to 3 s.
 const WRITE_TIME: Duration = Duration::from_millis(3500);

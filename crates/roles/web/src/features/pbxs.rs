@@ -1,19 +1,27 @@
 //! The PBXs of domains, and the calls that users start there. The managers store, check and use the PBXs.
 
+use std::sync::Arc;
+
 use axum::http::StatusCode;
 use placement::PresentityKey;
 use proto::{op, v1};
 use tonic::Code;
 
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::Service;
+use crate::gate::ApiGate;
+use crate::managers::Managers;
 
-impl Service {
+pub struct PbxApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+}
+
+impl PbxApi {
     /// Returns the PBXs that the client may manage, of one domain or of all. The states are those of all leaders.
-    pub async fn pbxs(&self, caller: &Caller, domain: &str) -> Result<v1::PbxList, ApiError> {
+    pub async fn list(&self, caller: &Caller, domain: &str) -> Result<v1::PbxList, ApiError> {
         let request = v1::ListPbxsRequest { rights: None, domain: domain.to_owned() };
-        let request = self.admit::<op::ListPbxs>(caller, request).await?;
+        let request = self.gate.admit::<op::ListPbxs>(caller, request).await?;
         let found = self.managers.read::<op::ListPbxs>(request.clone());
         let (found, all) = tokio::join!(found, self.managers.each::<op::ListPbxs>(request));
         let mut found = found?;
@@ -32,20 +40,15 @@ impl Service {
         Ok(found)
     }
 
-    pub async fn set_pbx(
-        &self,
-        caller: &Caller,
-        domain: &str,
-        settings: String,
-    ) -> Result<v1::Pbx, ApiError> {
+    pub async fn set(&self, caller: &Caller, domain: &str, settings: String) -> Result<v1::Pbx, ApiError> {
         let request =
             v1::SetPbxRequest { rights: None, domain: domain.to_owned(), settings: settings.into() };
-        self.call::<op::SetPbx>(caller, request).await
+        self.gate.call::<op::SetPbx>(caller, request).await
     }
 
-    pub async fn remove_pbx(&self, caller: &Caller, domain: &str) -> Result<(), ApiError> {
+    pub async fn remove(&self, caller: &Caller, domain: &str) -> Result<(), ApiError> {
         let request = v1::RemovePbxRequest { rights: None, domain: domain.to_owned() };
-        self.call::<op::RemovePbx>(caller, request).await.map(drop)
+        self.gate.call::<op::RemovePbx>(caller, request).await.map(drop)
     }
 
     /// Lets the phone of a user ring, and the PBX then dial a number or pick up the call that rings there.
@@ -57,7 +60,7 @@ impl Service {
         is_pickup: bool,
     ) -> Result<(), ApiError> {
         let request = v1::StartCallRequest { user: user.uri(), number, is_pickup };
-        let request = self.admit::<op::StartCall>(caller, request).await?;
+        let request = self.gate.admit::<op::StartCall>(caller, request).await?;
         let started = self.managers.perform::<op::StartCall>(caller, request).await;
         started.map(drop).map_err(|status| match status.code() {
             Code::DeadlineExceeded => {

@@ -16,7 +16,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use serde::Deserialize;
 
-use crate::proxies::Https;
+use crate::server::proxies::Https;
 
 /// The first segments of the routes. After a proxy has removed a base path with such a segment, the segment would be removed again.
 const OWN_SEGMENTS: [&str; 11] =

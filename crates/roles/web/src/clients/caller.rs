@@ -1,4 +1,4 @@
-//! Identifies the client of a request by its address and token.
+//! The client of a request: its address, its token and its rights.
 //!
 //! Reading may be allowed without a token; writing never is. A token in a request is always checked: an invalid one
 //! is refused, and a valid one limits the request to its rights, also where none is needed.
@@ -6,23 +6,17 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use axum::extract::FromRequestParts;
-use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap, header};
+use http_api::json::AuditDoor;
 use placement::PresentityKey;
 use proto::v1::{self, Role};
 
+use crate::clients::rights::Rights;
+use crate::clients::tokens::{TokenId, Tokens};
 use crate::error::ApiError;
-use crate::passes::TOKEN_PREFIX;
-use crate::proxies::Local;
-use crate::rights::Rights;
+use crate::metrics::refused;
 use crate::server::Peer;
-use crate::service::Service;
-use crate::throttle::refused;
-use crate::tokens::{self, TokenId, Tokens};
-
-/// The beginning of the User-Agent of `vedette ctl`.
-const CTL: &[u8] = b"vedette-ctl";
+use crate::server::proxies::Local;
 
 /// The client of a request, identified.
 #[derive(Clone, Debug)]
@@ -68,55 +62,6 @@ pub enum OpenReads {
     None,
     Local,
     All,
-}
-
-impl Service {
-    /// Identifies the client. Refuses an invalid token.
-    pub async fn identify(&self, headers: &HeaderMap, guest: Caller) -> Result<Caller, ApiError> {
-        let token = bearer(headers).unwrap_or_default();
-        // Without configured tokens the header is ignored. Where one is needed, the error says that there are none.
-        let is_ignored = self.access.tokens.is_empty() && !token.starts_with(TOKEN_PREFIX);
-        if is_ignored || !headers.contains_key(header::AUTHORIZATION) {
-            return Ok(guest);
-        }
-        self.identify_by(token, guest).await
-    }
-
-    /// Identifies the holder of a configured or stored token. Counts and refuses a wrong token.
-    pub async fn identify_by(&self, token: &str, guest: Caller) -> Result<Caller, ApiError> {
-        let source = guest.ip();
-        if let Some(caller) = self.find_token(token, guest).await? {
-            return Ok(caller);
-        }
-        self.throttle.wrong_token(source)?;
-        refused("token");
-        Err(ApiError::unauthorized(match token.starts_with(TOKEN_PREFIX) {
-            true => "this is not a token of this server, or it was revoked or has ended",
-            false => "this is not a token of this server",
-        }))
-    }
-
-    /// Returns whether the headers have a valid token, without counting a wrong token.
-    pub async fn has_token(&self, headers: &HeaderMap, guest: Caller) -> bool {
-        matches!(self.find_token(bearer(headers).unwrap_or_default(), guest).await, Ok(Some(_)))
-    }
-
-    async fn find_token(&self, token: &str, guest: Caller) -> Result<Option<Caller>, ApiError> {
-        // An empty token is wrong also if its hash is configured.
-        if let Some((id, rights)) = self.access.tokens.find(token).filter(|_| !token.is_empty()) {
-            return Ok(Some(guest.with_token(id, rights)));
-        }
-        if !token.starts_with(TOKEN_PREFIX) {
-            return Ok(None);
-        }
-        let source = guest.ip();
-        self.throttle.lookup(source)?;
-        let found = self.identify_key(tokens::hash(token), guest).await;
-        if !matches!(found, Ok(None)) {
-            self.throttle.refund_lookup(source);
-        }
-        found
-    }
 }
 
 impl Access {
@@ -234,7 +179,8 @@ impl Caller {
 
     /// Returns the part of an entry of the audit log that says who makes a change.
     pub fn actor(&self) -> v1::AuditEntry {
-        let (who, door, client) = (self.who.clone(), self.door.name().to_owned(), self.ip().to_string());
+        let (who, door, client) =
+            (self.who.clone(), AuditDoor::from(self.door).into(), self.ip().to_string());
         v1::AuditEntry { who, door, client, ..v1::AuditEntry::default() }
     }
 
@@ -257,38 +203,27 @@ impl Caller {
     }
 }
 
-impl Door {
-    pub fn name(self) -> &'static str {
-        match self {
-            Door::Page => "page",
-            Door::Api => "api",
-            Door::Ctl => "ctl",
-            Door::Grpc => "grpc",
-            Door::Xcap => "xcap",
-        }
-    }
-}
-
-impl FromRequestParts<Arc<Service>> for Caller {
-    type Rejection = ApiError;
-
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Caller, ApiError> {
-        let is_ctl =
-            parts.headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(CTL));
-        let door = if is_ctl { Door::Ctl } else { Door::Api };
-        service.identify(&parts.headers, Caller::guest(&parts.extensions)?.through(door)).await
-    }
-}
-
 /// Returns the refusal of a request that the rights do not cover.
 pub fn outside(rights: &Rights, error: &str) -> ApiError {
     refused("rights");
     ApiError::forbidden(error, &format!("it is good for {}", rights.describe()))
 }
 
-fn bearer(headers: &HeaderMap) -> Option<&str> {
+pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+impl From<Door> for AuditDoor {
+    fn from(door: Door) -> AuditDoor {
+        match door {
+            Door::Page => AuditDoor::Page,
+            Door::Api => AuditDoor::Api,
+            Door::Ctl => AuditDoor::Ctl,
+            Door::Grpc => AuditDoor::Grpc,
+            Door::Xcap => AuditDoor::Xcap,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -296,7 +231,7 @@ mod tests {
     use proto::{Right, op};
 
     use super::*;
-    use crate::tokens::{Token, TokenSecret};
+    use crate::clients::tokens::{Token, TokenSecret};
 
     const OPERATOR: &str = "the-token-of-the-operator";
     const ALICE: &str = "the-token-of-alice";

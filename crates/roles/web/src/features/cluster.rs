@@ -1,6 +1,7 @@
 //! The operations about the cluster: its status, members, upgrades, backups and the promotion of a site.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -8,20 +9,26 @@ use futures_util::future::{join_all, try_join_all};
 use proto::{op, v1};
 use tonic::{Code, Streaming};
 
-use crate::caller::Caller;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::Service;
+use crate::gate::ApiGate;
+use crate::managers::Managers;
 
 /// More than a leader needs to hand a group over.
 const HANDOVER: Duration = Duration::from_millis(600);
 
-impl Service {
+pub struct ClusterApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+}
+
+impl ClusterApi {
     /// Returns the status of every manager. Asks twice if all answer and a group has no leader, because a planned handover is no fault.
     pub async fn status(
         &self,
         caller: &Caller,
     ) -> Result<Vec<(String, Result<v1::NodeStatus, String>)>, ApiError> {
-        self.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
+        self.gate.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
         let mut managers = self.managers.status().await;
         let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
         let lacks_leader =
@@ -30,7 +37,7 @@ impl Service {
             tokio::time::sleep(HANDOVER).await;
             managers = self.managers.status().await;
         }
-        if self.access.check::<op::Vitals>(caller).is_err() {
+        if self.gate.access.check::<op::Vitals>(caller).is_err() {
             for node in managers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok()) {
                 node.work.retain(|work| work.name.is_empty() && !work.is_of_tenant);
                 let reasons = node.work.iter_mut().filter_map(|work| work.health.as_mut());
@@ -42,12 +49,12 @@ impl Service {
 
     /// Returns the cluster's present level and the level that the build of each member supports.
     pub async fn upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
-        self.call::<op::Upgrade>(caller, v1::UpgradeRequest {}).await
+        self.gate.call::<op::Upgrade>(caller, v1::UpgradeRequest {}).await
     }
 
     /// Returns the members with their roles.
     pub async fn members(&self, caller: &Caller) -> Result<v1::MembersStatus, ApiError> {
-        self.call::<op::Members>(caller, v1::MembersRequest {}).await
+        self.gate.call::<op::Members>(caller, v1::MembersRequest {}).await
     }
 
     /// Drains, removes or resumes a member.
@@ -58,7 +65,7 @@ impl Service {
         change: v1::MemberChange,
     ) -> Result<v1::MembersStatus, ApiError> {
         let request = v1::ChangeMemberRequest { name: name.to_owned(), change: change.into() };
-        let request = self.admit::<op::ChangeMember>(caller, request).await?;
+        let request = self.gate.admit::<op::ChangeMember>(caller, request).await?;
 
         self.managers.perform::<op::ChangeMember>(caller, request).await.map_err(|status| {
             let hint = "`vedette ctl member` and `GET /v1/members` show who is there";
@@ -76,7 +83,7 @@ impl Service {
         caller: &Caller,
         group: Option<u32>,
     ) -> Result<v1::SplitInProgress, ApiError> {
-        self.admit::<op::SplitGroup>(caller, Default::default()).await?;
+        self.gate.admit::<op::SplitGroup>(caller, Default::default()).await?;
         const HINT: &str = "`vedette ctl group` shows the groups";
         if group == Some(0) {
             return Err(ApiError::bad_request("group 0 is the system group, which has no slots", HINT));
@@ -105,7 +112,7 @@ impl Service {
 
     /// Raises the cluster's level to the highest one that every member supports.
     pub async fn finish_upgrade(&self, caller: &Caller) -> Result<v1::UpgradeStatus, ApiError> {
-        let request = self.admit::<op::FinishUpgrade>(caller, v1::FinishUpgradeRequest {}).await?;
+        let request = self.gate.admit::<op::FinishUpgrade>(caller, v1::FinishUpgradeRequest {}).await?;
         self.managers.perform::<op::FinishUpgrade>(caller, request).await.map_err(|status| {
             match status.code() {
                 Code::FailedPrecondition => {
@@ -119,7 +126,7 @@ impl Service {
 
     /// Sets all groups to the time of the managers' clocks, which must be about `time`.
     pub async fn confirm_time(&self, caller: &Caller, time: u64) -> Result<(), ApiError> {
-        let request = self.admit::<op::ConfirmTime>(caller, v1::ConfirmTimeRequest { time }).await?;
+        let request = self.gate.admit::<op::ConfirmTime>(caller, v1::ConfirmTimeRequest { time }).await?;
         const HINT: &str = "`vedette ctl status` shows the clocks and the groups";
         let managers = self.managers.status().await;
         let answering = managers.iter().filter(|(_, status)| status.is_ok());
@@ -148,7 +155,7 @@ impl Service {
 
     /// Begins to make the standbys the cluster. Returns the status of the founder.
     pub async fn promote(&self, caller: &Caller) -> Result<v1::NodeStatus, ApiError> {
-        self.admit::<op::Promote>(caller, Default::default()).await?;
+        self.gate.admit::<op::Promote>(caller, Default::default()).await?;
         let conflict =
             |error: &str| ApiError::new(StatusCode::CONFLICT, error, "`vedette ctl site` shows both sites");
         let managers = self.managers.status().await.into_iter();
@@ -185,7 +192,7 @@ impl Service {
 
     /// Returns a backup of the cluster, in pieces, from a manager that has the most.
     pub async fn backup(&self, caller: &Caller) -> Result<Streaming<v1::BackupPiece>, ApiError> {
-        let request = self.admit::<op::Backup>(caller, v1::BackupRequest {}).await?;
+        let request = self.gate.admit::<op::Backup>(caller, v1::BackupRequest {}).await?;
         let managers = self.managers.status().await;
         let ranked = managers
             .iter()

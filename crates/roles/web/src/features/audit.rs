@@ -1,0 +1,61 @@
+//! Reads the audit log, and adds the entries about downloads. The managers add the entries about changes.
+
+use std::sync::Arc;
+
+use placement::PresentityKey;
+use proto::{RefusalCause, op, v1};
+use tonic::Streaming;
+use tracing::warn;
+
+use crate::clients::caller::Caller;
+use crate::error::ApiError;
+use crate::gate::ApiGate;
+use crate::gate::checks::check_search;
+use crate::managers::Managers;
+
+#[derive(Clone)]
+pub struct AuditApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+}
+
+impl AuditApi {
+    /// Returns the entries of the audit log, newest first. Sets `rights` of the request.
+    pub async fn entries(
+        &self,
+        caller: &Caller,
+        request: v1::AuditRequest,
+    ) -> Result<Streaming<v1::AuditPiece>, ApiError> {
+        let request = self.gate.admit::<op::Audit>(caller, request).await?;
+        check_search(&request.search)?;
+        Ok(self.managers.read::<op::Audit>(request).await?)
+    }
+
+    /// Adds an entry to the audit log about something that changes nothing, such as an export. The rights must have been checked. `domain` is
+    /// empty if only operators read the entry. Below level 3 there is no audit log, which is no error.
+    pub async fn note(&self, caller: &Caller, what: &str, whom: &str, domain: &str) -> Result<(), ApiError> {
+        let entry =
+            v1::AuditEntry { what: what.into(), whom: whom.into(), domain: domain.into(), ..caller.actor() };
+        match self.managers.perform::<op::Note>(caller, entry).await {
+            Err(status) if !RefusalCause::Level.is_cause_of(&status) => Err(status.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// As [`Self::note`], for a download of a domain, or of everything that the caller covers. The download does not wait, because it must
+    /// also work without a majority.
+    pub fn note_later(&self, caller: &Caller, what: &'static str, domain: Option<&str>) {
+        let own = caller.own_address().map(PresentityKey::domain);
+        let own =
+            caller.rights.as_ref().and_then(|rights| rights.domains().first()).map(String::as_str).or(own);
+        let audit = self.clone();
+        let caller = caller.clone();
+        let domain = domain.or(own).unwrap_or_default().to_owned();
+        tokio::spawn(async move {
+            let whom = if domain.is_empty() { String::new() } else { format!("@{domain}") };
+            if let Err(error) = audit.note(&caller, what, &whom, &domain).await {
+                warn!(what, client = %caller.ip(), %error, "The audit log lacks an entry");
+            }
+        });
+    }
+}

@@ -1,0 +1,149 @@
+//! The stored documents of users and domains: rules, lists, call rules and calendars.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use facts::Fact;
+use placement::PresentityKey;
+use proto::{Precondition, RefusalCause, op, v1};
+use tonic::{Code, Status};
+
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
+use crate::clients::throttle::RequestKind;
+use crate::error::ApiError;
+use crate::features::conditions;
+use crate::gate::ApiGate;
+use crate::gate::addresses::{AddressReader, address};
+use crate::managers::Managers;
+use crate::managers::readers::Readers;
+
+/// How often a change of a document is tried.
+const CHANGE_ATTEMPTS: usize = 5;
+
+#[derive(Clone)]
+pub struct DocumentApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+    pub addresses: Arc<AddressReader>,
+    pub readers: Arc<Readers>,
+}
+
+impl DocumentApi {
+    /// Returns a document about a presentity or a domain; see `Presence.GetDocument`.
+    pub async fn get(
+        &self,
+        caller: &Caller,
+        owner: &PresentityKey,
+        fact: Fact,
+    ) -> Result<v1::Document, ApiError> {
+        let request = v1::GetDocumentRequest { presentity: address(owner), name: fact.name().to_owned() };
+        self.gate.call::<op::GetDocument>(caller, request).await
+    }
+
+    /// Returns such a document to a caller whose rights were checked.
+    pub async fn stored(&self, owner: &PresentityKey, fact: Fact) -> Result<v1::Document, ApiError> {
+        let request = v1::GetDocumentRequest { presentity: address(owner), name: fact.name().to_owned() };
+        Ok(self.managers.read::<op::GetDocument>(request).await?)
+    }
+
+    /// Replaces such a document, unless it has changed since it was read.
+    pub async fn set(
+        &self,
+        caller: &Caller,
+        owner: &PresentityKey,
+        request: v1::SetDocumentRequest,
+    ) -> Result<v1::Document, ApiError> {
+        let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
+        let request = self.gate.admit::<op::SetDocument>(caller, request).await?;
+        Ok(self.store(caller, request).await??)
+    }
+
+    /// Changes such a document. `change` makes the new one from the present one, again if another change came between.
+    pub async fn change<E: From<ApiError>>(
+        &self,
+        caller: &Caller,
+        owner: &PresentityKey,
+        fact: Fact,
+        mut change: impl FnMut(&v1::Document) -> Result<Bytes, E>,
+    ) -> Result<v1::Document, E> {
+        let request = v1::SetDocumentRequest {
+            presentity: address(owner),
+            name: fact.name().to_owned(),
+            ..Default::default()
+        };
+        let admitted = self.gate.admit::<op::SetDocument>(caller, request).await?;
+        let owner = &self.addresses.subject(&admitted.presentity)?;
+        let mut present = self.stored(owner, fact).await?;
+        for _ in 0..CHANGE_ATTEMPTS {
+            let request = v1::SetDocumentRequest {
+                document: change(&present)?,
+                replaces: present.position.clone(),
+                ..admitted.clone()
+            };
+            let refusal = match self.store(caller, request).await? {
+                Ok(document) => return Ok(document),
+                Err(status)
+                    if status.code() == Code::FailedPrecondition
+                        && !RefusalCause::Level.is_cause_of(&status) =>
+                {
+                    status
+                }
+                Err(status) => return Err(ApiError::from(status).into()),
+            };
+            let replaced = std::mem::replace(&mut present, self.stored(owner, fact).await?);
+            // A limit is refused with the same code as a changed document.
+            if present.position == replaced.position {
+                return Err(ApiError::from(refusal).into());
+            }
+        }
+        Err(ApiError::busy("the document is being changed by others", "send the change again").into())
+    }
+
+    /// Replaces such a document if it meets the condition.
+    pub async fn overwrite(
+        &self,
+        caller: &Caller,
+        owner: &PresentityKey,
+        fact: Fact,
+        document: Bytes,
+        condition: &Precondition,
+    ) -> Result<v1::Document, ApiError> {
+        let replace =
+            |present: &v1::Document| conditions::check(condition, present).map(|()| document.clone());
+        self.change(caller, owner, fact, replace).await
+    }
+
+    /// Returns the addresses of the stored lists.
+    pub async fn lists(&self, caller: &Caller) -> Result<Vec<String>, ApiError> {
+        Ok(self.gate.call::<op::FindLists>(caller, Default::default()).await?.addresses)
+    }
+
+    /// Refuses to make a list of an account's address, because its watchers would get the list instead of the user.
+    async fn check_no_account(&self, caller: &Caller, address: &PresentityKey) -> Result<(), ApiError> {
+        // A user's rights cover only the user, also where billing knows no accounts.
+        let is_user = matches!(caller.rights, Some(Rights::User(_) | Rights::Reception(_)));
+        if is_user || self.readers.resolve(RequestKind::Write, address).await?.is_account {
+            let error = format!("{} is the address of a user, so it cannot be a list", address.uri());
+            return Err(ApiError::new(
+                StatusCode::CONFLICT,
+                error,
+                "give the list an address that no account has",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Sends a document to the managers. Every write of a document passes here.
+    async fn store(
+        &self,
+        caller: &Caller,
+        request: v1::SetDocumentRequest,
+    ) -> Result<Result<v1::Document, Status>, ApiError> {
+        if request.name == Fact::List.name() && !request.document.is_empty() {
+            self.check_no_account(caller, &self.addresses.subject(&request.presentity)?).await?;
+        }
+        Ok(self.managers.perform::<op::SetDocument>(caller, request).await)
+    }
+}

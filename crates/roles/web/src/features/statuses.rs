@@ -1,0 +1,152 @@
+//! The state of a presentity: reading and setting it, and what follows from it for a watcher or a call.
+
+use std::sync::Arc;
+
+use placement::PresentityKey;
+use proto::{op, v1};
+use tonic::metadata::MetadataValue;
+
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
+use crate::clients::throttle::RequestKind;
+use crate::error::ApiError;
+use crate::gate::ApiGate;
+use crate::gate::addresses::AddressReader;
+use crate::gate::checks::{calling_party, check_note, check_publication, check_source};
+use crate::managers::Managers;
+
+pub struct StatusApi {
+    pub managers: Arc<Managers>,
+    pub gate: Arc<ApiGate>,
+    pub addresses: Arc<AddressReader>,
+}
+
+impl StatusApi {
+    /// Returns the state of a presentity; to reception and screens their view of it.
+    pub async fn get(
+        &self,
+        caller: &Caller,
+        presentity: &PresentityKey,
+        consistent: bool,
+    ) -> Result<v1::PresentityState, ApiError> {
+        if caller.reads_views_of(std::slice::from_ref(presentity)) {
+            self.gate.count(RequestKind::Read, caller)?;
+            return Ok(self.gate.view(RequestKind::Read, caller, presentity).await?.1);
+        }
+        self.gate.call::<op::Get>(caller, v1::GetRequest { presentity: presentity.uri(), consistent }).await
+    }
+
+    pub async fn watchers(
+        &self,
+        caller: &Caller,
+        presentity: &PresentityKey,
+    ) -> Result<v1::WatchersResponse, ApiError> {
+        let request = v1::WatchersRequest { presentity: presentity.uri(), followers_only: false };
+        let request = self.gate.admit::<op::Watchers>(caller, request).await?;
+        let found = self.managers.read::<op::Watchers>(request.clone());
+        // Every manager has all subscriptions, but only the API clients that follow at itself.
+        let request = v1::WatchersRequest { followers_only: true, ..request };
+        let followers = self.managers.each::<op::Watchers>(request);
+        let (found, followers) = tokio::join!(found, followers);
+        let followers = followers.into_iter().flat_map(|answer| answer.followers).collect();
+        Ok(v1::WatchersResponse { followers, ..found? })
+    }
+
+    pub async fn sources(
+        &self,
+        caller: &Caller,
+        presentity: &PresentityKey,
+    ) -> Result<v1::SourcesResponse, ApiError> {
+        self.gate.call::<op::Sources>(caller, v1::SourcesRequest { presentity: presentity.uri() }).await
+    }
+
+    pub async fn publish(
+        &self,
+        caller: &Caller,
+        presentity: &PresentityKey,
+        request: v1::PublishRequest,
+    ) -> Result<v1::PublishResponse, ApiError> {
+        let request = v1::PublishRequest { presentity: presentity.uri(), ..request };
+        let request = self.gate.admit::<op::Publish>(caller, request).await?;
+        check_source(&request.source)?;
+        check_publication(&request)?;
+        Ok(self.managers.perform::<op::Publish>(caller, request).await?)
+    }
+
+    pub async fn remove(
+        &self,
+        caller: &Caller,
+        presentity: &PresentityKey,
+        source: &str,
+    ) -> Result<v1::PublishResponse, ApiError> {
+        let request =
+            v1::RemoveRequest { presentity: presentity.uri(), source: source.to_owned(), credentials: None };
+        let request = self.gate.admit::<op::Remove>(caller, request).await?;
+        check_source(source)?;
+        Ok(self.managers.perform::<op::Remove>(caller, request).await?)
+    }
+
+    /// Explains why a watcher sees of a presentity what it sees.
+    pub async fn explain(
+        &self,
+        caller: &Caller,
+        watcher: &PresentityKey,
+        presentity: &PresentityKey,
+        event: &str,
+    ) -> Result<v1::Explanation, ApiError> {
+        let request = v1::ExplainRequest {
+            watcher: watcher.uri(),
+            presentity: presentity.uri(),
+            event: event.to_owned(),
+        };
+        let request = self.gate.admit::<op::Explain>(caller, request).await?;
+        let presentity = &self.addresses.subject(&request.presentity)?;
+        let with_reader = || {
+            let mut request = tonic::Request::new(request.clone());
+            // Only the presentity itself may read its location.
+            if caller.own_address() == Some(presentity) || matches!(caller.rights, Some(Rights::User(_))) {
+                request.metadata_mut().insert("vedette-reader", MetadataValue::from_static("owner"));
+            }
+            request
+        };
+        // The result of the last NOTIFY is known to the owner of the subscription alone.
+        let (found, others) = tokio::join!(
+            self.managers.read::<op::Explain>(with_reader()),
+            self.managers.each::<op::Explain>(with_reader())
+        );
+        let mut found = found?;
+        for subscription in &mut found.subscriptions {
+            let of_owner = others.iter().flat_map(|other| &other.subscriptions);
+            let mut known = of_owner.filter(|other| other.call_id == subscription.call_id);
+            if let Some(known) = known.find(|other| !other.last_notify.is_empty()) {
+                subscription.last_notify.clone_from(&known.last_notify);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns what happens to a call.
+    pub async fn decide(
+        &self,
+        caller: &Caller,
+        called: &PresentityKey,
+        calling: String,
+    ) -> Result<v1::CallDecision, ApiError> {
+        let request =
+            v1::DecideRequest { called: called.uri(), caller: calling_party(calling, called.domain()) };
+        self.gate.call::<op::Decide>(caller, request).await
+    }
+
+    /// Performs a feature code that `account` dialled.
+    pub async fn dial(
+        &self,
+        caller: &Caller,
+        account: &PresentityKey,
+        request: v1::DialRequest,
+    ) -> Result<v1::DialResponse, ApiError> {
+        let request = v1::DialRequest { account: account.uri(), ..request };
+        let request = self.gate.admit::<op::Dial>(caller, request).await?;
+        check_note(&request.note)?;
+        Ok(self.managers.perform::<op::Dial>(caller, request).await?)
+    }
+}
