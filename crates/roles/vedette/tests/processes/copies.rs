@@ -190,6 +190,23 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
     }
 }
 
+#[test]
+fn a_group_with_a_majority_serves_by_its_rules_while_the_catalogue_has_none_and_the_status_says_so() {
+    let mut cluster = Cluster::start_with_copies();
+    cluster.add_manager();
+    until_spread(&cluster, 4);
+    until("a rule", || !cluster.ctl(&["policy", "vedette.test", "block", "eve@vedette.test"]).is_null());
+
+    [3, 4].into_iter().for_each(|manager| cluster.kill(manager));
+
+    until("the catalogue in the status", || {
+        cluster.ctl(&["status"]).to_string().contains("the catalogue has no majority")
+    });
+    let subscribe = |watcher, user| Phone::new(watcher, cluster.sip()).subscribe(user).0.status();
+    let served = USERS.into_iter().find(|user| subscribe("bob", user) == Some(200));
+    assert_eq!(subscribe("eve", served.expect("some groups have both remaining managers")), Some(403));
+}
+
 /// Kills two of the three replicas of a group. Returns the number of the group, and the managers.
 fn kill_the_majority_of_a_group(cluster: &mut Cluster) -> (String, [Number; 2]) {
     let groups = cluster.ctl(&["group"]);
