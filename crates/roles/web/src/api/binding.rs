@@ -1,16 +1,23 @@
-//! Joins a route and its handler. A handler that returns other JSON than the route's reply does not compile.
+//! Joins a route and its handler. A handler with another type of query, body or reply than its route does not compile.
 
 use std::sync::Arc;
 
-use axum::Json;
+use axum::body::Body as File;
 use axum::handler::Handler;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
+use axum::{Extension, Json};
+use http_api::json::WantedPeople;
+use http_api::query::EventsQuery;
 use http_api::{HttpMethod, HttpRoute, RouteDescription};
 
+use super::input::{Parameters, Presentity, Segments, Sent, Shared};
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::features::conditions::Tagged;
+use crate::features::conditions::{Conditional, Tagged};
+use crate::server::Peer;
+use crate::server::base_path::BaseUrl;
 use crate::service::Service;
 
 pub struct BoundRoute {
@@ -20,7 +27,7 @@ pub struct BoundRoute {
 
 pub fn bind<const SEGMENTS: usize, Query, Body, Reply, Extractors: 'static, Arguments>(
     route: HttpRoute<SEGMENTS, Query, Body, Reply>,
-    handler: impl Handler<Extractors, Arc<Service>> + Serves<Arguments, Reply>,
+    handler: impl Handler<Extractors, Arc<Service>> + Serves<Arguments, Query, Body, Reply>,
 ) -> BoundRoute {
     let route = route.description();
     let method = match route.method {
@@ -33,8 +40,26 @@ pub fn bind<const SEGMENTS: usize, Query, Body, Reply, Extractors: 'static, Argu
     BoundRoute { route, handler: on(method, handler) }
 }
 
-/// A handler whose result carries `Reply`.
-pub trait Serves<Arguments, Reply> {}
+/// A handler whose arguments fit `Query` and `Body`, and whose result carries `Reply`.
+pub trait Serves<Arguments, Query, Body, Reply> {}
+
+/// An argument of a handler that reads no other query and no other body than these.
+pub trait Fits<Query, Body> {}
+
+impl<Query, Body> Fits<Query, Body> for Parameters<Query> {}
+impl<Query, Body> Fits<Query, Body> for Sent<Body> {}
+// A query that repeats a parameter is read as pairs.
+impl Fits<EventsQuery, ()> for Parameters<Vec<(String, String)>> {}
+impl Fits<WantedPeople, ()> for Parameters<Vec<(String, String)>> {}
+
+macro_rules! fit_every_route {
+    ($($argument:ident $(<$inner:ident>)?),*) => {
+        $(impl<Query, Body, $($inner)?> Fits<Query, Body> for $argument $(<$inner>)? {})*
+    };
+}
+
+fit_every_route!(Shared, Extension<T>, Caller, Peer, BaseUrl, Method, HeaderMap, Conditional);
+fit_every_route!(Presentity, Segments<T>, File);
 
 /// A result of a handler that has `Reply` as its body.
 pub trait Carries<Reply> {}
@@ -50,8 +75,10 @@ impl<Reply> Carries<Reply> for Response {}
 /// Implements [`Serves`] for functions with these arguments, and with fewer.
 macro_rules! serves {
     ($($first:ident $(, $rest:ident)*)?) => {
-        impl<Function, Reply, Pending, $($first, $($rest),*)?> Serves<($($first, $($rest),*)?), Reply> for Function
+        impl<Function, Query, Body, Reply, Pending, $($first, $($rest),*)?>
+            Serves<($($first, $($rest),*)?), Query, Body, Reply> for Function
         where
+            $($first: Fits<Query, Body>, $($rest: Fits<Query, Body>,)*)?
             Function: FnOnce($($first, $($rest),*)?) -> Pending,
             Pending: Future<Output: Carries<Reply>>,
         {

@@ -50,7 +50,7 @@ pub async fn set_rules(
     caller: Caller,
     Conditional(condition): Conditional,
     Presentity(owner): Presentity,
-    sent: Sent,
+    sent: Sent<json::CallRulesDocument>,
 ) -> TaggedReply<json::CallRulesDocument> {
     let rules = checked(&utf_8(sent)?, &owner)?;
     let stored = service

@@ -51,10 +51,10 @@ pub async fn remove_member(service: Shared, caller: Caller, name: Segments<Strin
 pub async fn split_group(
     service: Shared,
     caller: Caller,
-    sent: Sent,
+    sent: Sent<json::NewGroup>,
 ) -> Result<(StatusCode, Json<json::GroupSplit>), ApiError> {
     service.gate.access.check::<op::SplitGroup>(&caller)?;
-    let new = body::<json::NewGroup>(sent, r#"send {} or {"split_from": 1}"#)?;
+    let new = body(sent, r#"send {} or {"split_from": 1}"#)?;
     Ok((StatusCode::ACCEPTED, Json(service.cluster.split_group(&caller, new.split_from).await?.into())))
 }
 
@@ -66,10 +66,13 @@ pub async fn finish_upgrade(service: Shared, caller: Caller) -> Reply<json::Upgr
     Ok(Json(service.cluster.finish_upgrade(&caller).await?.into()))
 }
 
-pub async fn confirm_time(service: Shared, caller: Caller, sent: Sent) -> Result<StatusCode, ApiError> {
+pub async fn confirm_time(
+    service: Shared,
+    caller: Caller,
+    sent: Sent<json::ConfirmTime>,
+) -> Result<StatusCode, ApiError> {
     service.gate.access.check::<op::ConfirmTime>(&caller)?;
-    let confirmed =
-        body::<json::ConfirmTime>(sent, r#"send the present time, as in {"time": "2027-01-15T09:30:00Z"}"#)?;
+    let confirmed = body(sent, r#"send the present time, as in {"time": "2027-01-15T09:30:00Z"}"#)?;
     service.cluster.confirm_time(&caller, time("time", &confirmed.time, DayEdge::Begin)?).await?;
     service.audit.note_later(&caller, "time confirmed", None);
     Ok(StatusCode::NO_CONTENT)
@@ -78,11 +81,11 @@ pub async fn confirm_time(service: Shared, caller: Caller, sent: Sent) -> Result
 pub async fn promote(
     service: Shared,
     caller: Caller,
-    sent: Sent,
+    sent: Sent<json::Promote>,
 ) -> Result<(StatusCode, Json<json::Promotion>), ApiError> {
     const HINT: &str = r#"stop the managers of the first site, and send {"first_site_is_stopped": true}"#;
     service.gate.access.check::<op::Promote>(&caller)?;
-    if !body::<json::Promote>(sent, HINT)?.first_site_is_stopped {
+    if !body(sent, HINT)?.first_site_is_stopped {
         return Err(ApiError::bad_request("both sites would serve", HINT));
     }
     let founder = service.cluster.promote(&caller).await?;

@@ -3,9 +3,8 @@
 use axum::Json;
 use axum::http::StatusCode;
 use http_api::json;
-use serde_json::Value;
 
-use super::input::{Reply, Segments, Sent, Shared, body};
+use super::input::{Reply, Segments, Sent, Shared, unchecked_body};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 
@@ -30,10 +29,10 @@ pub async fn set_connector(
     service: Shared,
     caller: Caller,
     Segments(name): Segments<String>,
-    sent: Sent,
+    sent: Sent<json::Connector>,
 ) -> Reply<json::Connector> {
     let hint = r#"send {"kind": "webhook", "url": "https://example.com/presence", "secret": "whsec_..."}"#;
-    let settings = body::<Value>(sent, hint)?.to_string();
+    let settings = unchecked_body(sent, hint)?.to_string();
     Ok(Json(service.connectors.set(&caller, &name, settings).await?.into()))
 }
 

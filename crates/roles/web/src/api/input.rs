@@ -2,13 +2,14 @@
 
 pub mod accounts;
 
+use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, QueryRejection};
-use axum::extract::{FromRequestParts, Path, Query, State};
+use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use facts::Fact;
@@ -16,6 +17,7 @@ use http_api::query::TableFormat;
 use notation::DayEdge;
 use placement::PresentityKey;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::clients::caller::{Caller, Door};
 use crate::error::ApiError;
@@ -28,7 +30,24 @@ const CTL: &[u8] = b"vedette-ctl";
 pub type Shared = State<Arc<Service>>;
 pub type Reply<T> = Result<Json<T>, ApiError>;
 pub type Parameters<T> = Result<Query<T>, QueryRejection>;
-pub type Sent = Result<Bytes, BytesRejection>;
+pub type Sent<T> = Result<JsonBody<T>, BytesRejection>;
+
+/// A body that should be the JSON of `T`. The handler parses it, after the check of rights and with its own hint.
+pub struct JsonBody<T>(Bytes, PhantomData<fn() -> T>);
+
+impl<T, Content: Into<Bytes>> From<Content> for JsonBody<T> {
+    fn from(content: Content) -> JsonBody<T> {
+        JsonBody(content.into(), PhantomData)
+    }
+}
+
+impl<S: Send + Sync, T> FromRequest<S> for JsonBody<T> {
+    type Rejection = BytesRejection;
+
+    async fn from_request(request: Request, state: &S) -> Result<JsonBody<T>, BytesRejection> {
+        Bytes::from_request(request, state).await.map(JsonBody::from)
+    }
+}
 
 impl FromRequestParts<Arc<Service>> for Caller {
     type Rejection = ApiError;
@@ -105,14 +124,19 @@ pub fn parameters<T>(query: Parameters<T>, hint: &str) -> Result<T, ApiError> {
     query.map(|Query(parameters)| parameters).map_err(|error| ApiError::bad_request(error.body_text(), hint))
 }
 
-pub fn body<T: DeserializeOwned>(body: Sent, hint: &str) -> Result<T, ApiError> {
+pub fn body<T: DeserializeOwned>(body: Sent<T>, hint: &str) -> Result<T, ApiError> {
     serde_json::from_slice(&utf_8(body)?)
         .map_err(|error| ApiError::bad_request(format!("the body is not understood: {error}"), hint))
 }
 
+/// Returns the JSON of a body whose fields the managers check.
+pub fn unchecked_body<T>(sent: Sent<T>, hint: &str) -> Result<Value, ApiError> {
+    body(sent.map(|JsonBody(bytes, _)| bytes.into()), hint)
+}
+
 /// Returns the body without a byte-order mark, which editors on Windows write.
-pub fn utf_8(body: Sent) -> Result<Bytes, ApiError> {
-    let body = body.map_err(|error| {
+pub fn utf_8<T>(body: Sent<T>) -> Result<Bytes, ApiError> {
+    let JsonBody(body, _) = body.map_err(|error| {
         let hint =
             format!("a body has at most {MAX_BODY} bytes, a list or a rule {}", Fact::List.max_bytes());
         ApiError::new(error.status(), error.body_text(), hint)

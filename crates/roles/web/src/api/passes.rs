@@ -35,10 +35,13 @@ pub async fn tokens(service: Shared, caller: Caller) -> Reply<json::StoredTokens
     }))
 }
 
-pub async fn add_token(service: Shared, caller: Caller, sent: Sent) -> Reply<json::StoredToken> {
+pub async fn add_token(
+    service: Shared,
+    caller: Caller,
+    sent: Sent<json::NewToken>,
+) -> Reply<json::StoredToken> {
     service.gate.access.check::<op::AddPass>(&caller)?;
-    let new: json::NewToken =
-        body(sent, r#"send {"name": "lobby", "role": "screen", "scope": "acme", "expires": "90d"}"#)?;
+    let new = body(sent, r#"send {"name": "lobby", "role": "screen", "scope": "acme", "expires": "90d"}"#)?;
     let role = people::role_of(new.role.as_str()).ok_or_else(|| {
         ApiError::bad_request(
             format!("{:?} is not a role", new.role.as_str()),

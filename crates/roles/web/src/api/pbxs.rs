@@ -3,9 +3,8 @@
 use axum::Json;
 use axum::http::StatusCode;
 use http_api::json;
-use serde_json::Value;
 
-use super::input::{Presentity, Reply, Segments, Sent, Shared, body};
+use super::input::{Presentity, Reply, Segments, Sent, Shared, body, unchecked_body};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 
@@ -29,10 +28,10 @@ pub async fn set_pbx(
     service: Shared,
     caller: Caller,
     Segments(domain): Segments<String>,
-    sent: Sent,
+    sent: Sent<json::Pbx>,
 ) -> Reply<json::Pbx> {
     let settings =
-        body::<Value>(sent, r#"send {"server": "pbx.example.com", "user": "199", "password": "..."}"#)?;
+        unchecked_body(sent, r#"send {"server": "pbx.example.com", "user": "199", "password": "..."}"#)?;
     Ok(Json(json::Pbx::new(service.pbxs.set(&caller, &domain, settings.to_string()).await?, 1)))
 }
 
@@ -49,7 +48,7 @@ pub async fn call(
     service: Shared,
     caller: Caller,
     Presentity(user): Presentity,
-    sent: Sent,
+    sent: Sent<json::StartCall>,
 ) -> Result<StatusCode, ApiError> {
     let json::StartCall { to } = body(sent, r#"send {"to": "102"}"#)?;
     service.pbxs.start_call(&caller, &user, to, false).await?;
@@ -60,7 +59,7 @@ pub async fn pick_up(
     service: Shared,
     caller: Caller,
     Presentity(user): Presentity,
-    sent: Sent,
+    sent: Sent<json::PickUp>,
 ) -> Result<StatusCode, ApiError> {
     let json::PickUp { of } = body(sent, r#"send {"of": "102"}"#)?;
     service.pbxs.start_call(&caller, &user, of, true).await?;

@@ -78,9 +78,13 @@ pub async fn person(
     Ok(Tagged(json::Person { tenant, warning, phones, ..person }, revision))
 }
 
-pub async fn add_person(service: Shared, caller: Caller, sent: Sent) -> TaggedReply<json::Person> {
+pub async fn add_person(
+    service: Shared,
+    caller: Caller,
+    sent: Sent<json::SetPerson>,
+) -> TaggedReply<json::Person> {
     service.gate.access.check::<op::SetPerson>(&caller)?;
-    let set: json::SetPerson = body(sent, PERSON_HINT)?;
+    let set = body(sent, PERSON_HINT)?;
     if set.address.trim().is_empty() {
         return Err(ApiError::bad_request("a new person needs an `address`", PERSON_HINT));
     }
@@ -98,11 +102,10 @@ pub async fn change_person(
     caller: Caller,
     Conditional(condition): Conditional,
     Segments(address): Segments<String>,
-    sent: Sent,
+    sent: Sent<json::SetPerson>,
 ) -> TaggedReply<json::Person> {
     service.gate.access.check::<op::SetPerson>(&caller)?;
-    let (address, set) =
-        (service.addresses.person_address(&caller, &address)?, body::<json::SetPerson>(sent, PERSON_HINT)?);
+    let (address, set) = (service.addresses.person_address(&caller, &address)?, body(sent, PERSON_HINT)?);
     // The path may have an alias.
     let details = service.people.get(&caller, &address).await?;
     let address =
@@ -163,11 +166,10 @@ pub async fn set_tenant(
     service: Shared,
     caller: Caller,
     Segments(name): Segments<String>,
-    sent: Sent,
+    sent: Sent<json::SetTenant>,
 ) -> Reply<json::Tenant> {
     service.gate.access.check::<op::SetTenant>(&caller)?;
-    let set: json::SetTenant =
-        body(sent, r#"send {"domains": ["acme.example"], "forbidden_targets": ["00*"]}"#)?;
+    let set = body(sent, r#"send {"domains": ["acme.example"], "forbidden_targets": ["00*"]}"#)?;
     service.tenants.set(&caller, v1::SetTenantRequest { name: name.clone(), ..set.into() }).await?;
     // The change is stored, so the answer must not be 503.
     let tenants = service.tenants.list(&caller).await.map_err(|_| ApiError::timed_out())?;

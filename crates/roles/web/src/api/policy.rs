@@ -70,7 +70,7 @@ pub async fn set_list(
     Conditional(condition): Conditional,
     Presentity(address): Presentity,
     query: Parameters<SetListQuery>,
-    sent: Sent,
+    sent: Sent<json::List>,
 ) -> TaggedReply<json::List> {
     let SetListQuery { warning } = parameters(query, "there is `warning=true`")?;
     let hint = r#"send {"entries": ["alice@vedette.test", "bob@vedette.test"], "names": {"bob@vedette.test": "Bob"}}"#;

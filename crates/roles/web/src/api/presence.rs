@@ -57,11 +57,11 @@ pub async fn set_source(
     service: Shared,
     caller: Caller,
     Segments((uri, source)): Segments<(String, String)>,
-    sent: Sent,
+    sent: Sent<json::SetSource>,
 ) -> Reply<json::SourceChanged> {
     let presentity = service.addresses.presentity(&uri)?;
     let hint = r#"send {"status": "away", "note": "Lunch", "expires": 3600, "contacts": [{"uri": "tel:+4930123456", "priority": 0.8}]}; a status or contacts are needed"#;
-    let set: json::SetSource = body(sent, hint)?;
+    let set = body(sent, hint)?;
     let expires = lifetime(set.expires)?;
     let request = v1::PublishRequest {
         source: source.clone(),
@@ -105,7 +105,7 @@ pub async fn dial(
     service: Shared,
     caller: Caller,
     Segments(code): Segments<String>,
-    sent: Sent,
+    sent: Sent<json::FeatureCode>,
 ) -> Reply<json::Dialled> {
     let hint = r#"send {"account": "alice@vedette.test", "digit": "5"} to /v1/feature-codes/%2A48, with a "note" for a custom status"#;
     let json::FeatureCode { account, digit, note } = body(sent, hint)?;

@@ -52,7 +52,7 @@ pub async fn set_rule(
     caller: Caller,
     Conditional(condition): Conditional,
     Segments((owner, id)): Segments<(String, String)>,
-    sent: Sent,
+    sent: Sent<json::Rule>,
 ) -> TaggedReply<json::Rules> {
     let owner = service.addresses.owner(&owner)?;
     let hint =

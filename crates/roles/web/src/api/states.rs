@@ -19,7 +19,11 @@ pub async fn read(service: Shared, caller: Caller, query: Pairs) -> Reply<json::
     Ok(Json(states::read(&service, &caller, &in_query(query)?).await?.into()))
 }
 
-pub async fn read_many(service: Shared, caller: Caller, sent: Sent) -> Reply<json::SeenStates> {
+pub async fn read_many(
+    service: Shared,
+    caller: Caller,
+    sent: Sent<json::WantedPeople>,
+) -> Reply<json::SeenStates> {
     Ok(Json(states::read(&service, &caller, &in_body(sent)?).await?.into()))
 }
 
@@ -27,7 +31,11 @@ pub async fn follow(service: Shared, caller: Caller, query: Pairs) -> Result<Res
     event_stream(service, caller, in_query(query)?).await
 }
 
-pub async fn follow_many(service: Shared, caller: Caller, sent: Sent) -> Result<Response, ApiError> {
+pub async fn follow_many(
+    service: Shared,
+    caller: Caller,
+    sent: Sent<json::WantedPeople>,
+) -> Result<Response, ApiError> {
     event_stream(service, caller, in_body(sent)?).await
 }
 
@@ -54,8 +62,7 @@ fn in_query(query: Pairs) -> Result<Vec<String>, ApiError> {
     texts.collect()
 }
 
-fn in_body(sent: Sent) -> Result<Vec<String>, ApiError> {
-    let wanted: json::WantedPeople =
-        body(sent, r#"send {"of": ["alice@example.com", "201..220", "Sales"]}"#)?;
+fn in_body(sent: Sent<json::WantedPeople>) -> Result<Vec<String>, ApiError> {
+    let wanted = body(sent, r#"send {"of": ["alice@example.com", "201..220", "Sales"]}"#)?;
     Ok(wanted.of)
 }
