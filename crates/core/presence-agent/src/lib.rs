@@ -16,19 +16,25 @@
 //! | `features` | state machines beside the core: aliases, calls, messages, erasure |
 //! | `notifier` | the subscriptions that this node owns, and their NOTIFYs |
 //! | [`jobs`] | the work that runs at the leader, and its scheduler |
+//! | `billing`, `maintenance` | the questions to billing and their cache; boot, expiry and takeovers |
+//! | `server`, `operations` | the way of a SIP request, and that of a request of the API |
 //! | `agent` | passes each input to its part; [`driver`] is the loop around it |
 
 mod agent;
 pub mod api;
 pub mod auth;
+mod billing;
 pub mod config;
 mod context;
 pub mod exchange;
 mod features;
 mod gate;
 pub mod jobs;
+mod maintenance;
 mod notifier;
+mod operations;
 mod requests;
+mod server;
 mod settings;
 mod subscriber;
 mod values;

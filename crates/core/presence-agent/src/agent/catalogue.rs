@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use facts::Fact;
 use people::Roster;
-use placement::PresentityKey;
-use proto::v1::DocumentPlace;
 use sip::Instant;
 
 use super::driver::Input;
@@ -68,15 +66,6 @@ impl Agent {
     /// Returns whether the catalogue of this manager is older than the group has recorded.
     pub(super) fn lacks_catalogue(&self) -> bool {
         self.shard.is_ahead_of(&self.config.served.roster)
-    }
-
-    /// Returns where this group stores a document for a key of its own.
-    pub(super) fn place_of(&self, key: &PresentityKey, fact: Fact) -> DocumentPlace {
-        if self.config.holds(key) && self.shard.roster().documents().has_moved(key, fact) {
-            DocumentPlace::Catalogue
-        } else {
-            DocumentPlace::Group
-        }
     }
 
     pub(super) fn tick_catalogue(&mut self, leads: bool, now: Now) {

@@ -1,25 +1,22 @@
-//! Applies committed log entries and answers the requests whose commands they contain.
+//! Applies committed log entries and passes each outcome to the part that proposed the command.
 
 use facts::Fact;
-use presence::entity_tag::EntityTag;
 use presence::position::Position;
-use presence::publication::TagUnmatched;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::Method;
 
-use super::{Agent, LogEntry, MetricEvent, Now, Output, Ticket, TraceStep, context};
+use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
 use crate::context::pending::Waiting;
-use crate::features::calls::dial;
-use crate::features::moved_phones;
+use crate::context::{Output, TraceStep};
+use crate::features::{moved_phones, name_migration};
+use crate::maintenance;
 use crate::mutants::{Mutant, broken};
-use crate::requests::intent::{ClientRequest, Intent};
-use crate::requests::publish::PublishRequest;
-use crate::requests::responses::{self, Refusal};
-use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
+use crate::operations::writes;
+use crate::requests::responses::Refusal;
 use crate::shard::{CommandRefusal, Effect, Outcome};
+use crate::values::{LogEntry, Now, Ticket};
 
 impl Agent {
     /// Applies the next log entry. Responses are output before the NOTIFYs that the entry causes.
@@ -31,7 +28,8 @@ impl Agent {
             self.maintenance.note_gap(&self.shard, entry.stamp, now.monotonic);
         }
         self.shard.begin_entry(entry.term, entry.calendar);
-        let (level, is_new) = (self.shard.level(), self.shard.is_new());
+        let level = self.shard.level();
+        let is_new = self.shard.is_new();
         for (offset, (ticket, command)) in entry.commands.into_iter().enumerate() {
             let position = Position::new(entry.index, offset);
             let Some(kind) = v1::Command::decode(command).ok().and_then(|command| command.kind) else {
@@ -71,9 +69,11 @@ impl Agent {
     /// Handles a command that was not proposed and never will be committed. The client gets a 503.
     pub fn handle_failed(&mut self, ticket: Ticket, now: Now) {
         match self.outbox.pending.take(ticket) {
-            Some(Waiting::Commit { client, .. }) => self.refuse(client, &Refusal::Unavailable, now),
+            Some(Waiting::Commit { client, .. }) => {
+                self.responder.refuse(&mut context!(self, now), client, &Refusal::Unavailable)
+            }
             Some(Waiting::Api(ticket) | Waiting::Upload(ticket, _)) => {
-                self.reply(ticket, ApiReply::Unavailable(Cause::NoLeader))
+                self.outbox.reply(ticket, ApiReply::Unavailable(Cause::NoLeader))
             }
             Some(own) => self.own_command_ended(own, None, now),
             None => {}
@@ -89,142 +89,83 @@ impl Agent {
         match self.outbox.pending.take(ticket) {
             Some(Waiting::Commit { client, .. }) => {
                 self.outbox.pending.note_lost(client.id.key, now.monotonic);
-                self.servers.abandon(&client.transaction);
+                self.responder.transactions.abandon(&client.transaction);
             }
-            Some(Waiting::Api(ticket)) => self.reply(ticket, ApiReply::Unknown),
-            Some(Waiting::Upload(ticket, _)) => self.reply(ticket, ApiReply::Unavailable(Cause::NoLeader)),
+            Some(Waiting::Api(ticket)) => self.outbox.reply(ticket, ApiReply::Unknown),
+            Some(Waiting::Upload(ticket, _)) => {
+                self.outbox.reply(ticket, ApiReply::Unavailable(Cause::NoLeader))
+            }
             Some(own) => self.own_command_ended(own, None, now),
             None => {}
         }
     }
 
     fn committed(&mut self, waiting: Waiting, outcome: Outcome, position: Position, now: Now) {
+        let cx = &mut context!(self, now);
         match (waiting, outcome) {
-            // Also after a read, whose answer would come from the state that has left.
-            (Waiting::Commit { client, intent }, _) if self.has_moved_intent(&intent) => {
-                self.pass_on(client, intent.slot())
+            (Waiting::Commit { client, intent }, outcome) => {
+                server!(self).handle_outcome(cx, client, intent, outcome)
             }
-            (Waiting::Commit { client, .. }, Outcome::Refused(CommandRefusal::OutdatedId)) => {
-                self.restart_request(client, now)
-            }
-            // If the client still waits, its next repeat is proposed again.
-            (Waiting::Commit { client, .. }, Outcome::Refused(CommandRefusal::Late)) => {
-                self.servers.abandon(&client.transaction)
-            }
-            // The command was that of a key. The subscription follows, or the key is applied to the new call rules.
-            (
-                Waiting::Commit { client, intent: Intent::Subscribe(mut subscribe) },
-                outcome @ (Outcome::Done | Outcome::Refused(CommandRefusal::DocumentChanged)),
-            ) if subscribe.feature_change.is_some() => {
-                subscribe.feature_change.take_if(|_| outcome == Outcome::Done);
-                let account = subscribe.watcher.clone();
-                self.propose_request(client, Intent::Subscribe(subscribe), &account, now);
-            }
-            (Waiting::Commit { client, intent }, outcome) => self.answer(client, intent, outcome, now),
             (Waiting::Api(ticket) | Waiting::Upload(ticket, _), Outcome::Refused(refusal)) => {
-                self.note_refusal(&refusal);
-                self.reply(ticket, ApiReply::Refused(refusal));
+                cx.outbox.note_refusal(&refusal);
+                cx.outbox.reply(ticket, ApiReply::Refused(refusal));
             }
             (Waiting::Api(ticket), Outcome::InCatalogue(position)) => {
-                self.catalogue.replies.hold(&mut context!(self, now), ticket, ApiReply::Done(position))
+                self.catalogue.replies.hold(cx, ticket, ApiReply::Done(position))
             }
             (Waiting::Api(ticket), Outcome::RosterAt(version))
                 if version == self.shard.roster().rights().version =>
             {
-                self.catalogue.replies.hold(&mut context!(self, now), ticket, ApiReply::RosterAt(version))
+                self.catalogue.replies.hold(cx, ticket, ApiReply::RosterAt(version))
             }
             (Waiting::Api(ticket), Outcome::RosterAt(version)) => {
-                self.reply(ticket, ApiReply::RosterAt(version))
+                cx.outbox.reply(ticket, ApiReply::RosterAt(version))
             }
-            (Waiting::Api(ticket), _) => self.reply(ticket, ApiReply::Done(position)),
-            (Waiting::Upload(ticket, commands), _) => self.propose_parts(ticket, commands),
+            (Waiting::Api(ticket), _) => cx.outbox.reply(ticket, ApiReply::Done(position)),
+            (Waiting::Upload(ticket, commands), _) => writes::propose_parts(cx, ticket, commands),
             (own, Outcome::Refused(CommandRefusal::Moved)) => self.own_command_ended(own, None, now),
             (own, outcome) => self.own_command_ended(own, Some(outcome), now),
         }
     }
 
-    fn answer(&mut self, client: ClientRequest, intent: Intent, outcome: Outcome, now: Now) {
-        match (intent, outcome) {
-            (_, Outcome::Refused(refusal)) => self.refuse(client, &Refusal::Command(refusal), now),
-            (Intent::Publish(_), Outcome::Published { tag, lifetime }) => {
-                let to_tag = self.keys.tags.response_tag(client.id.key);
-                let bytes = responses::published(&client.request, &to_tag, tag.as_str(), lifetime.0);
-                self.respond(client, bytes, now);
-            }
-            (Intent::Publish(publish), _) if publish.is_notify => self.respond_plain(client, 200, now),
-            (Intent::Publish(publish), Outcome::Done) => {
-                let refusal = self.refused_in_order(*publish);
-                self.refuse(client, &refusal, now);
-            }
-            (Intent::Subscribe(subscribe), Outcome::Subscribed { id, lifetime }) => {
-                self.notifier.handle_subscribed(&mut context!(self, now), id, &subscribe);
-                if subscribe.kind == SubscribeKind::Initial && subscribe.is_pending() {
-                    self.outbox.count(MetricEvent::Pending);
-                }
-                self.answer_subscribe(client, &subscribe, lifetime.0, now);
-            }
-            (Intent::Subscribe(subscribe), Outcome::Done) if subscribe.kind == SubscribeKind::Fetch => {
-                // The NOTIFY of a fetch waits for no lease.
-                if self.lacks_catalogue() {
-                    return self.refuse(client, &Refusal::Unavailable, now);
-                }
-                let command = subscribe.command(
-                    &client.request,
-                    client.repeat_key(),
-                    self.config.node,
-                    self.shard.level(),
-                );
-                self.answer_subscribe(client, &subscribe, 0, now);
-                self.notifier.fetch(&mut context!(self, now), command, subscribe.condition);
-            }
-            (Intent::Observe(_), _) => self.respond_plain(client, 200, now),
-            (Intent::Dial(_), _) if client.request.method() == Method::Message => {
-                self.respond_plain(client, 200, now)
-            }
-            (Intent::Dial(dial), _) => {
-                let bytes = dial::answer_call(&context!(self, now), &mut self.calls, &client, &dial);
-                self.respond(client, bytes, now);
-            }
-            // It is delivered later (RFC 3428 section 7).
-            (Intent::Message(_), _) => self.respond_plain(client, 202, now),
-            (Intent::Register(register), _) => {
-                self.answer_register(client, &register, self.shard.stamp(), now)
-            }
-            (_, _) => self.refuse(client, &Refusal::Unavailable, now),
+    /// Handles the end of a command of this agent. `outcome` is `None` if the command was not committed, or possibly not; each
+    /// such command is safe to propose again.
+    fn own_command_ended(&mut self, waiting: Waiting, outcome: Option<Outcome>, now: Now) {
+        let cx = &mut context!(self, now);
+        let is_committed = outcome.is_some();
+        if !is_committed {
+            self.notifier.handle_failed(cx, &waiting);
         }
-    }
-
-    /// Returns why an invalid PUBLISH is refused. RFC 3903 section 6 checks the entity-tag before Expires and body.
-    fn refused_in_order(&self, publish: PublishRequest) -> Refusal {
-        let tag = EntityTag::from(publish.if_match.as_str());
-        let presentity = self.shard.presentity(&publish.presentity);
-        let publication = presentity.and_then(|presentity| presentity.publications.get(&tag));
-        let stamp = self.shard.stamp();
-        let is_good = publication.is_some_and(|publication| {
-            publication.event == publish.package.name && self.shard.is_live(publication.expires_at, stamp)
-        });
-        match publish.flaw {
-            Some(flaw) if is_good => flaw,
-            _ => Refusal::Command(CommandRefusal::TagUnmatched(TagUnmatched(tag))),
+        match waiting {
+            Waiting::Expire | Waiting::Delivered | Waiting::TakeOver(_) => {
+                self.maintenance.handle_result(cx, &waiting, is_committed)
+            }
+            Waiting::Import(number, call_back) => {
+                let is_stored = outcome == Some(Outcome::Done);
+                name_migration::finish_import(cx, number, call_back, is_stored);
+            }
+            Waiting::SetWatches(id) => self.notifier.lists_mut().handle_recorded(id),
+            Waiting::ListRead => self.notifier.lists_mut().handle_read(cx, is_committed),
+            Waiting::Erasure => self.erasure.handle_result(cx, is_committed),
+            Waiting::CatalogueVersion => self.catalogue.version.handle_result(cx, is_committed),
+            Waiting::CatalogueMove => self.catalogue.mover.handle_result(cx, outcome),
+            Waiting::Reach => self.ownership.reported(),
+            Waiting::MoveSubscriptions => self.ownership.moved(),
+            Waiting::Job(command) => self.jobs.handle_result(cx, command, outcome),
+            Waiting::Boot if !is_committed => self.maintenance.handle_result(cx, &waiting, false),
+            Waiting::Boot
+                if self
+                    .shard
+                    .node(self.config.node)
+                    .is_some_and(|state| state.incarnation > self.config.incarnation) =>
+            {
+                let node = self.config.node;
+                self.stop(format!(
+                "the log has a later start of node {node}: its data folder was replaced or restored from an old copy"
+            ));
+            }
+            _ => {}
         }
-    }
-
-    fn answer_subscribe(
-        &mut self,
-        client: ClientRequest,
-        subscribe: &SubscribeRequest,
-        expires: u32,
-        now: Now,
-    ) {
-        let bytes = responses::subscribed(
-            &client.request,
-            &subscribe.local_tag,
-            &subscribe.contact,
-            expires,
-            subscribe.is_list(),
-            subscribe.known_state.is_some(),
-        );
-        self.respond(client, bytes, now);
     }
 
     /// Handles an effect of a command. Before the Boot of this start is in the log, this node owns nothing, and only the
@@ -234,7 +175,7 @@ impl Agent {
             Effect::NodeBooted(node) if node == self.config.node => self.follow_boot(now),
             Effect::EpochsRaised { node, incarnation, next_slot } => {
                 if (node, incarnation) == (self.config.node, self.config.incarnation) {
-                    self.propose_boot(next_slot);
+                    maintenance::propose_boot(&mut self.outbox, &self.config, next_slot);
                 }
             }
             Effect::Diverged { index, slot, nodes } => {

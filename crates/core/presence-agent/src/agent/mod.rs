@@ -15,49 +15,44 @@
 
 mod api;
 mod authorisation;
-mod boards;
 mod catalogue;
 mod commits;
 pub mod driver;
-mod limits;
-mod log_in;
-mod maintenance;
 mod other_groups;
-mod reports;
-mod requests;
 mod roster;
 mod splits;
 #[cfg(test)]
 pub(crate) mod testing;
-mod writes;
+mod timers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use authorisation::Authoriser;
 use bytes::Bytes;
-use maintenance::Maintenance;
-use placement::SlotTable;
-use sip::transaction::ServerTransactions;
-use sip::{Instant, Message};
+use placement::{PresentityKey, SlotTable};
+use sip::Message;
 
+use crate::billing::Billing;
 use crate::config::Config;
-use crate::context::pending;
-use crate::context::{Keys, MetricEvent, Outbox, Output, TraceStep};
+use crate::context::{Keys, Outbox, Output, ReplicaStatus};
 use crate::features::addresses::Addresses;
+use crate::features::calls::Calls;
 use crate::features::calls::decision::Decisions;
-use crate::features::calls::{Calls, dial};
 use crate::features::catalogue::CatalogueDuties;
 use crate::features::erasure::Erasure;
+use crate::features::moved_phones::MovedPhones;
 use crate::features::ownership::Ownership;
 use crate::features::progress::GroupProgress;
 use crate::features::quotas::AccountCounts;
 use crate::gate;
 use crate::jobs::{JobInput, Jobs};
+use crate::maintenance::{self, Maintenance};
 use crate::mutants::{Mutant, broken};
 use crate::notifier::Notifier;
+use crate::server::responder::Responder;
+use crate::server::senders::Senders;
 use crate::shard::{BadSnapshot, Bound, Shard, ShardSnapshot};
-use crate::values::{Leading, LinkId, LogEntry, Now, Ticket};
+use crate::values::{LinkId, Now};
 
 pub struct Agent {
     // What features get as their context.
@@ -66,10 +61,11 @@ pub struct Agent {
     shard: Shard,
     gate: gate::Caches,
     outbox: Outbox,
+    status: ReplicaStatus,
     // The core.
-    status: Status,
-    servers: ServerTransactions,
-    authoriser: Authoriser,
+    responder: Responder,
+    senders: Senders,
+    billing: Billing,
     notifier: Notifier,
     maintenance: Maintenance,
     /// The requests that wait while this group is new.
@@ -84,32 +80,8 @@ pub struct Agent {
     ownership: Ownership,
     progress: GroupProgress,
     erasure: Erasure,
+    moved_phones: MovedPhones,
     jobs: Jobs,
-}
-
-/// Where this replica stands, and whether it serves.
-#[derive(Debug, Default)]
-struct Status {
-    /// The index of the last log entry applied.
-    applied: u64,
-    /// When this agent saw the level of the group rise after managers had served at a lower one, or loaded a snapshot: the
-    /// level may have risen just before, or a site may have been promoted.
-    raised_at: Option<Instant>,
-    /// When this agent last saw slots leave its group.
-    split_at: Option<Instant>,
-    /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused. The agent has the roster.
-    booted: bool,
-    has_roster: bool,
-    /// The node is shutting down: new requests are refused.
-    draining: bool,
-    /// The manager is drained or leaves the cluster: dispatchers are to use other managers.
-    withdrawn: bool,
-    /// This manager leads all groups.
-    leads: bool,
-    /// Memory or disk is short: requests that add state are refused.
-    shortage: Option<Bound>,
-    /// The log contains a command unknown to this build. Nothing more is applied and no snapshot is taken.
-    stopped: bool,
 }
 
 /// Makes the context of a feature. A method would borrow the whole agent, and so the feature too.
@@ -119,6 +91,8 @@ macro_rules! context {
             now: $crate::agent::catalogue::leased(&$agent.shard, &$agent.config, $now),
             config: &$agent.config,
             shard: &$agent.shard,
+            status: &$agent.status,
+            has_given_up_catalogue: $agent.catalogue.version.lags(),
             keys: &$agent.keys,
             gate: $agent.gate.gate(&$agent.shard, &$agent.config, $now.log),
             outbox: &mut $agent.outbox,
@@ -126,6 +100,22 @@ macro_rules! context {
     };
 }
 use context;
+
+/// Lends the SIP server its parts, which leaves the fields of the context free.
+macro_rules! server {
+    ($agent:ident) => {
+        $crate::server::Server {
+            responder: &mut $agent.responder,
+            senders: &mut $agent.senders,
+            notifier: &mut $agent.notifier,
+            addresses: &mut $agent.addresses,
+            calls: &mut $agent.calls,
+            decisions: &mut $agent.decisions,
+            jobs: &mut $agent.jobs,
+        }
+    };
+}
+use server;
 
 impl Agent {
     pub fn new(mut config: Config, now: Now) -> Agent {
@@ -137,12 +127,10 @@ impl Agent {
             shard: Shard::default(),
             gate: gate::Caches::new(&config),
             outbox: Outbox::new(&config),
-            status: Status::default(),
-            servers: ServerTransactions::new(
-                config.limits.server_transactions,
-                config.secret.derive("transaction"),
-            ),
-            authoriser: Authoriser::new(&config),
+            status: ReplicaStatus::default(),
+            responder: Responder::new(&config),
+            senders: Senders::new(&config),
+            billing: Billing::new(&config),
             notifier: Notifier::new(&config),
             maintenance: Maintenance::new(now.monotonic),
             opening: None,
@@ -155,10 +143,11 @@ impl Agent {
             ownership: Ownership::default(),
             progress: GroupProgress::default(),
             erasure: Erasure::default(),
+            moved_phones: MovedPhones::default(),
             jobs: Jobs::new(&config),
             config,
         };
-        agent.propose_boot(0);
+        maintenance::propose_boot(&mut agent.outbox, &agent.config, 0);
         agent
     }
 
@@ -166,31 +155,21 @@ impl Agent {
         self.outbox.poll_output()
     }
 
-    pub fn poll_timeout(&self) -> Instant {
-        let timers = [
-            self.outbox.is_tick_due().then_some(Instant(0)),
-            self.servers.poll_timeout(),
-            self.notifier.poll_timeout(),
-            self.calls.poll_timeout(),
-            self.decisions.poll_timeout(),
-            self.jobs.poll_timeout(),
-        ];
-        timers.into_iter().flatten().fold(self.maintenance.next(), Instant::min)
+    pub fn handle_request(&mut self, link: LinkId, request: Message, now: Now) {
+        self.handle_request_for(link, request, None, now);
     }
 
-    /// Runs the timers that are due. `leading` is given if this node leads the group: it then expires records and
-    /// reassigns the subscriptions of silent managers.
-    pub fn handle_timeout(&mut self, now: Now, leading: Option<Leading<'_>>) {
-        self.servers.handle_timeout(now.monotonic);
-        let cx = &mut context!(self, now);
-        self.notifier.handle_timeout(cx);
-        dial::handle_timeout(cx, &mut self.calls);
-        self.decisions.handle_timeout(cx);
-        self.jobs.handle_timeout(cx);
-        self.run_maintenance(now, leading);
+    /// Handles a request that the agent of another group has passed on, because the main address of the presentity belongs to
+    /// this group. That agent has checked the identity of the sender.
+    pub(crate) fn handle_request_for(
+        &mut self,
+        link: LinkId,
+        request: Message,
+        main_address: Option<PresentityKey>,
+        now: Now,
+    ) {
+        server!(self).receive(&mut context!(self, now), link, request, main_address);
         self.finish_input(now);
-        self.end_opening(now);
-        self.resume_delayed(now);
     }
 
     /// Handles the response of a phone to a request of this agent.
@@ -240,26 +219,14 @@ impl Agent {
     /// Returns whether requests are accepted: the Boot of this start is in the log, and a majority was reachable
     /// within the last 2 s.
     pub fn is_serving(&self) -> bool {
-        self.unavailable_reason().is_none()
-    }
-
-    /// Returns why requests are refused, as a reason phrase.
-    fn unavailable_reason(&self) -> Option<&'static str> {
-        match self.status {
-            Status { stopped: true, .. } => Some("Manager Has Failed"),
-            Status { draining: true, .. } => Some("Manager Shuts Down"),
-            _ if self.maintenance.is_cut_off() => Some("No Majority Of Managers"),
-            Status { booted: false, .. } => Some("Manager Starts"),
-            _ if self.catalogue.version.lags() && self.lacks_catalogue() => Some("Catalogue Is Outdated"),
-            _ => None,
-        }
+        self.status.unavailable_reason(self.catalogue.version.lags() && self.lacks_catalogue()).is_none()
     }
 
     /// Proposes to raise the level of the group to that of the cluster.
     pub fn set_level(&mut self, level: u32) {
         if level > self.config.level {
             self.config.level = level;
-            self.propose_boot(0);
+            maintenance::propose_boot(&mut self.outbox, &self.config, 0);
         }
     }
 
@@ -287,14 +254,26 @@ impl Agent {
         self.status.leads = leads;
     }
 
+    /// Sets which resource of this manager is short, if any.
+    pub fn set_shortage(&mut self, bound: Option<Bound>) {
+        self.status.shortage = bound;
+    }
+
+    /// Lets the agent compose or retransmit this many NOTIFYs, to other next hops than those in `lagging`. Further NOTIFYs wait for a later
+    /// call, and then have the newest state. There is no limit before the first call.
+    pub fn allow_notifies(&mut self, count: usize, lagging: BTreeSet<SocketAddr>, now: Now) {
+        self.notifier.set_allowance(&mut context!(self, now), count, lagging);
+        self.finish_input(now);
+    }
+
+    /// Returns what is left of [`Self::allow_notifies`].
+    pub fn allowed_notifies(&self) -> usize {
+        self.notifier.allowance()
+    }
+
     /// Sets which requests are traced.
     pub fn trace(&mut self, sampling: sip::Sampling) {
         self.outbox.tracing.sampling = sampling;
-    }
-
-    /// Returns why dispatchers should not use this manager, as the reason phrase of the response to their OPTIONS.
-    fn declined_reason(&self) -> Option<&'static str> {
-        self.unavailable_reason().or(self.status.withdrawn.then_some("Manager Is Drained"))
     }
 
     /// Refuses new requests from now on; pending ones are completed.
@@ -367,7 +346,11 @@ impl Agent {
     fn finish_input(&mut self, now: Now) {
         loop {
             while let Some((purpose, question)) = self.outbox.poll_question() {
-                self.request_authorisation(purpose, question, now);
+                let changes = self.notifier.rechecks();
+                if let Some(answered) = self.billing.ask(&mut context!(self, now), changes, purpose, question)
+                {
+                    self.use_authorisation(answered, now);
+                }
             }
             self.notifier.send_queued(&mut context!(self, now));
             if !self.outbox.has_questions() {
@@ -376,3 +359,6 @@ impl Agent {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -14,6 +14,7 @@ use crate::exchange::{
 };
 use crate::features::name_migration;
 use crate::features::progress::GroupProgress;
+use crate::operations::writes;
 use crate::values::Now;
 
 /// Marks the ticket of an API request that came as a call. The other bits are the number of the call.
@@ -62,7 +63,7 @@ impl Agent {
             return;
         }
         let mut feed = vec![FeedUpdate::Begin];
-        if self.knows_further_addresses() {
+        if writes::knows_further_addresses(&context!(self, now)) {
             feed.push(FeedUpdate::HasAliases);
         }
         let cx = &mut context!(self, now);
@@ -106,7 +107,7 @@ impl Agent {
                 }
                 FeedUpdate::HasAliases => self.outbox.note_alias(),
                 FeedUpdate::MovedPhones(user, moves) => {
-                    self.maintenance.moved_phones.handle_report(&self.shard, &user, moves)
+                    self.moved_phones.handle_report(&self.shard, &user, moves)
                 }
                 FeedUpdate::Erased(progress) => self.progress.handle_report(source, progress),
                 // The lists have handled these.

@@ -1,52 +1,16 @@
-//! The roster at an agent: its changes through the API, and what a new roster means for subscriptions.
+//! The roster at an agent: what a new roster means for subscriptions.
 
 use people::{Roster, RosterNews};
-use prost::Message as _;
-use proto::v1;
-use proto::v1::command::Kind;
-use proto::v1::roster_change::Kind::{AddPass, SetPerson};
 
-use super::pending::Waiting;
-use super::{Agent, Now, Output, context};
-use crate::api::{ApiReply, ApiTicket, ChangeRoster, RosterState};
+use super::{Agent, context};
+use crate::api::RosterState;
 use crate::auth::Invalidated;
+use crate::context::Output;
 use crate::exchange::{FeedUpdate, ToRouter};
-use crate::mutants::{Mutant, broken};
 use crate::shard::Capability;
+use crate::values::Now;
 
 impl Agent {
-    pub(super) fn change_roster(
-        &mut self,
-        ticket: ApiTicket,
-        ChangeRoster { changes, audit, write }: ChangeRoster,
-        now: Now,
-    ) {
-        if !self.admit_api(ticket) {
-            return;
-        }
-        if !self.shard.level().has(Capability::People) {
-            return self.reply(ticket, ApiReply::NeedsLevel(Capability::People));
-        }
-        // An operator must be able to log in while a manager is short of room.
-        let adds = |change: &v1::RosterChange| match &change.kind {
-            Some(SetPerson(person)) => person.revision == 0 && person.erasure == 0,
-            Some(AddPass(pass)) => pass.kind() != v1::PassKind::Session,
-            _ => false,
-        };
-        if let Some(bound) = self.status.shortage.filter(|_| changes.iter().any(adds)) {
-            self.outbox.note_full(bound);
-            return self.reply(ticket, ApiReply::Short(bound));
-        }
-        let deadline = write.deadline.filter(|_| !broken(Mutant::RosterDeadlineRenewed));
-        let command = v1::ChangeRoster {
-            changes,
-            repeat_key: self.repeat_key(&write),
-            deadline: deadline.unwrap_or(now.write_deadline()).0,
-            audit: v1::AuditEntries { entries: audit }.encode_to_vec().into(),
-        };
-        self.outbox.propose(Waiting::Api(ticket), Kind::ChangeRoster(command));
-    }
-
     pub(super) fn handle_catalogue(&mut self, roster: Roster, news: &RosterNews, now: Now) {
         self.adopt_roster(roster, news, now);
         if !self.status.booted {

@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
-use placement::{GroupId, PresentityKey, Slot, SlotTable, Split};
-use sip::{Instant, Message};
+use placement::{GroupId, Slot, SlotTable, Split};
+use sip::Instant;
 
-use super::pending::AuthorisationPurpose;
-use super::{Agent, LinkId, Now, Output, context};
+use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest};
 use crate::auth::AuthorisationRequest;
+use crate::context::Output;
+use crate::context::pending::AuthorisationPurpose;
 use crate::driver::Input;
-use crate::exchange::{RoutedRequest, ToRouter};
-use crate::requests::common::slot_of_request;
-use crate::requests::intent::{ClientRequest, Intent};
+use crate::exchange::ToRouter;
 use crate::shard::{CommandRefusal, ShardSnapshot};
+use crate::values::Now;
 
 /// The requests that wait for the state, the leader and the lists of a new group.
 #[derive(Debug)]
@@ -26,8 +26,6 @@ pub(super) struct Opening {
 
 /// The longest wait. A phone repeats its request for 32 s.
 const OPENING: Duration = Duration::from_secs(20);
-/// For so long after a split the queue of the parent may have requests that were routed before the split.
-const QUEUED: Duration = Duration::from_secs(30);
 
 pub(super) const MOVED: ApiReply = ApiReply::Refused(CommandRefusal::Moved);
 
@@ -113,71 +111,30 @@ impl Agent {
         self.set_slots(&slots, now);
     }
 
-    /// Returns the slot of a new request if a split has moved it.
-    pub(super) fn moved_slot(
-        &self,
-        request: &Message,
-        main: Option<&PresentityKey>,
-        now: Now,
-    ) -> Option<Slot> {
-        let is_recent = now.monotonic - self.status.split_at? < QUEUED;
-        let routed = || slot_of_request(request, &self.config.domains, &self.config.settings.voicemail_code);
-        main.map(Slot::of).or_else(|| is_recent.then(routed)?).filter(|slot| self.shard.has_moved(*slot))
-    }
-
-    pub(super) fn has_moved_key(&self, key: &PresentityKey) -> bool {
-        self.status.split_at.is_some() && self.shard.has_moved(Slot::of(key))
-    }
-
-    pub(super) fn has_moved_intent(&self, intent: &Intent) -> bool {
-        self.status.split_at.is_some() && self.shard.has_moved(intent.slot())
-    }
-
-    /// Returns whether a request of the API needs state that a split has moved.
-    pub(super) fn has_moved_api(&self, request: &ApiRequest) -> bool {
-        match request {
-            ApiRequest::Glance(_, watches) => watches.iter().any(|watch| self.has_moved_key(&watch.main)),
-            request => request.presentity().is_some_and(|key| self.has_moved_key(key)),
-        }
-    }
-
     /// Passes on a request whose state has moved while it waited for billing. Returns any other purpose.
     pub(super) fn unless_moved(
         &mut self,
         purpose: AuthorisationPurpose,
         question: &AuthorisationRequest,
+        now: Now,
     ) -> Option<AuthorisationPurpose> {
         use AuthorisationPurpose::{Explain, Program, Report, Request, View};
+        let cx = &mut context!(self, now);
         match purpose {
-            Request { client, intent } | Report { client, intent } if self.has_moved_intent(&intent) => {
-                self.pass_on(client, intent.slot())
+            Request { client, intent } | Report { client, intent } if cx.has_moved_intent(&intent) => {
+                self.responder.pass_on(cx, client, intent.slot())
             }
-            Program { ticket, change, .. } if self.has_moved_key(&change.presentity) => {
-                self.reply(ticket, MOVED)
+            Program { ticket, change, .. } if cx.has_moved_key(&change.presentity) => {
+                cx.outbox.reply(ticket, MOVED)
             }
             View(ticket) | Explain { ticket, .. }
                 if self.shard.has_moved(Slot::of_text(&question.subject.presentity)) =>
             {
-                self.reply(ticket, MOVED)
+                cx.outbox.reply(ticket, MOVED)
             }
             purpose => return Some(purpose),
         }
         None
-    }
-
-    pub(super) fn pass_on(&mut self, client: ClientRequest, slot: Slot) {
-        self.servers.abandon(&client.transaction);
-        self.pass_request(slot, client.link, client.request, client.main_address);
-    }
-
-    pub(super) fn pass_request(
-        &mut self,
-        slot: Slot,
-        link: LinkId,
-        message: Message,
-        main: Option<PresentityKey>,
-    ) {
-        self.outbox.pass_request(self.config.slots.group_of(slot), RoutedRequest { link, message, main });
     }
 }
 

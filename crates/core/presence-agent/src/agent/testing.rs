@@ -7,14 +7,16 @@ use presence::time::Timestamp;
 use proto::v1::command::Kind;
 use sip::{Instant, Limits, Message};
 
-use super::{Agent, LinkId, LogEntry, Now, Output, Ticket, context};
-use crate::api::{ApiReply, ApiTicket, SetSource, SourceState, Write};
+use super::{Agent, context};
+use crate::api::{ApiReply, ApiRequest, ApiTicket, LiveSource, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, AuthorisationRequest, Priority};
 use crate::config::{Config, Settings};
-use crate::context::Context;
 use crate::context::pending::Waiting;
+use crate::context::{Context, Output};
 use crate::driver::Shell;
 use crate::exchange::{FromRouter, ToRouter};
+use crate::operations::reads;
+use crate::values::{LinkId, LogEntry, Now, Ticket};
 
 pub struct Manager {
     pub agent: Agent,
@@ -87,16 +89,27 @@ impl Manager {
             credentials: None,
             write: Write::default(),
         };
-        self.agent.set_source(ApiTicket(1), change, now());
+        self.agent.handle_api(ApiTicket(1), ApiRequest::SetSource(change), now());
         self.perform();
         self.replied.take().expect("a reply")
     }
 
     pub fn decide(&mut self, called: &PresentityKey, caller: &str) -> call_rules::Decision {
-        self.agent.decide_call(ApiTicket(1), called.clone(), caller.to_owned(), now());
+        self.agent.handle_api(
+            ApiTicket(1),
+            ApiRequest::Decide { called: called.clone(), caller: caller.to_owned() },
+            now(),
+        );
         self.perform();
         let Some(ApiReply::Decided(decision)) = self.replied.take() else { panic!("no decision") };
         decision
+    }
+
+    /// Returns the sources of a presentity at the time of the last entry.
+    pub fn sources(&mut self, key: &PresentityKey) -> Vec<LiveSource> {
+        let agent = &mut self.agent;
+        let now = Now { log: agent.shard.stamp(), ..now() };
+        reads::sources(&context!(agent, now), key)
     }
 
     pub fn receive(&mut self, input: FromRouter) {

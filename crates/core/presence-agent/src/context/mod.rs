@@ -6,11 +6,13 @@ mod branches;
 mod output;
 pub(crate) mod pending;
 mod routing;
+mod status;
 mod tracing;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use presence::registration::RegisterRefused;
 use presence::time::Timestamp;
 use prost::Message as _;
 use proto::v1;
@@ -21,14 +23,16 @@ use self::branches::Branches;
 pub use self::output::{MetricEvent, Output};
 use self::pending::{AuthorisationPurpose, Pending, Waiting};
 use self::routing::Routing;
+pub(crate) use self::status::ReplicaStatus;
 use self::tracing::Tracing;
 pub use self::tracing::{TraceStep, Traced};
+use crate::api::{ApiReply, ApiTicket};
 use crate::auth::AuthorisationRequest;
 use crate::config::Config;
 use crate::gate::Gate;
 use crate::requests::dialog_tags::DialogTags;
 use crate::requests::summary::with_history;
-use crate::shard::{Bound, Capability, Level, Shard};
+use crate::shard::{Bound, Capability, CommandRefusal, Level, Shard};
 use crate::values::Now;
 
 /// Valid during one input of the agent.
@@ -36,6 +40,9 @@ pub(crate) struct Context<'a> {
     pub now: Now,
     pub config: &'a Config,
     pub shard: &'a Shard,
+    pub status: &'a ReplicaStatus,
+    /// Requests do not wait for a newer catalogue any longer.
+    pub has_given_up_catalogue: bool,
     pub keys: &'a Keys,
     pub gate: Gate<'a>,
     pub outbox: &'a mut Outbox,
@@ -99,6 +106,20 @@ impl Outbox {
     /// Counts that a limit was reached.
     pub fn note_full(&mut self, bound: Bound) {
         self.count(MetricEvent::Full(bound));
+    }
+
+    /// Counts the limit for which the log has refused a command.
+    pub fn note_refusal(&mut self, refusal: &CommandRefusal) {
+        match refusal {
+            CommandRefusal::QuotaUsedUp(_) => self.count(MetricEvent::QuotaUsedUp),
+            CommandRefusal::TooMany(_, bound) => self.note_full(*bound),
+            CommandRefusal::Register(RegisterRefused::TooMany) => self.note_full(Bound::Contacts),
+            _ => {}
+        }
+    }
+
+    pub fn reply(&mut self, ticket: ApiTicket, reply: ApiReply) {
+        self.push(Output::Reply { ticket, reply });
     }
 
     /// Proposes a command. `waiting` gets the result.

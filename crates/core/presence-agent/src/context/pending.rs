@@ -246,6 +246,26 @@ impl AuthorisationPurpose {
             _ => Priority::Request,
         }
     }
+
+    /// Returns whether the question may be left out while billing is silent or too many requests wait.
+    pub fn is_optional(&self) -> bool {
+        use AuthorisationPurpose::{Address, Call, Explain, Forwards, PbxName, Report, Resolve};
+        matches!(
+            self,
+            Address(_) | Call(_) | Explain { .. } | Forwards | PbxName(_) | Report { .. } | Resolve { .. }
+        )
+    }
+
+    /// Returns the address of the client; empty if the question is not about a client.
+    pub fn source(&self) -> &str {
+        match self {
+            AuthorisationPurpose::Request { client, .. } => &client.source,
+            AuthorisationPurpose::Program { credentials, .. } => &credentials.source,
+            AuthorisationPurpose::LogIn { request, .. } => &request.source,
+            AuthorisationPurpose::Recheck { source, .. } => source,
+            _ => "",
+        }
+    }
 }
 
 impl Waiting {

@@ -334,17 +334,28 @@ mod tests {
         let (key, note) = (PresentityKey::restored("alice@lab.test"), Some("till 3".to_owned()));
         let state = Some(SourceState { status: Some(status), note, ..SourceState::default() });
         let (presentity, source) = (key.clone(), "portal".to_owned());
-        manager.agent.set_source(
+        manager.agent.handle_api(
             TICKET,
-            SetSource { presentity, source, state, credentials: None, write: Default::default() },
+            crate::api::ApiRequest::SetSource(SetSource {
+                presentity,
+                source,
+                state,
+                credentials: None,
+                write: Default::default(),
+            }),
             now(),
         );
         let (fact, document) = (Fact::CallRules, Bytes::copy_from_slice(rules.as_bytes()));
-        manager.agent.set_document(
+        manager.agent.handle_api(
             TICKET,
-            SetDocument { key, fact, document, replaces: Position(0), write: Default::default() },
+            crate::api::ApiRequest::SetDocument(SetDocument {
+                key,
+                fact,
+                document,
+                replaces: Position(0),
+                write: Default::default(),
+            }),
             proto::v1::DocumentPlace::Group,
-            now(),
         );
         manager.perform();
         assert!(matches!(manager.replied, Some(ApiReply::Done(_))));

@@ -1,8 +1,11 @@
+use placement::PresentityKey;
 use sip::{Limits, Message};
 
-use super::*;
 use crate::agent::testing::{Manager, agent, config, now};
+use crate::auth::{Authorisation, Decision, LoginFailure, LoginRefused};
+use crate::context::Output;
 use crate::values::LinkId;
+use crate::values::tenants::{Tenant, Tenants};
 
 fn register(authorization: &str) -> Message {
     let text = format!(
@@ -54,7 +57,6 @@ fn an_unknown_account_and_a_wrong_password_get_the_same_response_and_different_r
         (wrong_password, LoginFailure::Denied, "In Their SharedValues")
     );
 }
-use crate::values::tenants::{Tenant, Tenants};
 
 const BOB_OF_GLOBEX: &str = "Call-ID: watch\r\nP-Asserted-Identity: <sip:bob@globex.test>\r\n";
 

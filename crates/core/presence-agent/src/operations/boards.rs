@@ -9,14 +9,14 @@ use presence::package;
 use presence::status::Status;
 use presence::time::Timestamp;
 use prost::Message as _;
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
+use proto::v1::SubscriptionState;
 
-use super::api::state;
-use super::pending::AuthorisationPurpose;
-use super::{Agent, Now, context};
+use super::reads::state;
 use crate::api::{Admission, ApiReply, ApiTicket, BoardReader, Cause, Glance};
 use crate::auth::{Authorisation, AuthorisationRequest, Decision};
 use crate::context::Context;
+use crate::context::pending::AuthorisationPurpose;
 use crate::features::addresses;
 use crate::gate::Reader;
 use crate::shard::{HistoryEntry, Presentity, SourceEventKind};
@@ -32,79 +32,66 @@ struct View<'a> {
     is_in_scope: bool,
 }
 
-impl Agent {
-    pub(super) fn admit(
-        &mut self,
-        ticket: ApiTicket,
-        reader: &BoardReader,
-        address: &PresentityKey,
-        now: Now,
-    ) {
-        if !self.admit_api(ticket) {
-            return;
-        }
-        let question = match reader {
-            BoardReader::User(user) => AuthorisationRequest::of_subscription(
-                user.as_str(),
-                package::PRESENCE,
-                address.as_str(),
-                address.domain(),
-            ),
-            _ => AuthorisationRequest::of_address(address),
-        };
-        let has_watcher = matches!(reader, BoardReader::User(_));
-        self.request_authorisation(AuthorisationPurpose::Admit { ticket, has_watcher }, question, now);
+pub(crate) fn admit(cx: &mut Context<'_>, ticket: ApiTicket, reader: &BoardReader, address: &PresentityKey) {
+    if !cx.admit_api(ticket) {
+        return;
     }
+    let question = match reader {
+        BoardReader::User(user) => AuthorisationRequest::of_subscription(
+            user.as_str(),
+            package::PRESENCE,
+            address.as_str(),
+            address.domain(),
+        ),
+        _ => AuthorisationRequest::of_address(address),
+    };
+    let has_watcher = matches!(reader, BoardReader::User(_));
+    cx.outbox.authorise(AuthorisationPurpose::Admit { ticket, has_watcher }, question);
+}
 
-    pub(super) fn answer_admit(
-        &mut self,
-        ticket: ApiTicket,
-        has_watcher: bool,
-        question: &AuthorisationRequest,
-        answer: &Authorisation,
-        now: Now,
-    ) {
-        let cx = &mut context!(self, now);
-        let billing = match answer.decision {
-            _ if has_watcher => cx.gate.billing_state(answer),
-            Decision::Unavailable => None,
-            _ if answer.approves_watchers => Some(SubscriptionState::Pending),
-            _ => Some(SubscriptionState::Active),
-        };
-        let main = addresses::resolve(cx, &PresentityKey::restored(&question.subject.presentity), answer);
-        let addresses = if has_watcher { answer.addresses.clone() } else { Vec::new() };
-        let admitted = |billing| ApiReply::Admitted(Admission { main, billing, addresses });
-        self.reply(ticket, billing.map_or(ApiReply::Unavailable(Cause::Billing), admitted));
-    }
+pub(crate) fn answer_admit(
+    cx: &mut Context<'_>,
+    ticket: ApiTicket,
+    has_watcher: bool,
+    question: &AuthorisationRequest,
+    answer: &Authorisation,
+) {
+    let billing = match answer.decision {
+        _ if has_watcher => cx.gate.billing_state(answer),
+        Decision::Unavailable => None,
+        _ if answer.approves_watchers => Some(SubscriptionState::Pending),
+        _ => Some(SubscriptionState::Active),
+    };
+    let main = addresses::resolve(cx, &PresentityKey::restored(&question.subject.presentity), answer);
+    let addresses = if has_watcher { answer.addresses.clone() } else { Vec::new() };
+    let admitted = |billing| ApiReply::Admitted(Admission { main, billing, addresses });
+    cx.outbox.reply(ticket, billing.map_or(ApiReply::Unavailable(Cause::Billing), admitted));
+}
 
-    pub(super) fn glance(&mut self, reader: &BoardReader, watches: &[Admission], now: Now) -> Vec<Glance> {
-        let (cx, mut offline) = (&mut context!(self, now), None);
-        let glance = |watch: &Admission| {
-            let view = View::of(reader, watch);
-            let nothing = Glance { granted: view.granted(cx), status: None, notes: Vec::new(), since: None };
-            match cx.shard.presentity(&watch.main) {
-                _ if nothing.granted != SubscriptionState::Active => nothing,
-                // Composing the document of each person without state would take most of the time.
-                None => {
-                    Glance { status: Some(*offline.get_or_insert_with(|| view.shown(cx).status)), ..nothing }
-                }
-                Some(state) => {
-                    let shown = view.shown(cx);
-                    let since = view.is_whole(cx).then(|| since(state, shown.status)).flatten();
-                    Glance { status: Some(shown.status), notes: shown.notes.clone(), since, ..nothing }
-                }
+pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Admission]) -> Vec<Glance> {
+    let mut offline = None;
+    let glance = |watch: &Admission| {
+        let view = View::of(reader, watch);
+        let nothing = Glance { granted: view.granted(cx), status: None, notes: Vec::new(), since: None };
+        match cx.shard.presentity(&watch.main) {
+            _ if nothing.granted != SubscriptionState::Active => nothing,
+            // Composing the document of each person without state would take most of the time.
+            None => Glance { status: Some(*offline.get_or_insert_with(|| view.shown(cx).status)), ..nothing },
+            Some(state) => {
+                let shown = view.shown(cx);
+                let since = view.is_whole(cx).then(|| since(state, shown.status)).flatten();
+                Glance { status: Some(shown.status), notes: shown.notes.clone(), since, ..nothing }
             }
-        };
-        watches.iter().map(glance).collect()
-    }
+        }
+    };
+    watches.iter().map(glance).collect()
+}
 
-    pub(super) fn show(&mut self, reader: &BoardReader, watch: &Admission, now: Now) -> ApiReply {
-        let (cx, view) = (&mut context!(self, now), View::of(reader, watch));
-        let granted = view.granted(cx);
-        let shown =
-            (granted == SubscriptionState::Active).then(|| state(watch.main.clone(), &view.shown(cx)));
-        ApiReply::Viewed(granted, shown.map(Box::new))
-    }
+pub(crate) fn show(cx: &mut Context<'_>, reader: &BoardReader, watch: &Admission) -> ApiReply {
+    let view = View::of(reader, watch);
+    let granted = view.granted(cx);
+    let shown = (granted == SubscriptionState::Active).then(|| state(watch.main.clone(), &view.shown(cx)));
+    ApiReply::Viewed(granted, shown.map(Box::new))
 }
 
 impl<'a> View<'a> {

@@ -1,0 +1,97 @@
+use std::collections::BTreeSet;
+
+use presence::status::Status;
+
+use crate::agent::testing::{Manager, config, now};
+use crate::api::ApiReply;
+use crate::shard::Bound;
+use crate::values::Now;
+
+const BODY: &str = "<presence xmlns=\"urn:ietf:params:xml:ns:pidf\" entity=\"sip:bob@lab.test\">\
+    <tuple id=\"a\"><status><basic>open</basic></status></tuple></presence>";
+
+#[test]
+fn a_notify_and_its_retransmission_wait_until_they_are_allowed() {
+    let mut manager = Manager::start(config(true), None);
+    let allow = |manager: &mut Manager, count, now| {
+        manager.agent.handle_timeout(now, None);
+        manager.agent.allow_notifies(count, BTreeSet::new(), now);
+        manager.perform();
+        std::mem::take(&mut manager.sent)
+    };
+    allow(&mut manager, 0, now());
+    assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+    assert_eq!(manager.request("PUBLISH sip:bob@lab.test", "", BODY), 200);
+    let later = Now { monotonic: now().monotonic + std::time::Duration::from_millis(500), ..now() };
+
+    let sent =
+        [(0, now()), (1, now()), (0, later), (1, later)].map(|(count, now)| allow(&mut manager, count, now));
+
+    assert!(sent[1].contains("<basic>open</basic>"), "{sent:?}");
+    assert_eq!(sent, ["", &sent[1], "", &sent[1]]);
+}
+
+#[test]
+fn a_next_hop_that_lags_delays_only_its_own_watchers() {
+    let mut manager = Manager::start(config(true), None);
+    manager.agent.allow_notifies(9, ["192.0.2.7:5060".parse().unwrap()].into(), now());
+
+    manager.request("SUBSCRIBE sip:bob@lab.test", "", "");
+    assert_eq!(manager.sent, "");
+    manager.request("SUBSCRIBE sip:bob@lab.test", "Contact: <sip:bob@192.0.2.8>\r\n", "");
+    assert!(manager.sent.starts_with("NOTIFY sip:bob@192.0.2.8 "));
+    manager.request("PUBLISH sip:bob@lab.test", "", BODY);
+    manager.agent.allow_notifies(9, BTreeSet::new(), now());
+    manager.perform();
+
+    assert!(
+        manager.sent.starts_with("NOTIFY sip:bob@192.0.2.7 ") && manager.sent.contains("<basic>open</basic>")
+    );
+}
+
+#[test]
+fn during_a_shortage_existing_state_can_be_refreshed_changed_and_removed_but_not_added() {
+    let mut manager = Manager::start(config(true), None);
+    let published = manager.request("PUBLISH sip:bob@lab.test", "", BODY);
+    let tag = format!("SIP-If-Match: {}\r\n", manager.header("SIP-ETag"));
+    let others =
+        ["REGISTER sip:lab.test", "SUBSCRIBE sip:bob@lab.test"].map(|line| manager.request(line, "", ""));
+    assert_eq!((published, others), (200, [200, 200]));
+
+    for bound in [Bound::Memory, Bound::Disk] {
+        manager.agent.set_shortage(Some(bound));
+        for (line, headers, body) in [
+            ("PUBLISH sip:carol@lab.test", "", BODY),
+            ("SUBSCRIBE sip:bob@lab.test", "", ""),
+            ("REGISTER sip:lab.test", "Contact: <sip:bob@192.0.2.8>\r\n", ""),
+        ] {
+            assert_eq!(manager.request(line, headers, body), 503, "{line}");
+            assert_eq!(manager.header("Retry-After"), "30");
+        }
+    }
+
+    assert_eq!(manager.request("REGISTER sip:lab.test", "", ""), 200);
+    assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "Expires: 0\r\n", ""), 200, "a fetch");
+    assert_eq!(manager.request("PUBLISH sip:bob@lab.test", &tag, BODY), 200);
+    assert_eq!(
+        manager.request("PUBLISH sip:bob@lab.test", "", BODY),
+        200,
+        "a client that lost its entity-tag replaces its publication"
+    );
+    assert_eq!(manager.request("REGISTER sip:lab.test", "Expires: 0\r\n", ""), 200);
+
+    manager.agent.set_shortage(None);
+    assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+}
+
+#[test]
+fn during_a_shortage_programs_can_change_and_remove_sources_but_not_add_them() {
+    let mut manager = Manager::start(config(true), None);
+    assert!(matches!(manager.set_source("portal", Some(Status::Away)), ApiReply::Done(_)));
+
+    manager.agent.set_shortage(Some(Bound::Memory));
+
+    assert_eq!(manager.set_source("calendar", Some(Status::Away)), ApiReply::Short(Bound::Memory));
+    assert!(matches!(manager.set_source("portal", Some(Status::Available)), ApiReply::Done(_)));
+    assert!(matches!(manager.set_source("portal", None), ApiReply::Done(_)));
+}

@@ -1,0 +1,9 @@
+//! Tests of the whole agent.
+
+mod authorisation;
+mod limits;
+mod log_in;
+mod maintenance;
+mod reads;
+mod requests;
+mod writes;

@@ -1,0 +1,89 @@
+use placement::PresentityKey;
+use presence::position::Position;
+use proto::v1;
+use proto::v1::command::Kind;
+
+use crate::agent::testing::{Manager, config, now};
+use crate::api::{ApiReply, ApiRequest, ApiTicket};
+use crate::shard::{DialogFields, SharedValues};
+
+const TICKET: ApiTicket = ApiTicket(7);
+
+#[test]
+fn the_sources_are_the_live_ones_of_programs_and_phones() {
+    let mut manager = Manager::start(config(false), None);
+    let alice = PresentityKey::restored("alice@lab.test");
+    let source = |expires, document: &'static str| v1::SetSource {
+        presentity: alice.to_string(),
+        source: "portal".into(),
+        document: document.into(),
+        expires,
+        repeat_key: vec![expires as u8; 16].into(),
+        ..v1::SetSource::default()
+    };
+    manager.apply(Kind::SetSource(source(0, "away")));
+    manager.apply(Kind::Publish(v1::Publish {
+        presentity: alice.to_string(),
+        event: "presence".into(),
+        document: "open".into(),
+        expires: 60,
+        source: "192.0.2.7:5060".into(),
+        repeat_key: vec![9; 20].into(),
+        ..v1::Publish::default()
+    }));
+
+    let found = manager.sources(&alice);
+
+    let sources = found.iter().map(|found| (&*found.source, found.seconds_left, &*found.document));
+    let portal = ("portal", None, &b"away"[..]);
+    assert_eq!(sources.collect::<Vec<_>>(), [portal, ("phone 192.0.2.7:5060", Some(60), &b"open"[..])]);
+
+    manager.apply(Kind::SetSource(source(1, "")));
+    assert_eq!(manager.sources(&alice).len(), 1);
+    assert!(manager.sources(&PresentityKey::restored("bob@lab.test")).is_empty());
+}
+
+#[test]
+fn an_ended_subscription_is_not_listed_as_a_watcher() {
+    let mut manager = Manager::start(config(false), None);
+    let alice = PresentityKey::restored("alice@lab.test");
+    let local_tag = format!("{}-ours", placement::Slot::of(&alice));
+    let fields = DialogFields {
+        presentity: alice.as_str(),
+        watcher: "bob@lab.test",
+        call_id: "call",
+        remote_tag: "theirs",
+        local_tag: &local_tag,
+        shared: SharedValues { event: "presence", ..SharedValues::default() },
+        ..DialogFields::default()
+    };
+    let subscribe = |cseq, expires| {
+        Kind::Subscribe(v1::Subscribe {
+            repeat_key: vec![cseq as u8; 20].into(),
+            dialog: fields.lines(),
+            cseq,
+            expires,
+            owner: 1,
+            in_dialog: cseq > 1,
+            ..v1::Subscribe::default()
+        })
+    };
+
+    manager.apply(subscribe(1, 600));
+    let watchers: Vec<_> =
+        manager.agent.watchers(&alice, now()).into_iter().map(|state| state.watcher).collect();
+    assert_eq!(watchers, ["bob@lab.test"]);
+
+    manager.apply(subscribe(2, 0));
+    assert!(manager.agent.watchers(&alice, now()).is_empty());
+}
+
+#[test]
+fn a_read_is_answered_with_its_log_position() {
+    let mut manager = Manager::start(config(false), None);
+
+    manager.agent.handle_api(TICKET, ApiRequest::CatchUp, now());
+    manager.perform();
+
+    assert_eq!(manager.replied, Some(ApiReply::Done(Position::new(2, 0))));
+}

@@ -1,0 +1,92 @@
+use sip::{FlowToken, Limits, Message, Secret, Transport};
+
+use crate::agent::testing::{Manager, config, now};
+use crate::config::Config;
+use crate::values::LinkId;
+
+const OLD: &str = "the old secret";
+const NEW: &str = "the new secret";
+
+/// Returns a Record-Route as a dispatcher with this secret signs it.
+fn recorded(secret: &str) -> String {
+    let [listener, remote] = ["192.0.2.1:5060", "192.0.2.7:5060"].map(|address| address.parse().unwrap());
+    let flow = FlowToken { transport: Transport::Udp, listener, remote, connection: 0 };
+    format!("<sip:{}@10.0.0.1:7000;transport=tcp;lr>", flow.seal(&Secret::new(secret).derive("flow")))
+}
+
+fn manager(secret: Secret, level: u32, incarnation: u64, state: Option<&Manager>) -> Manager {
+    Manager::start(Config { secret, level, incarnation, ..config(true) }, state)
+}
+
+#[test]
+fn a_promoted_site_accepts_the_retransmission_of_a_request_that_the_lost_one_has_stored() {
+    for line in ["SUBSCRIBE sip:bob@lab.test", "REGISTER sip:lab.test"] {
+        let mut lost = Manager::start(config(true), None);
+        assert_eq!(lost.request(line, "Call-ID: w\r\n", ""), 200);
+        let refresh = format!("Call-ID: w\r\nTo: {}\r\n", lost.header("To"));
+        assert_eq!(lost.request(line, &refresh, ""), 200);
+        let cluster = config(true).cluster.successor(7);
+
+        let mut promoted = Manager::start(Config { cluster, incarnation: 2, ..config(true) }, Some(&lost));
+
+        promoted.requests = 1;
+        assert_eq!(promoted.request(line, &refresh, ""), 200, "{line}");
+        promoted.requests = 0;
+        assert_eq!(promoted.request(line, &refresh, ""), 500, "an older {line}");
+    }
+}
+
+#[test]
+fn a_dialog_continues_after_the_secret_that_signed_it_was_replaced() {
+    for level in [1, 2] {
+        let mut before = manager(Secret::new(OLD), level, 1, None);
+        let route = |secret| format!("Call-ID: w\r\nRecord-Route: {}\r\n", recorded(secret));
+        assert_eq!(before.request("SUBSCRIBE sip:bob@lab.test", &route(OLD), ""), 200);
+        assert!(before.sent.contains(&recorded(OLD)), "{}", before.sent);
+        let to = format!("To: {}\r\n", before.header("To"));
+
+        let mut after = manager(Secret::new(NEW), level, 2, Some(&before));
+
+        assert!(after.sent.starts_with("NOTIFY") && after.sent.contains(&recorded(NEW)), "{}", after.sent);
+        let refresh = format!("{to}{}", route(NEW));
+        assert_eq!(after.request("SUBSCRIBE sip:bob@lab.test", &refresh, ""), 200, "level {level}");
+        let forged = refresh.replace("Call-ID: w", "Call-ID: x");
+        assert_eq!(after.request("SUBSCRIBE sip:bob@lab.test", &forged, ""), 481, "level {level}");
+    }
+}
+
+#[test]
+fn a_flow_signed_with_an_unknown_secret_is_refused() {
+    let mut manager = manager(Secret::new(NEW), 2, 1, None);
+
+    let route = format!("Record-Route: {}\r\n", recorded(OLD));
+
+    assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", &route, ""), 503);
+    assert!(
+        manager.response.starts_with("SIP/2.0 503 Dispatcher Has Another Secret"),
+        "{}",
+        manager.response
+    );
+}
+
+#[test]
+fn another_copy_of_a_request_answered_503_is_answered_503_whatever_transport_the_phone_uses() {
+    let mut manager = manager(Secret::new(NEW), 2, 1, None);
+    let room = manager.agent.config.limits.pending;
+    for transport in ["UDP", "TCP"] {
+        let text = format!(
+            "SUBSCRIBE sip:bob@lab.test SIP/2.0\r\nVia: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKd{transport}\r\n\
+             Via: SIP/2.0/{transport} 192.0.2.7:5060;branch=z9hG4bKp\r\nFrom: <sip:bob@lab.test>;tag=b\r\n\
+             To: <sip:bob@lab.test>\r\nCall-ID: c\r\nCSeq: 1 SUBSCRIBE\r\nContact: <sip:bob@192.0.2.7>\r\n\
+             Event: presence\r\nContent-Length: 0\r\n\r\n"
+        );
+        let copy = Message::parse(text.into(), &Limits::default()).unwrap();
+        for pending in [0, room] {
+            manager.agent.config.limits.pending = pending;
+            manager.response.clear();
+            manager.agent.handle_request(LinkId(1), copy.clone(), now());
+            manager.perform();
+            assert!(manager.response.starts_with("SIP/2.0 503"), "{transport}: {}", manager.response);
+        }
+    }
+}

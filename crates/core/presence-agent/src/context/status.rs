@@ -1,0 +1,109 @@
+//! Whether a replica takes requests.
+
+use placement::{PresentityKey, Slot};
+use sip::Instant;
+
+use crate::api::{ApiReply, ApiTicket, Cause};
+use crate::context::Context;
+use crate::requests::intent::Intent;
+use crate::shard::Bound;
+
+/// Where this replica stands, and whether it serves.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaStatus {
+    /// The index of the last log entry applied.
+    pub applied: u64,
+    /// When this agent saw the level of the group rise after managers had served at a lower one, or loaded a snapshot: the
+    /// level may have risen just before, or a site may have been promoted.
+    pub raised_at: Option<Instant>,
+    /// When this agent last saw slots leave its group.
+    pub split_at: Option<Instant>,
+    /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused. The agent has the roster.
+    pub booted: bool,
+    pub has_roster: bool,
+    /// The node is shutting down: new requests are refused.
+    pub draining: bool,
+    /// The manager is drained or leaves the cluster: dispatchers are to use other managers.
+    pub withdrawn: bool,
+    /// This node has had no lease for longer than an election takes.
+    pub is_cut_off: bool,
+    /// This manager leads all groups.
+    pub leads: bool,
+    /// Memory or disk is short: requests that add state are refused.
+    pub shortage: Option<Bound>,
+    /// The log contains a command unknown to this build. Nothing more is applied and no snapshot is taken.
+    pub stopped: bool,
+}
+
+impl ReplicaStatus {
+    /// Returns why requests are refused, as a reason phrase.
+    pub fn unavailable_reason(&self, is_catalogue_outdated: bool) -> Option<&'static str> {
+        match self {
+            ReplicaStatus { stopped: true, .. } => Some("Manager Has Failed"),
+            ReplicaStatus { draining: true, .. } => Some("Manager Shuts Down"),
+            ReplicaStatus { is_cut_off: true, .. } => Some("No Majority Of Managers"),
+            ReplicaStatus { booted: false, .. } => Some("Manager Starts"),
+            _ if is_catalogue_outdated => Some("Catalogue Is Outdated"),
+            _ => None,
+        }
+    }
+}
+
+impl Context<'_> {
+    pub fn is_serving(&self) -> bool {
+        self.unavailable_reason().is_none()
+    }
+
+    /// Returns why dispatchers should not use this manager, as the reason phrase of the response to their OPTIONS.
+    pub fn declined_reason(&self) -> Option<&'static str> {
+        self.unavailable_reason().or(self.status.withdrawn.then_some("Manager Is Drained"))
+    }
+
+    /// Returns the reply to a request of the API that is not admitted.
+    pub fn api_refusal(&self) -> ApiReply {
+        let cause = if self.is_serving() {
+            Cause::Overloaded
+        } else if self.status.is_cut_off {
+            Cause::NoMajority
+        } else {
+            Cause::NotServing
+        };
+        ApiReply::Unavailable(cause)
+    }
+
+    /// Returns whether the catalogue of this manager is older than the group has recorded.
+    pub fn lacks_catalogue(&self) -> bool {
+        self.shard.is_ahead_of(&self.config.served.roster)
+    }
+
+    fn unavailable_reason(&self) -> Option<&'static str> {
+        self.status.unavailable_reason(self.has_given_up_catalogue && self.lacks_catalogue())
+    }
+
+    /// Returns whether one more request may wait.
+    pub fn accepts_requests(&mut self) -> bool {
+        let has_room = self.outbox.pending.requests() < self.config.limits.pending;
+        if !has_room {
+            self.outbox.note_full(Bound::Pending);
+        }
+        has_room && self.is_serving()
+    }
+
+    /// Returns whether a request of the API may wait. Otherwise replies with the cause.
+    pub fn admit_api(&mut self, ticket: ApiTicket) -> bool {
+        let is_admitted = self.accepts_requests();
+        if !is_admitted {
+            self.outbox.reply(ticket, self.api_refusal());
+        }
+        is_admitted
+    }
+
+    /// Returns whether a split has moved the presentity to another group.
+    pub fn has_moved_key(&self, key: &PresentityKey) -> bool {
+        self.status.split_at.is_some() && self.shard.has_moved(Slot::of(key))
+    }
+
+    pub fn has_moved_intent(&self, intent: &Intent) -> bool {
+        self.status.split_at.is_some() && self.shard.has_moved(intent.slot())
+    }
+}

@@ -1,0 +1,272 @@
+//! Periodic work: the Boot command, expiry, takeovers, and the commit of what was delivered.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use placement::{NodeId, Slot};
+use presence::time::Timestamp;
+use proto::v1;
+use proto::v1::command::Kind;
+use sip::Instant;
+
+use crate::config::Config;
+use crate::context::pending::Waiting;
+use crate::context::{Context, Outbox};
+use crate::features::ownership::{Ownership, rank_of};
+use crate::notifier::Notifier;
+use crate::shard::{Capability, Level, RecentChanges, Shard};
+use crate::values::{Leading, Now};
+
+/// When each task is due next. A command is proposed again only after the previous one ended.
+#[derive(Debug)]
+pub(crate) struct Maintenance {
+    next: Instant,
+    next_delivered: Instant,
+    boot_failed: bool,
+    expiring: bool,
+    /// From when on this node lets records expire, if it leads.
+    expire_from: Instant,
+    delivering: bool,
+    /// Silent nodes, each with the slot where its takeover continues.
+    taking_over: BTreeMap<NodeId, Takeover>,
+    pub recent: RecentChanges,
+    /// Since when this node has had no lease.
+    leaseless: Option<Instant>,
+}
+
+/// The takeover of a node, in several commands.
+#[derive(Clone, Copy, Debug, Default)]
+struct Takeover {
+    next_slot: u16,
+    /// Commands that are pending.
+    proposed: usize,
+    /// How far the recent changes were searched for watchers that wait.
+    seen: usize,
+}
+
+/// Interval of expiry and takeover checks at the leader.
+const EVERY: Duration = Duration::from_millis(100);
+/// Time without a majority, or before a start, after which phones probably could not refresh their state.
+const OUTAGE: Duration = Duration::from_secs(5);
+/// How long they get to send it again: the Retry-After of a 503, and a transaction.
+pub(crate) const AFTER_OUTAGE: Duration = Duration::from_secs(40);
+/// Interval at which an owner commits what it delivered.
+const DELIVERED_EVERY: Duration = Duration::from_secs(1);
+/// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
+const TAKEN_OVER: usize = if mutants::SIMULATED { 2 } else { 3_000 };
+/// TakeOver commands at a time, so that one is replicated while the managers apply the other.
+const TAKEOVERS: usize = 2;
+/// Silence after which a manager loses its subscriptions. Well above the lease, so that it has stopped sending
+/// NOTIFYs by then.
+const SILENT: Duration = Duration::from_millis(750);
+/// A new owner must have sent a message within this time (three heartbeats).
+const ALIVE: Duration = Duration::from_millis(300);
+/// Without the lease for this long the node has lost the majority, which is longer than an election takes: it
+/// refuses requests.
+const CUT_OFF: Duration = Duration::from_secs(2);
+
+impl Maintenance {
+    pub fn new(now: Instant) -> Maintenance {
+        Maintenance {
+            next: now,
+            next_delivered: now + DELIVERED_EVERY,
+            boot_failed: false,
+            expiring: false,
+            expire_from: now,
+            delivering: false,
+            taking_over: BTreeMap::new(),
+            recent: RecentChanges::default(),
+
+            leaseless: None,
+        }
+    }
+
+    pub fn next(&self) -> Instant {
+        self.next
+    }
+
+    /// Handles the time between two log entries during the start: all managers may have been down. If they only had nothing to do,
+    /// records expire a little later.
+    pub fn note_gap(&mut self, shard: &Shard, stamp: Timestamp, now: Instant) {
+        let lasted = Duration::from_millis(stamp.0.saturating_sub(shard.stamp().0));
+        if shard.stamp() != Timestamp::default() && lasted >= OUTAGE {
+            self.expire_from = now + AFTER_OUTAGE;
+        }
+    }
+
+    /// Notes whether this node has the lease. Returns whether the node has lost the majority.
+    pub fn note_lease(&mut self, now: Now) -> bool {
+        if !now.has_lease() {
+            let since = *self.leaseless.get_or_insert(now.monotonic);
+            return now.monotonic - since >= CUT_OFF;
+        }
+        if self.leaseless.take().is_some_and(|since| now.monotonic - since >= OUTAGE) {
+            self.expire_from = now.monotonic + AFTER_OUTAGE;
+        }
+        false
+    }
+
+    /// Schedules the next tick, and repeats a Boot that has failed.
+    pub fn tick(&mut self, cx: &mut Context<'_>) {
+        self.next = cx.now.monotonic + EVERY;
+        if std::mem::take(&mut self.boot_failed) {
+            propose_boot(cx.outbox, cx.config, 0);
+        }
+    }
+
+    /// Does the work of the leader: takeovers, and between takeovers the balance of the owners.
+    pub fn assign_owners(
+        &mut self,
+        cx: &mut Context<'_>,
+        leading: Option<Leading<'_>>,
+        ownership: &mut Ownership,
+    ) {
+        let Some(leading) = leading else { return ownership.forget() };
+        let present = self.take_over_silent(cx, leading);
+        if !self.is_taking_over() {
+            ownership.rebalance(cx, &present, leading);
+        }
+    }
+
+    pub fn is_taking_over(&self) -> bool {
+        !self.taking_over.is_empty()
+    }
+
+    #[cfg(test)]
+    pub fn expire_from(&self) -> Instant {
+        self.expire_from
+    }
+
+    /// Proposes to record which NOTIFYs this node has delivered, if that is due.
+    pub fn propose_delivered(&mut self, cx: &mut Context<'_>, notifier: &mut Notifier) {
+        if cx.now.monotonic < self.next_delivered || self.delivering {
+            return;
+        }
+        self.next_delivered = cx.now.monotonic + DELIVERED_EVERY;
+        if let Some(delivered) = notifier.take_delivered(cx.shard, cx.config.node) {
+            self.delivering = true;
+            cx.outbox.propose(Waiting::Delivered, Kind::Delivered(delivered));
+        }
+    }
+
+    /// Handles the end of a command. One command changes a limited number of records, so the next may be due at once.
+    pub fn handle_result(&mut self, cx: &mut Context<'_>, command: &Waiting, is_committed: bool) {
+        match command {
+            Waiting::Boot => self.boot_failed |= !is_committed,
+            Waiting::Delivered => self.delivering = false,
+            Waiting::Expire => {
+                self.expiring = false;
+                if is_committed && cx.shard.next_deadline().is_some_and(|at| at <= cx.shard.stamp()) {
+                    cx.outbox.tick_now();
+                }
+            }
+            Waiting::TakeOver(node) => {
+                if let Some(takeover) = self.taking_over.get_mut(node) {
+                    takeover.proposed = takeover.proposed.saturating_sub(1);
+                }
+                if is_committed {
+                    cx.outbox.tick_now();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Proposes to remove the records that are due. Call it at the leader, while it has the lease.
+    pub fn propose_expiry(&mut self, cx: &mut Context<'_>, term: u64) {
+        let due = cx.shard.next_deadline().is_some_and(|at| !cx.shard.is_live(at, cx.now.log));
+        let may_propose = cx.status.booted && !self.expiring;
+        let expires = due && cx.now.monotonic >= self.expire_from;
+        if may_propose && (expires || cx.shard.is_behind_calendar(cx.now.log)) {
+            let upto = if expires { cx.now.log.0 } else { 0 };
+            self.expiring = true;
+            cx.outbox.propose(Waiting::Expire, Kind::Expire(v1::Expire { upto, term: decided_in(cx, term) }));
+        }
+    }
+
+    /// Proposes new owners for the subscriptions of silent managers. Removed members count as silent, and so do
+    /// previous incarnations: a restarted manager serves only after its Boot is in the log. Returns the managers
+    /// that are alive and may own subscriptions.
+    fn take_over_silent(
+        &mut self,
+        cx: &mut Context<'_>,
+        Leading { term, silences, withdrawn }: Leading<'_>,
+    ) -> Vec<NodeId> {
+        let recorded = |node| cx.shard.node(node).map_or(0, |state| state.incarnation);
+        let silence = |node: NodeId| match silences.iter().find(|of| of.node == node) {
+            _ if cx.shard.is_lagging(node) => Duration::MAX,
+            _ if node == cx.config.node => Duration::ZERO,
+            Some(of) if of.incarnation <= recorded(node) => of.lasted,
+            _ => Duration::MAX,
+        };
+        let alive = cx.shard.nodes().map(|(node, _)| node).filter(|node| silence(*node) < ALIVE);
+        let (present, drained): (Vec<_>, Vec<_>) = alive.partition(|node| !withdrawn.contains(node));
+        // A drained manager is better than none.
+        let present = if present.is_empty() { drained } else { present };
+        let survivors: Vec<_> = present.iter().map(|node| node.0).collect();
+        let ranks: Vec<_> = present
+            .iter()
+            .filter_map(|node| rank_of(cx.config, *node, silences))
+            .map(|rank| rank.0)
+            .collect();
+        if survivors.is_empty() {
+            return present;
+        }
+        let term = decided_in(cx, term);
+        let silent = cx.shard.owners().filter(|node| silence(*node) >= SILENT);
+        let silent: Vec<_> = silent.map(|node| (node, recorded(node))).collect();
+        self.taking_over.retain(|node, _| silent.iter().any(|(silent, _)| silent == node));
+        for (node, incarnation) in silent {
+            let takeover = self.taking_over.entry(node).or_default();
+            let from = takeover.next_slot;
+            // One with each step, so that they are not in the same entry.
+            if takeover.proposed > 0 && (from == 0 || takeover.proposed == TAKEOVERS) {
+                continue;
+            }
+            takeover.proposed += 1;
+            // Managers of level 1 move all subscriptions at once, and choose by the ids.
+            let (from_slot, to_slot, ranks) = if !cx.shard.level().has(Capability::Rebalancing) {
+                (0, 0, Vec::new())
+            } else {
+                (from.into(), cx.shard.slots_of(node, from, TAKEN_OVER).into(), ranks.clone())
+            };
+            // New ones in earlier slots follow.
+            takeover.next_slot = if to_slot < Slot::COUNT.into() { to_slot as u16 } else { 0 };
+            let survivors = survivors.clone();
+            // While slots remain, the watchers that wait for a NOTIFY do not wait for their slots.
+            if takeover.next_slot > 0 {
+                let by_rank = ranks.iter().copied().map(NodeId).zip(present.iter().copied()).collect();
+                for (to, ids) in self.recent.waiting(cx.shard, node, &by_rank, &mut takeover.seen) {
+                    let moves = v1::MoveSubscriptions {
+                        term,
+                        to: to.0,
+                        ids: ids.into_iter().map(|id| id.0).collect(),
+                    };
+                    cx.outbox.propose(Waiting::Nothing, Kind::MoveSubscriptions(moves));
+                }
+            }
+            let take = v1::TakeOver { node: node.0, incarnation, survivors, ranks, term, from_slot, to_slot };
+            cx.outbox.propose(Waiting::TakeOver(node), Kind::TakeOver(take));
+        }
+        present
+    }
+}
+
+/// Returns the term that a decision of this leader carries. A later leader's log refuses it, because the later
+/// leader may have decided otherwise.
+fn decided_in(cx: &Context<'_>, term: u64) -> u64 {
+    if !cx.shard.level().has(Capability::LeaderTerms) { 0 } else { term }
+}
+
+/// Proposes the Boot of this start, which raises the epochs of this node's subscriptions from `from_slot` on.
+pub(crate) fn propose_boot(outbox: &mut Outbox, config: &Config, from_slot: u16) {
+    let level = Level::new(config.level);
+    let boot = v1::Boot {
+        node: config.node.0,
+        incarnation: config.incarnation,
+        level: level.recorded(),
+        from_slot: from_slot.into(),
+        is_only_group: level.has(Capability::Catalogue) && config.slots.groups().len() == 1,
+    };
+    outbox.propose(Waiting::Boot, Kind::Boot(boot));
+}

@@ -1,0 +1,56 @@
+//! Writes of the API to the catalogue.
+
+use facts::Fact;
+use placement::PresentityKey;
+use prost::Message as _;
+use proto::v1;
+use proto::v1::DocumentPlace;
+use proto::v1::command::Kind;
+use proto::v1::roster_change::Kind::{AddPass, SetPerson};
+
+use crate::api::{ApiReply, ApiTicket, ChangeRoster};
+use crate::context::Context;
+use crate::context::pending::Waiting;
+use crate::mutants::{Mutant, broken};
+use crate::operations::writes;
+use crate::shard::Capability;
+
+pub(crate) fn change_roster(
+    cx: &mut Context<'_>,
+    ticket: ApiTicket,
+    ChangeRoster { changes, audit, write }: ChangeRoster,
+) {
+    if !cx.admit_api(ticket) {
+        return;
+    }
+    if !cx.shard.level().has(Capability::People) {
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::People));
+    }
+    // An operator must be able to log in while a manager is short of room.
+    let adds = |change: &v1::RosterChange| match &change.kind {
+        Some(SetPerson(person)) => person.revision == 0 && person.erasure == 0,
+        Some(AddPass(pass)) => pass.kind() != v1::PassKind::Session,
+        _ => false,
+    };
+    if let Some(bound) = cx.status.shortage.filter(|_| changes.iter().any(adds)) {
+        cx.outbox.note_full(bound);
+        return cx.outbox.reply(ticket, ApiReply::Short(bound));
+    }
+    let deadline = write.deadline.filter(|_| !broken(Mutant::RosterDeadlineRenewed));
+    let command = v1::ChangeRoster {
+        changes,
+        repeat_key: writes::repeat_key(cx, &write),
+        deadline: deadline.unwrap_or(cx.now.write_deadline()).0,
+        audit: v1::AuditEntries { entries: audit }.encode_to_vec().into(),
+    };
+    cx.outbox.propose(Waiting::Api(ticket), Kind::ChangeRoster(command));
+}
+
+/// Returns where this group stores a document for a key of its own.
+pub(crate) fn place_of(cx: &Context<'_>, key: &PresentityKey, fact: Fact) -> DocumentPlace {
+    if cx.config.holds(key) && cx.shard.roster().documents().has_moved(key, fact) {
+        DocumentPlace::Catalogue
+    } else {
+        DocumentPlace::Group
+    }
+}

@@ -1,0 +1,212 @@
+//! The reads of the API that need billing, the gate or the log, and those that collect records.
+
+use facts::Fact;
+use placement::PresentityKey;
+use presence::compositor::Composed;
+use presence::format::pidf::Basic;
+use presence::package::{self, Package};
+use presence::policy::Handling;
+use presence::position::Position;
+use presence::status::PHONE;
+use presence::time::Timestamp;
+use proto::v1;
+use proto::v1::SubscriptionState;
+use proto::v1::command::Kind;
+
+use crate::api::{ApiReply, ApiTicket, Cause, Explanation, LiveSource, Owner, PresentityState};
+use crate::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
+use crate::context::Context;
+use crate::context::pending::{AuthorisationPurpose, Waiting};
+use crate::features::addresses::{self, Addresses};
+use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
+use crate::gate::{Reader, Reason};
+use crate::notifier::Notifier;
+
+/// Replies with the present owner of an address.
+pub(crate) fn resolve(cx: &mut Context<'_>, ticket: ApiTicket, address: PresentityKey) {
+    let question = AuthorisationRequest::of_address(&address);
+    cx.outbox.authorise(AuthorisationPurpose::Resolve { ticket, address }, question);
+}
+
+pub(crate) fn answer_resolve(
+    cx: &mut Context<'_>,
+    ticket: ApiTicket,
+    address: &PresentityKey,
+    answer: &Authorisation,
+) {
+    let main = addresses::resolve(cx, address, answer);
+    let addresses =
+        answer.addresses.iter().chain([address]).filter(|address| **address != main).cloned().collect();
+    let is_denied = answer.decision == Decision::Deny;
+    let is_blocked = is_denied && !answer.is_unknown;
+    let is_account = answer.names_account(cx.config.open);
+    cx.outbox.reply(ticket, ApiReply::Resolved(Owner { main, addresses, is_account, is_denied, is_blocked }));
+}
+
+/// Replies with what a subscription of this user to `presence` would be granted. Both are main addresses.
+pub(crate) fn view(
+    cx: &mut Context<'_>,
+    ticket: ApiTicket,
+    watcher: &PresentityKey,
+    presentity: &PresentityKey,
+) {
+    if !cx.admit_api(ticket) {
+        return;
+    }
+    if !cx.gate.may_reach(watcher.as_str(), presentity.domain()) {
+        return cx.outbox.reply(ticket, ApiReply::Viewed(SubscriptionState::Rejected, None));
+    }
+    let question = AuthorisationRequest::of_subscription(
+        watcher.as_str(),
+        package::PRESENCE,
+        presentity.as_str(),
+        presentity.domain(),
+    );
+    cx.outbox.authorise(AuthorisationPurpose::View(ticket), question);
+}
+
+pub(crate) fn answer_view(
+    cx: &mut Context<'_>,
+    addresses: &mut Addresses,
+    ticket: ApiTicket,
+    question: &AuthorisationRequest,
+    answer: &Authorisation,
+) {
+    let Subject { account, presentity, .. } = &question.subject;
+    let reply = match cx.gate.admit(account, presentity, package::presence(), answer) {
+        None => ApiReply::Unavailable(Cause::Billing),
+        Some(SubscriptionState::Active) => {
+            let shown = cx.gate.show_with(account, &answer.addresses, presentity, package::presence());
+            ApiReply::Viewed(
+                SubscriptionState::Active,
+                Some(Box::new(state(PresentityKey::restored(presentity), &shown))),
+            )
+        }
+        Some(withheld) => ApiReply::Viewed(withheld, None),
+    };
+    addresses.note_watcher(cx, question, answer);
+    cx.outbox.reply(ticket, reply);
+}
+
+/// Replies with what happens to a call of a user, given by its main address. `caller`: the URI or number that a trusted peer
+/// asserted.
+pub(crate) fn decide_call(
+    cx: &mut Context<'_>,
+    decisions: &mut Decisions,
+    ticket: ApiTicket,
+    called: PresentityKey,
+    caller: String,
+) {
+    let question =
+        Question { called, is_resolved: true, caller, topic: Topic::Call, asker: Asker::Api(ticket) };
+    decisions.ask(cx, question);
+}
+
+/// Explains why a watcher sees of a presentity what it sees. Only the presentity itself (`is_owner`) gets the locations in the
+/// document.
+pub(crate) fn explain(
+    cx: &mut Context<'_>,
+    notifier: &Notifier,
+    subject: &Subject,
+    billing: &Authorisation,
+    package: &'static Package,
+    is_owner: bool,
+) -> Explanation {
+    let [watcher, presentity] =
+        &[&subject.account, &subject.presentity].map(|address| PresentityKey::restored(address));
+    let Reason { decided_by, handling, rules } =
+        cx.gate.explain(watcher.as_str(), presentity.as_str(), billing);
+    let shown = match is_owner {
+        _ if handling != Handling::Allow => cx.gate.show_nothing(presentity.as_str(), package),
+        true => cx.gate.show(Reader::User(watcher.as_str()), presentity.as_str(), package),
+        false => cx.gate.show_without_location(watcher.as_str(), presentity.as_str(), package),
+    };
+    Explanation {
+        decided_by: decided_by.into(),
+        rules,
+        handling: handling.as_str().into(),
+        document: shown.document.clone(),
+        status: shown.status,
+        position: cx
+            .shard
+            .presentity(presentity)
+            .map(|state| state.position_of(package.name))
+            .unwrap_or_default(),
+        subscriptions: notifier.explain(cx, watcher, presentity, package),
+    }
+}
+
+/// Replies once every command committed before is applied at this replica.
+pub(crate) fn read(cx: &mut Context<'_>, ticket: ApiTicket) {
+    if cx.admit_api(ticket) {
+        cx.outbox.propose(Waiting::Api(ticket), Kind::Read(v1::Read {}));
+    }
+}
+
+/// Returns the live sources of a presentity: API sources by name, then publications of phones.
+pub(crate) fn sources(cx: &Context<'_>, key: &PresentityKey) -> Vec<LiveSource> {
+    let Some(presentity) = cx.shard.presentity(key) else { return Vec::new() };
+    let left = |expires_at: Timestamp| {
+        let expires_at = expires_at.max(cx.shard.expires_from());
+        (expires_at < Timestamp::NEVER).then(|| expires_at.seconds_after(cx.now.log).max(1))
+    };
+    let programs = presentity.sources.iter().map(|(name, source)| LiveSource {
+        source: name.clone(),
+        event: if source.event.is_empty() { package::PRESENCE.to_owned() } else { source.event.clone() },
+        document: source.document.clone(),
+        seconds_left: left(source.expires_at),
+        documented_at: source.documented_at,
+    });
+    let phones = presentity.publications.iter().map(|(_, published)| LiveSource {
+        source: [PHONE, &published.source].concat(),
+        event: published.event.clone(),
+        document: published.document.clone(),
+        seconds_left: left(published.expires_at),
+        documented_at: published.documented_at,
+    });
+    programs.chain(phones).collect()
+}
+
+pub(crate) fn stored_in(cx: &Context<'_>, domain: &str) -> Vec<PresentityKey> {
+    const NAMED: usize = 5;
+    let stored = cx.shard.presentities().filter(|(key, state)| {
+        key.domain() == domain
+            && !key.is_domain()
+            && (state.has_own_documents() || !state.history.changes().is_empty())
+    });
+    let own_key = PresentityKey::of_domain(domain);
+    let has_documents = Fact::all().any(|fact| {
+        fact.is_public() && cx.shard.current_document(&cx.config.served.roster, &own_key, fact).is_some()
+    });
+    let keys = has_documents.then_some(own_key).into_iter().chain(stored.map(|(key, _)| key.clone()));
+    keys.take(NAMED).collect()
+}
+
+pub(crate) fn belongings(cx: &Context<'_>, key: &PresentityKey) -> ApiReply {
+    let Some(state) = cx.shard.presentity(key) else {
+        return ApiReply::Belongings(Vec::new(), Vec::new());
+    };
+    let phones = state.bindings.iter().map(|binding| v1::Phone {
+        contact: binding.contact.clone(),
+        seconds_left: binding.expires_at.seconds_after(cx.now.log),
+    });
+    let messages = state.documents.iter().filter(|(name, _)| Fact::of_stored(name) == Some(Fact::Message));
+    ApiReply::Belongings(phones.collect(), messages.map(|(_, message)| message.document.clone()).collect())
+}
+
+/// Returns the state that a document shows, without positions and counts.
+pub(crate) fn state(presentity: PresentityKey, shown: &Composed) -> PresentityState {
+    PresentityState {
+        presentity,
+        position: Position::default(),
+        as_of: Position::default(),
+        open: shown.basic == Basic::Open,
+        notes: shown.notes.clone(),
+        activities: shown.activities.clone(),
+        status: shown.status,
+        publications: 0,
+        sources: 0,
+        bindings: 0,
+        document: shown.document.clone(),
+    }
+}

@@ -1,0 +1,295 @@
+//! Writes of API clients: sources and stored documents. Each has a repeat key and a deadline in log time.
+
+use bytes::Bytes;
+use call_rules::CallRules;
+use facts::Fact;
+use placement::PresentityKey;
+use presence::compositor::Origin;
+use presence::format::message_summary::MessageSummary;
+use presence::package;
+use presence::status::{PHONE, Status};
+use presence::time::Timestamp;
+use proto::v1;
+use proto::v1::command::Kind;
+
+use crate::api::{ApiReply, ApiTicket, Cause, ProgramCredentials, SetDocument, SetSource, Write};
+use crate::auth::{Authorisation, AuthorisationRequest};
+use crate::billing::Billing;
+use crate::context::Context;
+use crate::context::pending::{AuthorisationPurpose, Waiting};
+use crate::features::addresses::Addresses;
+use crate::features::audit;
+use crate::features::calls::{dial, feature_keys};
+use crate::operations::log_in;
+use crate::requests::common::at_most;
+use crate::requests::feature_code::SOURCE;
+use crate::server::limits;
+use crate::server::senders::Senders;
+use crate::shard::{Capability, CommandRefusal, MAX_PART, in_parts};
+
+/// Changes a source. With credentials, only if billing accepts them and they belong to the presentity, which the user may know by
+/// another address.
+pub(crate) fn set_source(
+    cx: &mut Context<'_>,
+    senders: &mut Senders,
+    billing: &Billing,
+    ticket: ApiTicket,
+    mut change: SetSource,
+) {
+    if !cx.admit_api(ticket) {
+        return;
+    }
+    change.write.deadline.get_or_insert(cx.now.write_deadline());
+    change.write.admitted_at = admitted_at(cx, &change.write);
+    // State under an old name is being moved; the client finds the new key when it repeats the request.
+    if cx.shard.level().has(Capability::NameMigration) && change.presentity.renamed().is_some() {
+        return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Moving));
+    }
+    if cx.config.served.roster.is_leaving(change.presentity.as_str()) {
+        return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
+    }
+    if change.credentials.is_none() && may_be_further_address(cx, billing, &change.presentity) {
+        return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
+    }
+    if let Err(bound) = limits::check_shortage_for_source(cx, &change) {
+        cx.outbox.note_full(bound);
+        return cx.outbox.reply(ticket, ApiReply::Short(bound));
+    }
+    let Some(credentials) = change.credentials.take().filter(|_| !cx.config.open) else {
+        return propose_source(cx, ticket, change);
+    };
+    let ProgramCredentials { username, realm, .. } = &credentials;
+    let Some(account) = PresentityKey::of_username(username, realm, Some(&change.presentity)) else {
+        return cx.outbox.reply(ticket, ApiReply::WrongCredentials);
+    };
+    let cnonce = cx.outbox.next_branch();
+    let proof = senders.authenticator.digest_of(&credentials, &account.uri(), &cnonce, cx.now);
+    let question = AuthorisationRequest::of_publisher(account.as_str(), proof, realm);
+    let change = Box::new(change);
+    let purpose = AuthorisationPurpose::Program { ticket, change, credentials };
+    cx.outbox.authorise(purpose, question);
+}
+
+pub(crate) fn apply_program_authorisation(
+    cx: &mut Context<'_>,
+    senders: &mut Senders,
+    ticket: ApiTicket,
+    mut change: SetSource,
+    credentials: &ProgramCredentials,
+    question: &AuthorisationRequest,
+    authorisation: &Authorisation,
+) {
+    let checked = senders.authenticator.evaluate_for_program(credentials, question, authorisation);
+    match senders.count_attempt(cx, authorisation.account(question), &credentials.source, checked) {
+        Ok(()) if authorisation.account(question) != change.presentity.as_str() => {
+            cx.outbox.reply(ticket, ApiReply::Denied("the account is not the presentity's own".into()));
+        }
+        Ok(()) => {
+            if let Some(state) = &mut change.state {
+                // 0 is unlimited, which exceeds any granted lifetime.
+                let unlimited = state.expires == 0;
+                let asked = if unlimited { authorisation.max_expires } else { state.expires };
+                state.expires = at_most(asked, authorisation.max_expires);
+            }
+            // The user makes the change.
+            change.write.actor = None;
+            propose_source(cx, ticket, change);
+        }
+        Err(refusal) => {
+            let reply = log_in::refused_password(cx, refusal);
+            cx.outbox.reply(ticket, reply);
+        }
+    }
+}
+
+fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
+    let mailbox = change.state.as_ref().and_then(|state| state.voice_messages);
+    if mailbox.is_some() && !cx.shard.level().has(Capability::Packages) {
+        // Managers of level 1 would take it for a status.
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::Packages));
+    }
+    if change.source.starts_with(PHONE) && !cx.shard.level().has(Capability::RemovablePublications) {
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::RemovablePublications));
+    }
+    let ends_choice = Origin::of_source(&change.source) == Origin::Person
+        && change.state.as_ref().is_some_and(|state| state.status == Some(Status::Available));
+    let actor = change.write.actor.as_ref().filter(|_| Origin::of_source(&change.source) == Origin::Person);
+    let status = change.state.as_ref().map(|state| state.status.map_or("", Status::name));
+    let audit = actor.map(|actor| audit::of_status(cx, actor, &change.presentity, &change.source, status));
+    let event = if mailbox.is_some() { package::MAILBOX } else { "" };
+    let (document, expires) = match change.state {
+        Some(state) if mailbox.is_some() => {
+            let is_waiting = mailbox.is_some_and(|(new, _)| new > 0);
+            let summary = MessageSummary { is_waiting, voice: mailbox };
+            (Bytes::from(summary.document()), state.expires)
+        }
+        Some(state) => {
+            let uri = change.presentity.uri();
+            let note = state.note.as_deref();
+            let document = match state.status {
+                Some(status) if change.source == SOURCE && state.contacts.is_empty() => {
+                    dial::dialled(cx.shard, &change.presentity, status, note)
+                }
+                status => Status::document(status, &uri, note, &state.contacts).into(),
+            };
+            (document, state.expires)
+        }
+        None => (Bytes::new(), 0),
+    };
+    let presentity = change.presentity.to_string();
+    let repeat_key = repeat_key(cx, &change.write);
+    let deadline = change.write.deadline.unwrap_or_default();
+    let source = change.source;
+    let command = v1::SetSource {
+        presentity,
+        source,
+        document,
+        expires,
+        repeat_key,
+        event: event.to_owned(),
+        audit: audit.unwrap_or_default(),
+        admitted_at: change.write.admitted_at,
+        ..Default::default()
+    };
+    if ends_choice {
+        end_earlier_choice(cx, &change.presentity, &command, deadline);
+    }
+    cx.outbox.propose_write(Waiting::Api(ticket), Kind::SetSource(command), deadline, cx.shard.level());
+}
+
+/// Ends the choice in another source as the feature code does. It would count again when `available` expires or is replaced.
+fn end_earlier_choice(
+    cx: &mut Context<'_>,
+    user: &PresentityKey,
+    available: &v1::SetSource,
+    deadline: Timestamp,
+) {
+    let mut names = cx.shard.presentity(user).into_iter().flat_map(|state| state.sources.keys());
+    if available.source == SOURCE
+        || !names.any(|name| *name != available.source && Origin::of_source(name) == Origin::Person)
+    {
+        return;
+    }
+    let repeat_key = cx.keys.tags.own_key(&format!("available {:?}", available.repeat_key));
+    let command = v1::SetSource {
+        presentity: user.to_string(),
+        source: SOURCE.to_owned(),
+        document: dial::dialled(cx.shard, user, Status::Available, None),
+        repeat_key: Bytes::copy_from_slice(&repeat_key.0),
+        admitted_at: available.admitted_at,
+        ..Default::default()
+    };
+    cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(command), deadline, cx.shard.level());
+}
+
+/// Sets or removes a document about a presentity or a domain. The document has passed [`Fact::check`].
+pub(crate) fn set_document(
+    cx: &mut Context<'_>,
+    billing: &Billing,
+    addresses: &mut Addresses,
+    ticket: ApiTicket,
+    change: SetDocument,
+    place: v1::DocumentPlace,
+) {
+    let SetDocument { key, fact, document, replaces, write } = change;
+    let needed = match fact {
+        _ if document.len() > MAX_PART => Capability::DocumentParts,
+        Fact::List | Fact::OwnLists if document.starts_with(b"<") => Capability::NamedLists,
+        Fact::CallRules if String::from_utf8_lossy(&document).contains("\"busy_in_call\"") => {
+            Capability::BusyInCall
+        }
+        Fact::CallRules if CallRules::parse(&document).is_ok_and(|rules| rules.has_caller_domains()) => {
+            Capability::CallerDomains
+        }
+        _ => Capability::StoredDocuments,
+    };
+    let deletes = document.is_empty() || matches!(fact, Fact::HistoryDeleted | Fact::EndedSessions);
+    if !cx.admit_api(ticket) {
+        return;
+    }
+    if !cx.shard.level().has(needed) {
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(needed));
+    }
+    if place == v1::DocumentPlace::Catalogue && !cx.shard.roster().documents().has_moved(&key, fact) {
+        return cx.outbox.reply(ticket, ApiReply::Refused(CommandRefusal::Frozen));
+    }
+    if fact.is_public() && may_be_further_address(cx, billing, &key) {
+        return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
+    }
+    if cx.config.served.roster.is_leaving(key.as_str()) {
+        return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
+    }
+    let limits = (fact == Fact::CallRules).then(|| cx.config.served.target_limits(key.domain())).flatten();
+    let check = |limits| {
+        let stored = cx.shard.document(&key, fact).and_then(|stored| CallRules::parse(&stored.document).ok());
+        Some(CallRules::parse(&document).ok()?.check_new_targets(&limits, &stored.unwrap_or_default()))
+    };
+    if let Some(Err(bad)) = limits.and_then(check) {
+        return cx.outbox.reply(ticket, ApiReply::Denied(bad.to_string()));
+    }
+    if let Some(bound) = cx.status.shortage.filter(|_| !deletes) {
+        cx.outbox.note_full(bound);
+        return cx.outbox.reply(ticket, ApiReply::Short(bound));
+    }
+
+    if fact == Fact::Rules && place == v1::DocumentPlace::Group {
+        addresses.note_rules(cx, &key, cx.shard.document(&key, fact), &document);
+    }
+    let deadline = write.deadline.unwrap_or(cx.now.write_deadline());
+    let audit = write.actor.as_ref().map(|actor| audit::of_document(cx, actor, &key, fact, &document));
+    let mut set = v1::SetDocument {
+        presentity: key.to_string(),
+        name: fact.name().to_owned(),
+        document,
+        replaces: replaces.0,
+        admitted_at: admitted_at(cx, &write),
+        place: place.into(),
+        audit: audit.unwrap_or_default(),
+        ..v1::SetDocument::default()
+    };
+    let upload = cx.outbox.next_upload();
+    if cx.shard.level().has(Capability::DocumentRepeats) {
+        (set.repeat_key, set.deadline) = (repeat_key(cx, &write), deadline.0);
+    }
+    let mut commands = in_parts(set, upload);
+    commands.reverse();
+    propose_parts(cx, ticket, commands);
+    if fact == Fact::CallRules {
+        feature_keys::remove_sources(cx, &key, replaces);
+    }
+}
+
+/// Proposes the last of the commands. The others follow one by one.
+pub(crate) fn propose_parts(cx: &mut Context<'_>, ticket: ApiTicket, mut commands: Vec<Kind>) {
+    if let Some(next) = commands.pop() {
+        let waiting =
+            if commands.is_empty() { Waiting::Api(ticket) } else { Waiting::Upload(ticket, commands) };
+        cx.outbox.propose(waiting, next);
+    }
+}
+
+/// Returns whether an address was taken for a main address only because billing did not answer. No reader would find a write
+/// that is stored under a further address. Where no user is known to have a further address, writes go on.
+fn may_be_further_address(cx: &Context<'_>, billing: &Billing, key: &PresentityKey) -> bool {
+    billing.is_silent(cx.now.monotonic)
+        && !key.is_domain()
+        && cx.shard.presentity(key).is_none()
+        && knows_further_addresses(cx)
+}
+
+pub(crate) fn knows_further_addresses(cx: &Context<'_>) -> bool {
+    cx.outbox.routing.has_met_aliases || cx.shard.all_further_addresses().next().is_some()
+}
+
+/// Returns the version of the catalogue for a command. This agent refuses the people who are being erased in its own version, which
+/// may be older than the version of the door.
+fn admitted_at(cx: &Context<'_>, write: &Write) -> Option<u64> {
+    let own = cx.config.served.roster.version();
+    let oldest = write.admitted_at.map_or(own, |earlier| earlier.min(own));
+    cx.shard.level().has(Capability::Admissions).then_some(oldest)
+}
+
+pub(super) fn repeat_key(cx: &mut Context<'_>, write: &Write) -> Bytes {
+    let key = write.repeat_key.unwrap_or_else(|| cx.keys.tags.own_key(&cx.outbox.next_branch()));
+    Bytes::copy_from_slice(&key.0)
+}

@@ -1,0 +1,219 @@
+//! Decides whether a request may be proposed: what billing is asked, and what its answer and the gate grant.
+
+use placement::PresentityKey;
+use presence::package;
+use proto::v1::SubscriptionState;
+use sip::Message;
+use sip::control::Onward;
+
+use crate::auth::{Authorisation, AuthorisationRequest, Decision};
+use crate::context::Context;
+use crate::context::pending::AuthorisationPurpose;
+use crate::features::addresses;
+use crate::features::calls::{decision, onward};
+use crate::requests::common::at_most;
+use crate::requests::dial::DialRequest;
+use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::responses::Refusal;
+use crate::requests::subscribe::SubscribeKind;
+use crate::server::{Server, limits, senders};
+use crate::shard::SubscriptionId;
+
+impl Server<'_> {
+    pub(super) fn authorise(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent) {
+        let question = match self.senders.authorisation_request(cx, &client, &intent) {
+            Ok(question) => question,
+            Err(refusal) => return self.responder.refuse_stateless(cx, client, &refusal),
+        };
+        // Whether the presentity exists or not. A dialog created before the tenants were configured ends.
+        let account = &question.subject.account;
+        let domain = intent.presentity().domain();
+        if intent.is_of_watcher() && !cx.gate.may_reach(account, domain) {
+            self.reject_dialog(cx, &intent, account);
+            return self.responder.refuse_stateless(
+                cx,
+                client,
+                &Refusal::Forbidden("Presentity Of Another Tenant"),
+            );
+        }
+        let admitted = limits::check_source_limit(cx, &intent, &question);
+        if let Err(refusal) = admitted.and_then(|()| limits::check_shortage(cx, &client, &intent)) {
+            return self.responder.refuse_stateless(cx, client, &refusal);
+        }
+        // Ending a subscription needs no authorisation once the sender is identified.
+        if intent.ends_dialog() && !question.proof.is_digest() {
+            return match self.senders.charge(cx, &client, &intent, &question.subject.account) {
+                Ok(()) => self.propose_request(cx, client, intent, &question.subject.account),
+                Err(refusal) => self.responder.refuse_stateless(cx, client, &refusal),
+            };
+        }
+        cx.outbox.authorise(AuthorisationPurpose::Request { client, intent }, question);
+    }
+
+    pub fn apply_authorisation(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        mut intent: Intent,
+        question: &AuthorisationRequest,
+        authorisation: &Authorisation,
+    ) {
+        let account = authorisation.account(question);
+        let evaluated = self.senders.authenticator.evaluate(&client.request, question, authorisation);
+        if let Err(refusal) = &evaluated {
+            senders::note_login(cx, &client, question, authorisation, refusal);
+        }
+        let evaluated = if question.proof.is_digest() {
+            self.senders.count_attempt(cx, account, &client.source, evaluated)
+        } else {
+            evaluated
+        };
+        let identified = evaluated
+            .and_then(|()| self.senders.check_identity(cx, &client, &intent, question, authorisation));
+        let is_list = matches!(&intent, Intent::Subscribe(subscribe) if subscribe.is_list());
+        if identified.is_ok() && !is_list && !cx.config.open {
+            let main = addresses::resolve(cx, intent.presentity(), authorisation);
+            if self.end_if_moved(cx, &intent, &main) {
+                return self.responder.refuse_stateless(cx, client, &Refusal::UnknownDialog);
+            }
+            if main != *intent.presentity() {
+                if !cx.config.holds(&main) {
+                    return self.responder.forward(cx, client, main);
+                }
+                intent.set_presentity(&client, main, &cx.keys.tags);
+            }
+            // A feature code to another address of the sender.
+            if matches!(&intent, Intent::Message(message) if message.presentity.as_str() == account) {
+                match DialRequest::to_self(&client.request, intent.presentity(), cx.config) {
+                    Ok(dial) => intent = Intent::Dial(Box::new(dial)),
+                    Err(Refusal::UnknownPresentity | Refusal::UnsupportedBody(_) | Refusal::BodyTooLarge) => {
+                    }
+                    Err(refusal) => return self.responder.refuse_stateless(cx, client, &refusal),
+                }
+            }
+        }
+        let granted =
+            identified.and_then(|()| self.grant(cx, &client.request, &mut intent, question, authorisation));
+        let counted = granted.and_then(|()| self.senders.check_nonce_count(cx, &client, question));
+        match counted.and_then(|()| self.senders.charge(cx, &client, &intent, account)) {
+            Ok(()) if self.is_for_upstream(cx, &client, &intent, authorisation) => {
+                let onward = Onward { user: intent.presentity().to_string(), phones: Vec::new() };
+                self.responder.respond_onward(cx, client, &onward);
+            }
+            Ok(()) => self.propose_request(cx, client, intent, account),
+            Err(refusal) => {
+                if authorisation.decision == Decision::Deny && !question.proof.is_digest() {
+                    self.reject_dialog(cx, &intent, account);
+                }
+                self.responder.refuse_stateless(cx, client, &refusal);
+            }
+        }
+    }
+
+    /// Returns whether the upstream gets a SUBSCRIBE. At a PBX beside this service the managers subscribe themselves.
+    fn is_for_upstream(
+        &self,
+        cx: &Context<'_>,
+        client: &ClientRequest,
+        intent: &Intent,
+        billing: &Authorisation,
+    ) -> bool {
+        matches!(intent, Intent::Subscribe(subscribe) if onward::is_for_upstream(&client.request, subscribe, billing, cx.shard))
+            && !self.jobs.has_pbx(intent.presentity().domain())
+    }
+
+    /// Ends the dialog of a refresh if its address belongs to `main`, and that is another user. Returns whether it is.
+    fn end_if_moved(&mut self, cx: &mut Context<'_>, intent: &Intent, main: &PresentityKey) -> bool {
+        match intent {
+            Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::InDialog => {
+                SubscriptionId::of(&subscribe.local_tag)
+                    .is_some_and(|id| self.notifier.end_if_moved(cx, id, main))
+            }
+            _ => false,
+        }
+    }
+
+    /// Ends the dialog of a request that was denied (RFC 6665 section 4.2.2).
+    fn reject_dialog(&mut self, cx: &mut Context<'_>, intent: &Intent, account: &str) {
+        let Intent::Subscribe(subscribe) = intent else { return };
+        let subscription = cx.shard.subscription_of(&subscribe.local_tag);
+        let subscription = subscription
+            .filter(|subscription| subscription.ended.is_none() && subscription.dialog.watcher() == account);
+        if let Some((id, subscription)) = SubscriptionId::of(&subscribe.local_tag).zip(subscription) {
+            self.notifier.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Rejected);
+        }
+    }
+
+    /// Applies the limits of billing and the rules of the presentity to a request of an identified sender.
+    fn grant(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: &Message,
+        intent: &mut Intent,
+        question: &AuthorisationRequest,
+        authorisation: &Authorisation,
+    ) -> Result<(), Refusal> {
+        let account = authorisation.account(question);
+        let denied = |status, reason| Err(Refusal::Denied { status, reason });
+        if intent.is_of_watcher() {
+            self.addresses.note_watcher(cx, question, authorisation);
+        }
+        match intent {
+            Intent::Subscribe(subscribe) => {
+                let state = if subscribe.is_list() {
+                    cx.gate.billing_state(authorisation)
+                } else {
+                    cx.gate.admit(account, subscribe.presentity.as_str(), subscribe.package, authorisation)
+                };
+                let Some(state @ (SubscriptionState::Active | SubscriptionState::Pending)) = state else {
+                    return denied(403, String::new());
+                };
+                subscribe.read_list(request, account, cx.config, cx.shard.level())?;
+                if subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog {
+                    self.notifier.lists().check_length(cx.config, &subscribe.presentity, account)?;
+                }
+                let max = if cx.config.open { 0 } else { cx.config.limits.subscriptions_per_account };
+                subscribe.apply(authorisation.grant(state, max));
+            }
+            Intent::Publish(publish) => {
+                publish.expires = at_most(publish.expires, authorisation.max_expires);
+                publish.check_body(request)?;
+            }
+            Intent::Register(register) => match register.flaw.take() {
+                Some(flaw) => return Err(flaw),
+                None => register.shorten(authorisation.max_expires),
+            },
+            Intent::Dial(dial) => dial.max_expires = authorisation.max_expires,
+            Intent::Call(call) => call.admit(cx, account, authorisation)?,
+            Intent::Message(message) => {
+                match cx.gate.admit(account, message.presentity.as_str(), package::presence(), authorisation)
+                {
+                    None | Some(SubscriptionState::Rejected) => return denied(403, String::new()),
+                    _ if authorisation.unknown_presentity => return Err(Refusal::UnknownPresentity),
+                    // For other senders the user is offline, so their messages are kept.
+                    Some(SubscriptionState::Active) => {
+                        message.sees_recipient = cx.gate.shows_anything(
+                            account,
+                            &authorisation.addresses,
+                            message.presentity.as_str(),
+                        );
+                        if let Some(reason) = decision::visible_refusal(
+                            cx,
+                            &message.presentity,
+                            account,
+                            &authorisation.addresses,
+                        ) {
+                            return denied(480, reason);
+                        }
+                    }
+                    Some(_) => {}
+                }
+                // The clock of one machine may be wrong.
+                message.kept.sent_at = cx.shard.calendar_time(cx.now.log).0 / 1_000;
+            }
+            // Needs no authorisation.
+            Intent::Observe(_) => {}
+        }
+        Ok(())
+    }
+}

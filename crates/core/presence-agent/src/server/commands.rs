@@ -1,0 +1,229 @@
+//! Proposes the command of an admitted request, and answers the request by the outcome.
+
+use placement::PresentityKey;
+use presence::entity_tag::EntityTag;
+use presence::publication::TagUnmatched;
+use presence::time::Timestamp;
+use proto::v1;
+use proto::v1::command::Kind;
+use sip::Method;
+
+use crate::context::pending::Waiting;
+use crate::context::{Context, MetricEvent, TraceStep};
+use crate::features::calls::{decision, dial, feature_keys};
+use crate::features::name_migration;
+use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::publish::PublishRequest;
+use crate::requests::register::RegisterAction;
+use crate::requests::responses::{self, Refusal};
+use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
+use crate::server::Server;
+use crate::shard::{Capability, CommandRefusal, Outcome};
+
+impl Server<'_> {
+    /// Proposes the command of the request. Reads are proposed too, so that the response is never older than an
+    /// earlier one.
+    pub(super) fn propose_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        mut intent: Intent,
+        account: &str,
+    ) {
+        let request = &client.request;
+        if let Intent::Message(message) = &intent
+            && message.is_transient
+        {
+            let user = &message.presentity;
+            let is_wanted = message.sees_recipient && !decision::refuses_now(cx, user, account);
+            let is_sent = is_wanted && self.jobs.mailboxes().relay(cx, user, &message.kept);
+            return self.responder.respond_plain(cx, client, if is_sent { 202 } else { 480 });
+        }
+        if let Intent::Subscribe(subscribe) = &mut intent {
+            recorded_watcher(cx, subscribe, account).clone_into(&mut subscribe.watcher);
+            if cx.shard.level().has(Capability::DialogValues) && subscribe.kind == SubscribeKind::InDialog {
+                subscribe.known_state = self.notifier.known_state(cx, subscribe);
+            }
+            if let Some(change) = &subscribe.feature_change {
+                let level = cx.shard.level();
+                return match feature_keys::command(cx, &subscribe.presentity, change, client.id.key) {
+                    Ok(key) => cx.outbox.propose_write(
+                        Waiting::Commit { client, intent },
+                        key,
+                        cx.now.write_deadline(),
+                        level,
+                    ),
+                    Err(refusal) => self.responder.refuse(cx, client, &refusal),
+                };
+            }
+        }
+        if let Intent::Publish(publish) = &mut intent {
+            name_migration::find_publication(cx.shard, publish);
+        }
+        if let Intent::Register(register) = &mut intent
+            && cx.shard.level().has(Capability::PhoneRoutes)
+        {
+            register.set_route(request, &cx.keys.flow);
+        }
+        let command = match &intent {
+            Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::Fetch => Kind::Read(v1::Read {}),
+            Intent::Subscribe(subscribe) => {
+                let repeat_key = client.repeat_key();
+                let level = cx.shard.level();
+                let mut command = subscribe.command(request, repeat_key, cx.config.node, level);
+                if !command.in_dialog && command.max_subscriptions > 0 && level.has(Capability::SharedQuotas)
+                {
+                    command.moved_slots = Some(cx.shard.moved_count());
+                    if cx.outbox.routing.has_other_groups {
+                        let account = shard::account_hash(&subscribe.watcher);
+                        cx.outbox.trace_step(client.id.key, TraceStep::Proposed);
+                        return cx.outbox.propose_counted(
+                            Waiting::Commit { client, intent },
+                            command,
+                            account,
+                        );
+                    }
+                }
+                Kind::Subscribe(command)
+            }
+            Intent::Publish(publish) if publish.is_notify => Kind::SetSource(publish.source(&client)),
+            // The entity-tag is checked first (RFC 3903 section 6), and only the log has the current one.
+            Intent::Publish(publish) if publish.flaw.is_some() => Kind::Read(v1::Read {}),
+            Intent::Publish(publish) => {
+                Kind::Publish(publish.command(&client, account, cx.shard, cx.now.log))
+            }
+            Intent::Register(register) if register.action == RegisterAction::Query => Kind::Read(v1::Read {}),
+            Intent::Register(register) => Kind::Register(register.command(request, client.repeat_key())),
+            Intent::Dial(dial) => {
+                let document =
+                    dial::dialled(cx.shard, &dial.presentity, dial.code.status, dial.code.note.as_deref());
+                Kind::SetSource(dial.command(document, client.repeat_key()))
+            }
+            // A call changes no state.
+            Intent::Call(call) => {
+                let onward = call.onward(cx, request);
+                return self.responder.respond_onward(cx, client, &onward);
+            }
+            Intent::Message(message) => Kind::SetDocument(message.command(&client)),
+            Intent::Observe(call) => Kind::SetSource(call.command(client.repeat_key())),
+        };
+        cx.outbox.trace_step(client.id.key, TraceStep::Proposed);
+        // Dispatchers order the reports of a call, and repeat each report until it is stored.
+        let deadline =
+            if matches!(intent, Intent::Observe(_)) { Timestamp::default() } else { cx.now.write_deadline() };
+        cx.outbox.propose_write(Waiting::Commit { client, intent }, command, deadline, cx.shard.level());
+    }
+
+    /// Continues a request whose command was applied.
+    pub fn handle_outcome(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        intent: Intent,
+        outcome: Outcome,
+    ) {
+        match (intent, outcome) {
+            // Also after a read, whose answer would come from the state that has left.
+            (intent, _) if cx.has_moved_intent(&intent) => self.responder.pass_on(cx, client, intent.slot()),
+            (_, Outcome::Refused(CommandRefusal::OutdatedId)) => self.restart_request(cx, client),
+            // If the client still waits, its next repeat is proposed again.
+            (_, Outcome::Refused(CommandRefusal::Late)) => {
+                self.responder.transactions.abandon(&client.transaction)
+            }
+            // The command was that of a key. The subscription follows, or the key is applied to the new call rules.
+            (
+                Intent::Subscribe(mut subscribe),
+                outcome @ (Outcome::Done | Outcome::Refused(CommandRefusal::DocumentChanged)),
+            ) if subscribe.feature_change.is_some() => {
+                subscribe.feature_change.take_if(|_| outcome == Outcome::Done);
+                let account = subscribe.watcher.clone();
+                self.propose_request(cx, client, Intent::Subscribe(subscribe), &account);
+            }
+            (intent, outcome) => self.answer(cx, client, intent, outcome),
+        }
+    }
+
+    fn answer(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent, outcome: Outcome) {
+        match (intent, outcome) {
+            (_, Outcome::Refused(refusal)) => self.responder.refuse(cx, client, &Refusal::Command(refusal)),
+            (Intent::Publish(_), Outcome::Published { tag, lifetime }) => {
+                let to_tag = cx.keys.tags.response_tag(client.id.key);
+                let bytes = responses::published(&client.request, &to_tag, tag.as_str(), lifetime.0);
+                self.responder.respond(cx, client, bytes);
+            }
+            (Intent::Publish(publish), _) if publish.is_notify => {
+                self.responder.respond_plain(cx, client, 200)
+            }
+            (Intent::Publish(publish), Outcome::Done) => {
+                let refusal = refused_in_order(cx, *publish);
+                self.responder.refuse(cx, client, &refusal);
+            }
+            (Intent::Subscribe(subscribe), Outcome::Subscribed { id, lifetime }) => {
+                self.notifier.handle_subscribed(cx, id, &subscribe);
+                if subscribe.kind == SubscribeKind::Initial && subscribe.is_pending() {
+                    cx.outbox.count(MetricEvent::Pending);
+                }
+                self.responder.answer_subscribe(cx, client, &subscribe, lifetime.0);
+            }
+            (Intent::Subscribe(subscribe), Outcome::Done) if subscribe.kind == SubscribeKind::Fetch => {
+                // The NOTIFY of a fetch waits for no lease.
+                if cx.lacks_catalogue() {
+                    return self.responder.refuse(cx, client, &Refusal::Unavailable);
+                }
+                let command =
+                    subscribe.command(&client.request, client.repeat_key(), cx.config.node, cx.shard.level());
+                self.responder.answer_subscribe(cx, client, &subscribe, 0);
+                self.notifier.fetch(cx, command, subscribe.condition);
+            }
+            (Intent::Observe(_), _) => self.responder.respond_plain(cx, client, 200),
+            (Intent::Dial(_), _) if client.request.method() == Method::Message => {
+                self.responder.respond_plain(cx, client, 200)
+            }
+            (Intent::Dial(dial), _) => {
+                let bytes = dial::answer_call(cx, self.calls, &client, &dial);
+                self.responder.respond(cx, client, bytes);
+            }
+            // It is delivered later (RFC 3428 section 7).
+            (Intent::Message(_), _) => self.responder.respond_plain(cx, client, 202),
+            (Intent::Register(register), _) => {
+                self.responder.answer_register(cx, client, &register, cx.shard.stamp())
+            }
+            (_, _) => self.responder.refuse(cx, client, &Refusal::Unavailable),
+        }
+    }
+}
+
+/// Returns the account as the dialog has it. Level 1 recorded names without escapes and telephone
+/// numbers without a domain; with another name the request would not match its dialog.
+fn recorded_watcher<'a>(cx: &Context<'a>, subscribe: &SubscribeRequest, account: &'a str) -> &'a str {
+    let subscription = match subscribe.kind {
+        SubscribeKind::InDialog => cx.shard.subscription_of(&subscribe.local_tag),
+        SubscribeKind::Initial | SubscribeKind::Fetch => None,
+    };
+    let recorded = subscription.map_or(account, |subscription| subscription.dialog.watcher());
+    let is_same = || {
+        let recorded = PresentityKey::restored(recorded).uri();
+        let domain = account.rsplit_once('@').map_or("", |(_, domain)| domain);
+        PresentityKey::of_uri_in(&recorded, domain).is_some_and(|key| key.as_str() == account)
+    };
+    // Billing is not asked about a request that ends its dialog, so `account` may be a further address of the watcher.
+    let is_further = || {
+        subscribe.expires == 0 && cx.shard.main_address(account).is_some_and(|main| main.as_str() == recorded)
+    };
+    if recorded != account && (is_same() || is_further()) { recorded } else { account }
+}
+
+/// Returns why an invalid PUBLISH is refused. RFC 3903 section 6 checks the entity-tag before Expires and body.
+fn refused_in_order(cx: &Context<'_>, publish: PublishRequest) -> Refusal {
+    let tag = EntityTag::from(publish.if_match.as_str());
+    let presentity = cx.shard.presentity(&publish.presentity);
+    let publication = presentity.and_then(|presentity| presentity.publications.get(&tag));
+    let stamp = cx.shard.stamp();
+    let is_good = publication.is_some_and(|publication| {
+        publication.event == publish.package.name && cx.shard.is_live(publication.expires_at, stamp)
+    });
+    match publish.flaw {
+        Some(flaw) if is_good => flaw,
+        _ => Refusal::Command(CommandRefusal::TagUnmatched(TagUnmatched(tag))),
+    }
+}

@@ -1,0 +1,216 @@
+//! The SIP server: the way of a request from its arrival to its final response.
+//!
+//! 1. `repeats` gives the request its identity, and `parsing` turns it into an `Intent`.
+//! 2. `admission` asks billing and the gate, after `senders` and `limits` have checked the request. The signed `reports` of
+//!    dispatchers need no authorisation.
+//! 3. `commands` proposes the command, and gets its outcome from the log.
+//! 4. `responder` sends the response, or the refusal of any earlier step.
+//!
+//! While a request waits for billing or the log, the outbox keeps it.
+
+mod admission;
+mod commands;
+pub(crate) mod limits;
+mod parsing;
+mod repeats;
+mod reports;
+pub(crate) mod responder;
+pub(crate) mod senders;
+
+use std::time::Duration;
+
+use placement::{PresentityKey, Slot};
+use sip::header::subscription_state::State;
+use sip::remote::SubscriberTag;
+use sip::transaction::Received;
+use sip::{Checked, Message, Method, OwnRequests, Signed, control};
+
+use crate::config::Config;
+use crate::context::{Context, Output, TraceStep};
+use crate::features::addresses::Addresses;
+use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
+use crate::features::calls::{Calls, dial};
+use crate::jobs::Jobs;
+use crate::notifier::Notifier;
+use crate::requests::common::{is_reliable, phone_via, presentity, sender, slot_of_request};
+use crate::requests::intent::ClientRequest;
+use crate::requests::responses::{self, Refusal};
+use crate::server::responder::Responder;
+use crate::server::senders::Senders;
+use crate::shard::Bound;
+use crate::values::LinkId;
+
+/// The parts of the agent that a SIP request can change, during one input.
+pub(crate) struct Server<'a> {
+    pub responder: &'a mut Responder,
+    pub senders: &'a mut Senders,
+    pub notifier: &'a mut Notifier,
+    pub addresses: &'a mut Addresses,
+    pub calls: &'a mut Calls,
+    pub decisions: &'a mut Decisions,
+    pub jobs: &'a mut Jobs,
+}
+
+/// For so long after a split the queue of the parent may have requests that were routed before the split.
+const QUEUED: Duration = Duration::from_secs(30);
+
+impl Server<'_> {
+    pub fn receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        link: LinkId,
+        request: Message,
+        main_address: Option<PresentityKey>,
+    ) {
+        if request.method() == Method::Ack {
+            return dial::handle_ack(cx, self.calls, &request);
+        }
+        let message = request.clone();
+        let checked = message.checked();
+        let id = repeats::identify(cx, &request, checked.as_ref().ok());
+        let repeat = id.key;
+        let checked = match checked {
+            Ok(checked) => checked,
+            Err(fault) => {
+                let bytes =
+                    responses::refused(&request, &cx.keys.tags.response_tag(repeat), &Refusal::Fault(fault));
+                return cx.outbox.push(Output::Respond { link, bytes });
+            }
+        };
+        // A repeat changes nothing, so no transaction is kept.
+        if let Some(tag) = SubscriberTag::of(&request) {
+            return self.answer_notify(cx, link, &request, tag);
+        }
+        if let Some(slot) = moved_slot(cx, &request, main_address.as_ref()) {
+            return responder::pass_request(cx, slot, link, request, main_address);
+        }
+        // Not limited: dispatchers send OPTIONS to check whether this manager serves.
+        if request.method() == Method::Options {
+            let to_tag = cx.keys.tags.response_tag(repeat);
+            return self.answer_options(cx, link, request, &checked, to_tag, main_address);
+        }
+        match self.responder.transactions.receive(&request, &checked.via, cx.now.monotonic) {
+            Received::New(transaction) => {
+                let phone = phone_via(&checked);
+                let source = phone.source();
+                let reliable = is_reliable(&phone);
+                let sender = sender(checked.from.uri, checked.to.uri);
+                cx.outbox.trace_step(repeat, TraceStep::Received(request.method().as_str()));
+                let client =
+                    ClientRequest { link, transaction, request, id, sender, source, reliable, main_address };
+                self.start_request(cx, client, &checked);
+            }
+            Received::Repeat(Some(bytes)) => cx.outbox.push(Output::Respond { link, bytes }),
+            Received::Repeat(None) => {}
+            Received::Full if cx.outbox.pending.has_copy(repeat, cx.now.monotonic) => {}
+            Received::Full => {
+                cx.outbox.note_full(Bound::ServerTransactions);
+                let bytes =
+                    responses::refused(&request, &cx.keys.tags.response_tag(repeat), &Refusal::Unavailable);
+                cx.outbox.push(Output::Respond { link, bytes });
+            }
+        }
+    }
+
+    /// Answers the NOTIFY of a PBX or a peer.
+    fn answer_notify(&mut self, cx: &mut Context<'_>, link: LinkId, request: &Message, tag: SubscriberTag) {
+        let is_known = self.jobs.handle_notify(cx, request, tag)
+            || self.notifier.peers_mut().handle_notify(cx, request, tag);
+        // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog.
+        let is_last =
+            request.subscription_state().ok().flatten().is_some_and(|state| state.state == State::Terminated);
+        let bytes = responses::plain(request, "", if is_known || is_last { 200 } else { 481 });
+        cx.outbox.push(Output::Respond { link, bytes });
+    }
+
+    /// Answers a ping, or passes on the question of a dispatcher about a call.
+    fn answer_options(
+        &mut self,
+        cx: &mut Context<'_>,
+        link: LinkId,
+        request: Message,
+        checked: &Checked<'_>,
+        to_tag: String,
+        main_address: Option<PresentityKey>,
+    ) {
+        let obstacle = cx.declined_reason();
+        if obstacle.is_some() || Signed::of(&request) != Some(Signed::Question) {
+            // Not for phones, whose requests have a second Via.
+            let leads = cx.status.leads && checked.via_below.is_none();
+            let bytes = responses::answer_options(&request, &to_tag, cx.config, obstacle, leads);
+            return cx.outbox.push(Output::Respond { link, bytes });
+        }
+        let called = match called_user(&request, cx.config) {
+            Ok(called) => called,
+            Err(refusal) => {
+                let bytes = responses::refused(&request, &to_tag, &refusal);
+                return cx.outbox.push(Output::Respond { link, bytes });
+            }
+        };
+        let topic = match request.extension(sip::ASKED_METHOD) {
+            Some(b"MESSAGE") => Topic::Message,
+            Some(method) if method == control::PHONES.as_bytes() => Topic::Phones,
+            _ => Topic::Call,
+        };
+        let question = Question {
+            is_resolved: main_address.is_some(),
+            called: main_address.unwrap_or(called),
+            caller: checked.from.uri.to_owned(),
+            topic,
+            asker: Asker::Dispatcher { link, request, to_tag },
+        };
+        self.decisions.ask(cx, question);
+    }
+
+    /// Handles a request again that was identified before the level of the group rose.
+    fn restart_request(&mut self, cx: &mut Context<'_>, mut client: ClientRequest) {
+        let request = client.request.clone();
+        if let Ok(checked) = request.checked() {
+            client.id = cx.keys.tags.request_id(&request, Some(&checked), cx.shard.level());
+            self.start_request(cx, client, &checked);
+        }
+    }
+
+    fn start_request(&mut self, cx: &mut Context<'_>, client: ClientRequest, checked: &Checked<'_>) {
+        if Signed::of(&client.request) == Some(Signed::Report) {
+            return self.handle_report(cx, client, checked);
+        }
+        match self.parse(cx, &client, checked) {
+            // The group of the sender gets it first.
+            Ok(Some(intent))
+                if intent.is_passed_unchecked()
+                    && client.main_address.is_none()
+                    && !cx.config.holds(intent.presentity()) =>
+            {
+                self.responder.forward(cx, client, intent.presentity().clone());
+            }
+            Ok(Some(mut intent)) => {
+                if let Some(main) = client.main_address.clone() {
+                    intent.set_presentity(&client, main, &cx.keys.tags);
+                }
+                self.authorise(cx, client, intent);
+            }
+            Ok(None) => {
+                let to_tag = cx.keys.tags.response_tag(client.id.key);
+                let bytes = responses::plain(&client.request, &to_tag, 200);
+                self.responder.respond_stateless(cx, client, bytes);
+            }
+            Err(refusal) => self.responder.refuse_stateless(cx, client, &refusal),
+        }
+    }
+}
+
+/// Returns the slot of a new request if a split has moved it.
+fn moved_slot(cx: &Context<'_>, request: &Message, main: Option<&PresentityKey>) -> Option<Slot> {
+    let is_recent = cx.now.monotonic - cx.status.split_at? < QUEUED;
+    let routed = || slot_of_request(request, &cx.config.domains, &cx.config.settings.voicemail_code);
+    main.map(Slot::of).or_else(|| is_recent.then(routed)?).filter(|slot| cx.shard.has_moved(*slot))
+}
+
+/// Returns the user whose call a dispatcher asks about.
+fn called_user(request: &Message, config: &Config) -> Result<PresentityKey, Refusal> {
+    if !OwnRequests::new(&config.secret).verify(request, Signed::Question) {
+        return Err(Refusal::UnknownSecret);
+    }
+    presentity(request.request_uri(), config)
+}

@@ -1,0 +1,129 @@
+//! Turns a request into what it asks for, and refuses what the level of the group does not support.
+
+use placement::PresentityKey;
+use presence::package::Package;
+use sip::{Checked, Message, Method};
+
+use crate::context::Context;
+use crate::features::calls::dial;
+use crate::requests::call::CallRequest;
+use crate::requests::dial::{DialRequest, is_to_code};
+use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::message::MessageRequest;
+use crate::requests::publish::PublishRequest;
+use crate::requests::register::RegisterRequest;
+use crate::requests::responses::Refusal;
+use crate::requests::subscribe::{self, SubscribeRequest};
+use crate::server::Server;
+use crate::shard::{Bound, Capability, Dialog};
+
+impl Server<'_> {
+    /// Parses a request. Returns `None` if it needs only a 200.
+    pub(super) fn parse(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: &ClientRequest,
+        checked: &Checked<'_>,
+    ) -> Result<Option<Intent>, Refusal> {
+        let request = &client.request;
+        match request.method() {
+            // CANCEL affects INVITE only (RFC 3261 section 9.2).
+            Method::Cancel if self.responder.transactions.is_cancelled_by(request, &checked.via) => {
+                return Ok(None);
+            }
+            Method::Cancel => return Err(Refusal::UnknownTransaction),
+            Method::Bye => {
+                return dial::handle_bye(cx, self.calls, request, checked).map(|()| None);
+            }
+            Method::Subscribe | Method::Publish | Method::Register => {}
+            Method::Notify if PublishRequest::is_of_voicemail_server(request) => {}
+            Method::Invite | Method::Message if checked.to.tag().is_some() => {
+                return Err(Refusal::UnknownTransaction);
+            }
+            Method::Invite if self.calls.is_full() => {
+                cx.outbox.note_full(Bound::Calls);
+                return Err(Refusal::Unavailable);
+            }
+            Method::Invite | Method::Message => {}
+            _ => return Err(Refusal::UnknownMethod),
+        }
+        if !cx.accepts_requests() {
+            return Err(Refusal::Unavailable);
+        }
+        Ok(Some(match request.method() {
+            Method::Publish | Method::Notify => {
+                let publish = PublishRequest::parse(request, cx.config)?;
+                check_package(cx, publish.package)?;
+                Intent::Publish(Box::new(publish))
+            }
+            Method::Register => {
+                Intent::Register(Box::new(RegisterRequest::parse(request, checked, cx.config)?))
+            }
+            Method::Invite if !is_to_code(request, &cx.config.settings.feature_code) => {
+                Intent::Call(Box::new(CallRequest::parse(request, cx.shard, cx.config)?))
+            }
+            Method::Invite | Method::Message => match DialRequest::parse(client, cx.config) {
+                // No feature code.
+                Err(Refusal::UnknownPresentity)
+                    if request.method() == Method::Message
+                        && cx.shard.level().has(Capability::StoredDocuments) =>
+                {
+                    Intent::Message(Box::new(MessageRequest::parse(client, cx.config)?))
+                }
+                dial => Intent::Dial(Box::new(dial?)),
+            },
+            _ => Intent::Subscribe(Box::new(self.parse_subscribe(cx, client, checked)?)),
+        }))
+    }
+
+    fn parse_subscribe(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: &ClientRequest,
+        checked: &Checked<'_>,
+    ) -> Result<SubscribeRequest, Refusal> {
+        let request = &client.request;
+        let known = known_dialog(cx, request, checked);
+        let mut subscribe =
+            SubscribeRequest::parse(request, checked, known, &client.id, cx.config, &cx.keys.tags)?;
+        check_package(cx, subscribe.package)?;
+        let is_plain = subscribe.package.content_types.contains(&subscribe.accept);
+        if !cx.shard.level().has(Capability::Packages) && !is_plain {
+            // Managers of level 1 cannot write this form.
+            return Err(Refusal::NotAcceptable(subscribe.package.default_type()));
+        }
+        // The sender is authenticated later.
+        let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
+        let is_refresh = known.is_some() && subscribe.expires > 0;
+        if !subscribe.is_list()
+            && (known.is_none() || is_refresh && subscribe::supports_lists(request))
+            && self.notifier.lists().is_list(cx.config, subscribe.presentity.as_str(), sender)
+        {
+            // A subscription never changes into a list (RFC 4662 section 4.5), so the phone has to begin a new one.
+            if is_refresh {
+                return Err(Refusal::UnknownDialog);
+            }
+            subscribe.watch_stored_list(request)?;
+        }
+        if !cx.shard.level().has(Capability::DialogValues) && subscribe.is_list() {
+            return Err(Refusal::UnknownExtension(crate::requests::list_body::BODY_LISTS.to_owned()));
+        }
+        subscribe.flow = subscribe::flow(request, &cx.keys.flow)?;
+        if is_refresh && !subscribe.is_list() {
+            self.addresses.note_refresh(cx, &mut subscribe.presentity, checked.to.uri);
+        }
+        Ok(subscribe)
+    }
+}
+
+/// Refuses a package that some managers do not know.
+pub(super) fn check_package(cx: &Context<'_>, package: &Package) -> Result<(), Refusal> {
+    cx.shard.level().knows(package).then_some(()).ok_or(Refusal::UnknownEvent)
+}
+
+/// Returns the dialog of this request, if this replica has it.
+fn known_dialog<'a>(cx: &Context<'a>, request: &Message, checked: &Checked<'_>) -> Option<&'a Dialog> {
+    let dialog = &cx.shard.subscription_of(checked.to.tag()?)?.dialog;
+    let named = (request.call_id(), checked.from.tag().unwrap_or_default());
+    ((dialog.call_id(), dialog.remote_tag()) == named).then_some(dialog)
+}

@@ -1,0 +1,160 @@
+//! Ends the server transaction of a request: with a response, with a refusal, or by passing the request to another group.
+
+use bytes::Bytes;
+use placement::{PresentityKey, Slot};
+use presence::time::Timestamp;
+use sip::Message;
+use sip::control::Onward;
+use sip::transaction::ServerTransactions;
+
+use crate::config::Config;
+use crate::context::{Context, Output};
+use crate::exchange::RoutedRequest;
+use crate::requests::intent::ClientRequest;
+use crate::requests::register::RegisterRequest;
+use crate::requests::responses::{self, Refusal};
+use crate::requests::subscribe::SubscribeRequest;
+use crate::shard::Bound;
+use crate::values::LinkId;
+
+pub(crate) struct Responder {
+    pub transactions: ServerTransactions,
+}
+
+impl Responder {
+    pub fn new(config: &Config) -> Responder {
+        let key = config.secret.derive("transaction");
+        Responder { transactions: ServerTransactions::new(config.limits.server_transactions, key) }
+    }
+
+    pub(super) fn respond(&mut self, cx: &mut Context<'_>, client: ClientRequest, bytes: Bytes) {
+        self.transactions.respond(&client.transaction, &bytes, client.reliable, cx.now.monotonic);
+        cx.outbox.trace_response(client.id.key, &bytes);
+        cx.outbox.push(Output::Respond { link: client.link, bytes });
+    }
+
+    /// Sends a response without further headers.
+    pub(super) fn respond_plain(&mut self, cx: &mut Context<'_>, client: ClientRequest, status: u16) {
+        let bytes = responses::plain(&client.request, &cx.keys.tags.response_tag(client.id.key), status);
+        self.respond(cx, client, bytes);
+    }
+
+    pub(super) fn answer_subscribe(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        subscribe: &SubscribeRequest,
+        expires: u32,
+    ) {
+        let bytes = responses::subscribed(
+            &client.request,
+            &subscribe.local_tag,
+            &subscribe.contact,
+            expires,
+            subscribe.is_list(),
+            subscribe.known_state.is_some(),
+        );
+        self.respond(cx, client, bytes);
+    }
+
+    /// Responds to a REGISTER with the current bindings, and with GRUUs if the phone supports them.
+    pub(super) fn answer_register(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        register: &RegisterRequest,
+        stamp: Timestamp,
+    ) {
+        let uri = register.aor.uri();
+        let bindings =
+            cx.shard.presentity(&register.aor).into_iter().flat_map(|presentity| presentity.bindings.iter());
+        let gruu = register.gruu.then_some(uri.as_str());
+        let to_tag = cx.keys.tags.response_tag(client.id.key);
+        let bytes = responses::registered(&client.request, &to_tag, bindings, gruu, stamp, cx.now.unix);
+        self.respond(cx, client, bytes);
+    }
+
+    /// Lets the dispatcher send a request onward.
+    pub(super) fn respond_onward(&mut self, cx: &mut Context<'_>, client: ClientRequest, onward: &Onward) {
+        let bytes = onward.response(&client.request, &cx.keys.tags.response_tag(client.id.key));
+        self.respond_stateless(cx, client, bytes);
+    }
+
+    /// Responds without keeping the transaction, so that unauthenticated requests use no memory. A repeat is
+    /// processed again and gets the same To-tag.
+    pub(super) fn respond_stateless(&mut self, cx: &mut Context<'_>, client: ClientRequest, bytes: Bytes) {
+        self.transactions.abandon(&client.transaction);
+        cx.outbox.trace_response(client.id.key, &bytes);
+        cx.outbox.push(Output::Respond { link: client.link, bytes });
+    }
+
+    pub fn refuse(&mut self, cx: &mut Context<'_>, mut client: ClientRequest, refusal: &Refusal) {
+        // Its dispatcher may have sent another copy after a time-out, whatever transport the phone uses.
+        client.reliable &= *refusal != Refusal::Unavailable;
+        note_bound(cx, refusal);
+        match refusal_response(cx, &client, refusal) {
+            Some(bytes) => self.respond(cx, client, bytes),
+            None => self.transactions.abandon(&client.transaction),
+        }
+    }
+
+    /// Refuses a request before its sender is authenticated.
+    pub(super) fn refuse_stateless(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        refusal: &Refusal,
+    ) {
+        // Another copy of the request must get the same 503. If it were processed, the phone could get the 503 for a
+        // request that is committed later.
+        if *refusal == Refusal::Unavailable {
+            return self.refuse(cx, client, refusal);
+        }
+        note_bound(cx, refusal);
+        match refusal_response(cx, &client, refusal) {
+            Some(bytes) => self.respond_stateless(cx, client, bytes),
+            None => self.transactions.abandon(&client.transaction),
+        }
+    }
+
+    /// Passes a request to the group of this presentity.
+    pub(super) fn forward(&mut self, cx: &mut Context<'_>, client: ClientRequest, main: PresentityKey) {
+        self.transactions.abandon(&client.transaction);
+        pass_request(cx, placement::Slot::of(&main), client.link, client.request, Some(main));
+    }
+
+    pub fn pass_on(&mut self, cx: &mut Context<'_>, client: ClientRequest, slot: Slot) {
+        self.transactions.abandon(&client.transaction);
+        pass_request(cx, slot, client.link, client.request, client.main_address);
+    }
+}
+
+pub(super) fn pass_request(
+    cx: &mut Context<'_>,
+    slot: Slot,
+    link: LinkId,
+    message: Message,
+    main: Option<PresentityKey>,
+) {
+    cx.outbox.pass_request(cx.config.slots.group_of(slot), RoutedRequest { link, message, main });
+}
+
+fn note_bound(cx: &mut Context<'_>, refusal: &Refusal) {
+    match refusal {
+        Refusal::Command(refusal) => cx.outbox.note_refusal(refusal),
+        Refusal::TooMuch { bound, .. } | Refusal::Short(bound) => cx.outbox.note_full(*bound),
+        Refusal::IntricateBody(_) => cx.outbox.note_full(Bound::DocumentShape),
+        Refusal::BodyTooLarge => cx.outbox.note_full(Bound::Document),
+        Refusal::ListTooLong { .. } => cx.outbox.note_full(Bound::ListEntries),
+        _ => {}
+    }
+}
+
+/// Returns `None` instead of a 503 while another copy of the request may still be committed. The response to that
+/// copy serves for both; if its command was lost, the next repeat gets one.
+fn refusal_response(cx: &Context<'_>, client: &ClientRequest, refusal: &Refusal) -> Option<Bytes> {
+    if *refusal == Refusal::Unavailable && cx.outbox.pending.has_copy(client.id.key, cx.now.monotonic) {
+        return None;
+    }
+    Some(responses::refused(&client.request, &cx.keys.tags.response_tag(client.id.key), refusal))
+}

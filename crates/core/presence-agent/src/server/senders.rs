@@ -1,0 +1,244 @@
+//! Identifies the sender of a request, and limits the requests and the wrong passwords of each account.
+
+use std::net::SocketAddr;
+
+use placement::PresentityKey;
+use presence::package;
+use sip::{Message, Name, OwnRequests, RateLimiter, Signed, SourceNetwork, TooOften};
+
+use crate::auth::identity::{self, Authenticator, Claim};
+use crate::auth::{
+    Authorisation, AuthorisationRequest, Decision, LoginFailure, LoginRefused, Proof, Subject,
+};
+use crate::config::Config;
+use crate::context::{Context, Output};
+use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::responses::Refusal;
+use crate::requests::subscribe::SubscribeKind;
+use crate::server::limits;
+use crate::shard::{Bound, route_flow, route_uri};
+use crate::values::next_hop::recorded_flow;
+
+pub(crate) struct Senders {
+    pub authenticator: Authenticator,
+    /// The requests of each account, by the hash of its name. Only authenticated requests count, so a client cannot use up
+    /// another account's rate.
+    rates: RateLimiter<u64>,
+    /// By the hash of the main address and the source, so a stranger uses up only its own attempts.
+    wrong_passwords: RateLimiter<(u64, Option<SourceNetwork>)>,
+}
+
+impl Senders {
+    pub fn new(config: &Config) -> Senders {
+        let limits = &config.limits;
+        Senders {
+            authenticator: Authenticator::new(config),
+            rates: RateLimiter::new(limits.requests_per_account, limits.requesting_accounts),
+            wrong_passwords: RateLimiter::new(limits.wrong_passwords, limits.requesting_accounts),
+        }
+    }
+
+    /// Counts the tables that have dropped entries for lack of room since the last call.
+    pub fn tick(&mut self, cx: &mut Context<'_>) {
+        if self.authenticator.take_overflowed() {
+            cx.outbox.note_full(Bound::NonceCounts);
+        }
+        if self.rates.take_evictions() + self.wrong_passwords.take_evictions() > 0 {
+            cx.outbox.note_full(Bound::RequestingAccounts);
+        }
+    }
+
+    /// Builds the authorisation request, or returns a challenge if the request has no usable credentials.
+    pub(super) fn authorisation_request(
+        &self,
+        cx: &Context<'_>,
+        client: &ClientRequest,
+        intent: &Intent,
+    ) -> Result<AuthorisationRequest, Refusal> {
+        let request = &client.request;
+        let sender = client.sender.as_ref();
+        let realm = identity::realm(sender, intent.presentity(), cx.config.served.domains());
+        let known = match Signed::of(request) {
+            Some(Signed::Sender) => Some(verified_sender(cx, client)?),
+            _ => self.authenticator.asserted(request, realm),
+        };
+        let claim = match known.or_else(|| dialog_claim(cx, request, intent)) {
+            Some(claim) => claim,
+            None => self.authenticator.claim(client, realm, cx.now)?,
+        };
+        let is_watcher = intent.is_of_watcher();
+        let watcher = sender.filter(|_| is_watcher);
+        // A list is no presentity. Its entries are authorised one by one.
+        let is_list = matches!(intent, Intent::Subscribe(subscribe) if subscribe.is_list());
+        let presentity = if is_list { claim.account.clone() } else { intent.presentity().to_string() };
+        let subject = Subject {
+            account: claim.account,
+            method: intent.authorised_method(request),
+            event: intent.event().to_owned(),
+            presentity,
+        };
+        let watcher = watcher.map_or_else(String::new, |sender| sender.as_str().to_owned());
+        Ok(AuthorisationRequest { subject, proof: claim.proof, watcher, realm: realm.to_owned() })
+    }
+
+    /// Counts a checked password against the wrong ones that a source may try for an account. Beyond them even the right password
+    /// is refused, except from a phone of the account that is registered: another phone behind its router may have an old password.
+    pub fn count_attempt(
+        &mut self,
+        cx: &mut Context<'_>,
+        account: &str,
+        source: &str,
+        checked: Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        let address = source.parse::<SocketAddr>().ok();
+        let network = address.map(|address| SourceNetwork::of(address.ip()));
+        let key = (placement::hash(account.as_bytes()), network);
+        let attempts = &mut self.wrong_passwords;
+        let Err(TooOften { retry_after }) = attempts.admit(key, cx.now.monotonic) else {
+            if checked != Err(Refusal::WrongCredentials) {
+                attempts.refund(key, cx.now.monotonic);
+            }
+            return checked;
+        };
+        let mut bindings =
+            cx.shard.presentity_of(account).into_iter().flat_map(|state| state.bindings.iter());
+        let flow = |route: &str| route_uri(route.as_bytes()).and_then(recorded_flow);
+        if bindings.any(|binding| flow(&binding.route).is_some_and(|flow| Some(flow.remote) == address)) {
+            checked
+        } else {
+            Err(Refusal::TooMuch {
+                bound: Bound::WrongPasswords,
+                after: u32::try_from(retry_after).unwrap_or(u32::MAX),
+            })
+        }
+    }
+
+    /// Checks that the sender may act for this presentity, and is the one in From.
+    pub(super) fn check_identity(
+        &self,
+        cx: &Context<'_>,
+        client: &ClientRequest,
+        intent: &Intent,
+        question: &AuthorisationRequest,
+        authorisation: &Authorisation,
+    ) -> Result<(), Refusal> {
+        if cx.config.open {
+            return Ok(());
+        }
+        let Subject { account: sent_as, presentity: requested, .. } = &question.subject;
+        let account = authorisation.account(question);
+        let presentity = authorisation.presentity.as_ref().map_or(requested.as_str(), PresentityKey::as_str);
+        let domain = |address: &str| address.rsplit_once('@').map(|(_, domain)| domain.to_owned());
+        let is_own = account == presentity;
+        let may_act = is_own
+            || match intent {
+                // The gate knows who shares a mailbox.
+                Intent::Subscribe(subscribe) => {
+                    !subscribe.package.is_private || subscribe.package.name == package::MAILBOX
+                }
+                Intent::Call(_) | Intent::Message(_) => true,
+                Intent::Publish(_) => {
+                    let is_of_domain = domain(account) == domain(presentity);
+                    authorisation.is_delegate || authorisation.publishes_for_domain && is_of_domain
+                }
+                Intent::Register(_) | Intent::Dial(_) | Intent::Observe(_) => false,
+            };
+        if !may_act {
+            return Err(Refusal::Forbidden("Not Your Presentity"));
+        }
+        let is_publish_of_another = matches!(intent, Intent::Publish(_)) && !is_own;
+        let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
+        let is_known = authorisation.owns_watcher
+            // The other group has passed on a message without asking who sent it.
+            || client.main_address.is_some() && !intent.is_passed_unchecked()
+            || [account, sent_as].contains(&sender)
+            || is_own && sender == requested
+            || is_publish_of_another;
+        if is_known { Ok(()) } else { self.authenticator.check_sender(client, account, &question.proof) }
+    }
+
+    pub(super) fn check_nonce_count(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: &ClientRequest,
+        question: &AuthorisationRequest,
+    ) -> Result<(), Refusal> {
+        if question.proof.is_digest() {
+            self.authenticator.count(&client.request, &question.realm, client.id.key, cx.now)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Counts a request against the rate of its account before it is proposed.
+    pub(super) fn charge(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: &ClientRequest,
+        intent: &Intent,
+        account: &str,
+    ) -> Result<(), Refusal> {
+        // A copy is not charged again.
+        let is_copy = cx.outbox.pending.is_proposed(client.id.key) || limits::is_recorded(cx, intent);
+        if cx.config.open || is_copy {
+            return Ok(());
+        }
+        let admitted = self.rates.admit(placement::hash(account.as_bytes()), cx.now.monotonic);
+        admitted.map_err(|TooOften { retry_after }| {
+            let after = u32::try_from(retry_after).unwrap_or(u32::MAX);
+            Refusal::TooMuch { bound: Bound::RequestsPerAccount, after }
+        })
+    }
+}
+
+/// Reports why a request with digest credentials was refused, if because of its digest or account.
+pub(super) fn note_login(
+    cx: &mut Context<'_>,
+    client: &ClientRequest,
+    question: &AuthorisationRequest,
+    authorisation: &Authorisation,
+    refusal: &Refusal,
+) {
+    let of_login = matches!(refusal, Refusal::WrongCredentials | Refusal::Denied { .. });
+    if !question.proof.is_digest() || !of_login {
+        return;
+    }
+    let why = match authorisation.decision {
+        Decision::Deny if authorisation.is_unknown => LoginFailure::UnknownAccount,
+        Decision::Deny if !matches!(authorisation.status, 401 | 407) => LoginFailure::Denied,
+        _ => LoginFailure::WrongPassword,
+    };
+    cx.outbox.push(Output::LoginRefused(LoginRefused {
+        account: question.subject.account.clone(),
+        source: client.source.clone(),
+        call_id: client.request.call_id().to_owned(),
+        why,
+        reason: authorisation.reason.clone(),
+    }));
+}
+
+/// Returns the sender of a message that a dispatcher has signed, because the upstream has authenticated the sender.
+fn verified_sender(cx: &Context<'_>, client: &ClientRequest) -> Result<Claim, Refusal> {
+    if !OwnRequests::new(&cx.config.secret).verify(&client.request, Signed::Sender) {
+        return Err(Refusal::UnknownSecret);
+    }
+    let sender = client.sender()?;
+    Ok(Claim { account: sender.to_string(), proof: Proof::Asserted(sender.uri()) })
+}
+
+/// A request in one of our dialogs needs no credentials if its flow and Contact are those of the dialog: the
+/// sender is the one that created the dialog.
+fn dialog_claim(cx: &Context<'_>, request: &Message, intent: &Intent) -> Option<Claim> {
+    let Intent::Subscribe(subscribe) = intent else { return None };
+    if subscribe.kind != SubscribeKind::InDialog {
+        return None;
+    }
+    let dialog = &cx.shard.subscription_of(&subscribe.local_tag)?.dialog;
+    let then = dialog.route_set().next()?;
+    let now = request.values(Name::RecordRoute).next()?;
+    let flow_now = subscribe.flow?;
+    // Usually it is the same token.
+    let same_flow = then.as_bytes() == now || route_flow(then)? == flow_now;
+    let is_same = same_flow && subscribe.remote_target() == dialog.remote_target();
+    is_same.then(|| Claim { account: dialog.watcher().to_owned(), proof: Proof::Dialog })
+}
