@@ -400,6 +400,10 @@ impl Jobs {
     }
 
     fn visit(&mut self, name: JobName, key: PresentityKey, term: u64, cx: &mut Context<'_>) {
+        debug_assert!(
+            self.term == Some(term) && cx.now.has_lease(),
+            "jobs run at the leader, with its lease"
+        );
         let after = match self.job(name).visit(&key, cx) {
             Next::Propose(mut command) => {
                 // The command may wait for a leader for 32 s, and must not replace what the next leader has set by then.

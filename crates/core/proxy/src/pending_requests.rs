@@ -266,11 +266,14 @@ impl PendingRequests {
         self.timers.remove(&(entry.due, key));
         entry.due = (now + wait).min(entry.gives_up_at(&self.timings).max(now));
         self.timers.insert((entry.due, key));
+        debug_assert!(self.entries.len() <= self.limits.window, "the pending requests have a limit");
+        debug_assert!(self.bytes <= self.limits.window_bytes, "their bytes have a limit");
     }
 
     fn refuse(&mut self, key: Key, now: Instant) {
         self.just_refused.add(key, now);
         if let Some(entry) = self.remove(key) {
+            debug_assert!(entry.is_refused(), "a 503 means that no manager has processed the request");
             self.outputs.push_back(Output::Refuse { request: entry.request });
         }
     }

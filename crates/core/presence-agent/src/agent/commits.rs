@@ -27,6 +27,10 @@ impl Agent {
         if !self.status.booted {
             self.maintenance.note_gap(&self.shard, entry.stamp, now.monotonic);
         }
+        debug_assert!(
+            entry.index > self.status.applied,
+            "each entry is applied once, in the order of the log"
+        );
         self.shard.begin_entry(entry.term, entry.calendar);
         let level = self.shard.level();
         let is_new = self.shard.is_new();

@@ -392,6 +392,12 @@ impl Deliveries {
         self.owned.get(&id).is_some_and(|delivery| delivery.sent == 1)
     }
 
+    /// Returns whether the NOTIFY in flight has this branch.
+    pub fn is_in_flight(&self, id: SubscriptionId, branch: &str) -> bool {
+        let in_flight = self.owned.get(&id).and_then(|delivery| delivery.in_flight.as_ref());
+        in_flight.is_some_and(|sent| *sent.branch == *branch)
+    }
+
     /// Handles a NOTIFY that was refused or timed out. If the state changed meanwhile, the new state is sent at
     /// once, else the NOTIFY is retried after a delay that doubles. `pause` is the Retry-After of the watcher,
     /// which changes do not shorten.

@@ -294,6 +294,19 @@ impl Notifier {
         target: NotifyTarget,
     ) -> bool {
         let dialog = &notify.subscription.dialog;
+        debug_assert!(
+            notify.subscription.may_see_state() || matches!(content, Content::Hidden),
+            "a pending or rejected watcher gets no state"
+        );
+        if let NotifyTarget::Subscription { .. } = target {
+            debug_assert_eq!(notify.subscription.owner, cx.config.node, "only the owner notifies");
+            debug_assert!(cx.now.has_lease(), "the owner notifies only with a lease");
+            debug_assert!(
+                self.deliveries.is_in_flight(id, notify.branch),
+                "a dialog has one NOTIFY in flight"
+            );
+            debug_assert!(notify.cseq < 1 << 31, "a dialog ends before its epochs are used up");
+        }
         let whole = |document| Some(Body { document, is_deflated: false });
         let (tag, body) = match content {
             Content::Hidden => (0, None),

@@ -159,6 +159,10 @@ impl Server<'_> {
                 self.responder.refuse(cx, client, &refusal);
             }
             (Intent::Subscribe(subscribe), Outcome::Subscribed { id, lifetime }) => {
+                debug_assert!(
+                    cx.shard.subscription(id).is_some(),
+                    "a 2xx follows the record in this replica"
+                );
                 self.notifier.handle_subscribed(cx, id, &subscribe);
                 if subscribe.kind == SubscribeKind::Initial && subscribe.is_pending() {
                     cx.outbox.count(MetricEvent::Pending);

@@ -191,6 +191,10 @@ impl Server<'_> {
                 self.authorise(cx, client, intent);
             }
             Ok(None) => {
+                debug_assert!(
+                    matches!(client.request.method(), Method::Cancel | Method::Bye),
+                    "a request that changes state gets its 2xx from the log"
+                );
                 let to_tag = cx.keys.tags.response_tag(client.id.key);
                 let bytes = responses::plain(&client.request, &to_tag, 200);
                 self.responder.respond_stateless(cx, client, bytes);

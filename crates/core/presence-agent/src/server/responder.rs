@@ -105,6 +105,10 @@ impl Responder {
         client: ClientRequest,
         refusal: &Refusal,
     ) {
+        debug_assert!(
+            !matches!(refusal, Refusal::Command(_)),
+            "refusals by the shared state come from the log"
+        );
         // Another copy of the request must get the same 503. If it were processed, the phone could get the 503 for a
         // request that is committed later.
         if *refusal == Refusal::Unavailable {

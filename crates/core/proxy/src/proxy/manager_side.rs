@@ -123,6 +123,7 @@ impl Proxy {
             }
             _ => {}
         }
+        debug_assert!(status < 200 || !self.pending.holds(back.key), "a request gets one final response");
         self.restart.record_response(response, now);
         self.throttle.record_response(Source::of(&back.to), status, response.method(), now);
         network.note(Note::Responded { key: back.key, status });

@@ -221,6 +221,13 @@ impl Subscription {
         is_new
     }
 
+    /// Returns whether the owner of this record can use no CSeq that the owner of the `earlier` record has used.
+    pub(crate) fn may_follow(&self, earlier: &Subscription) -> bool {
+        // The simulation is to find that mutant by what watchers receive.
+        let keeps_epoch = self.owner == earlier.owner || broken(Mutant::EpochStays);
+        self.epoch > earlier.epoch || self.epoch == earlier.epoch && keeps_epoch
+    }
+
     pub(crate) fn end(&mut self, why: Ended, moment: Moment) {
         self.ended = Some(why);
         self.asked_at = moment.at;

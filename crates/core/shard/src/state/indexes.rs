@@ -51,6 +51,10 @@ impl Indexes {
         before: Option<&Subscription>,
         after: Option<&Subscription>,
     ) {
+        debug_assert!(
+            before.zip(after).is_none_or(|(before, after)| after.may_follow(before)),
+            "the epoch never falls, and rises with a new owner"
+        );
         let deadline = |subscription: &Subscription| subscription.expires_at;
         let ended = |subscription: Option<&Subscription>| {
             usize::from(subscription.is_some_and(|subscription| subscription.ended.is_some()))

@@ -158,12 +158,17 @@ impl Shard {
 
     /// Applies a command at log position `at`, in an entry with the timestamp `now`.
     pub fn apply(&mut self, command: Kind, at: Position, now: Timestamp) -> Applied {
+        let former_level = self.level;
+        let former_stamp = self.stamp;
         let corrected = self.advance_clocks(now);
         self.position = at;
         let moment = Moment { at, now: self.stamp, date: self.calendar_time(self.stamp) };
         let mut applied = self.perform(command, moment).with(corrected);
         applied.effects.extend(self.report_watchers(at));
         self.indexes.take_counted(&mut self.counted);
+        debug_assert!(self.level >= former_level, "the level of a group never falls");
+        debug_assert!(self.stamp >= former_stamp, "log time never goes back");
+        debug_assert!(!applied.is_refused_change(), "a refused command changes nothing that watchers see");
         applied
     }
 
@@ -352,9 +357,11 @@ impl Shard {
             }
             None => {}
         }
+        debug_assert!(!self.has_moved(slot), "a slot belongs to one log");
         let tag = EntityTag::minted(slot, moment.at);
         let (fresh, expires_from) = (tag.clone(), self.expires_from);
         let applied = self.change(key, slot, tag, moment, |presentity| {
+            debug_assert!(presentity.publications.get(&fresh).is_none(), "an entity-tag is used once");
             presentity.publish(publish, fresh, expires_from, moment)
         });
         // The newer publication may be removed before another copy of this request is applied.
@@ -562,6 +569,13 @@ impl Applied {
 
     fn refused(refusal: impl Into<CommandRefusal>) -> Applied {
         Applied::outcome(Outcome::Refused(refusal.into()))
+    }
+
+    fn is_refused_change(&self) -> bool {
+        let is_change = |effect: &Effect| {
+            matches!(effect, Effect::PresentityChanged(_) | Effect::Recorded(..) | Effect::NotifyDue(_))
+        };
+        matches!(self.outcome, Outcome::Refused(_)) && self.effects.iter().any(is_change)
     }
 
     fn outcome(outcome: Outcome) -> Applied {

@@ -123,6 +123,10 @@ impl Shard {
     /// An active subscription ends and stays as a tombstone until its final NOTIFY is delivered. One that ended
     /// before is removed, unless its watcher waits.
     pub(super) fn expire_subscription(&mut self, id: SubscriptionId, moment: Moment) -> Option<Effect> {
+        debug_assert!(
+            self.subscription(id).is_none_or(|subscription| subscription.expires_at <= moment.now),
+            "only the recorded lifetime lets a subscription expire"
+        );
         if self.subscription(id)?.ended.is_some() {
             if !self.keep_waiting(id, moment) {
                 self.drop_subscription(id);
@@ -170,6 +174,10 @@ impl Shard {
         id: SubscriptionId,
         change: impl FnOnce(&mut Subscription) -> T,
     ) -> Option<T> {
+        debug_assert!(
+            !self.has_moved(id.slot()) || self.subscription(id).is_none(),
+            "a slot belongs to one log"
+        );
         let subscription = self.slots.get_mut(id.slot()).subscriptions.get_mut(&id)?;
         let before = subscription.clone();
         let result = change(Arc::make_mut(subscription));
