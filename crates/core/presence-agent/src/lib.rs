@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `values`, `settings`, [`config`], [`api`] | what all parts share, and the requests of the API |
 //! | [`exchange`] | the calls and feeds between groups, as values |
+//! | `subscription_log` | the lines of the log that explain one subscription |
 //! | `requests`, [`auth`] | SIP requests and answers of billing as values |
 //! | `gate` | what a reader may see; the only way to a composed document |
 //! | `context` | what a part gets of the agent: the state to read, the gate and the outbox |
@@ -37,6 +38,7 @@ mod requests;
 mod server;
 mod settings;
 mod subscriber;
+mod subscription_log;
 mod values;
 
 pub use agent::{Agent, driver};

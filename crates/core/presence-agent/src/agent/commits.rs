@@ -16,6 +16,7 @@ use crate::mutants::{Mutant, broken};
 use crate::operations::writes;
 use crate::requests::responses::Refusal;
 use crate::shard::{CommandRefusal, Effect, Outcome};
+use crate::subscription_log::log_request;
 use crate::values::{LogEntry, Now, Ticket};
 
 impl Agent {
@@ -92,6 +93,10 @@ impl Agent {
         }
         match self.outbox.pending.take(ticket) {
             Some(Waiting::Commit { client, .. }) => {
+                log_request!(
+                    client,
+                    "Left a SUBSCRIBE unanswered, because its outcome in the log is unknown"
+                );
                 self.outbox.pending.note_lost(client.id.key, now.monotonic);
                 self.responder.transactions.abandon(&client.transaction);
             }

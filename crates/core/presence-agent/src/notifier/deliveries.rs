@@ -476,6 +476,11 @@ impl Deliveries {
         self.retries.first().map(|(at, _)| *at)
     }
 
+    pub fn awaits_retry(&self, id: SubscriptionId) -> bool {
+        let failures = self.owned.get(&id).and_then(|delivery| delivery.failures.as_ref());
+        failures.is_some_and(|failures| failures.retry_at.is_some())
+    }
+
     /// Returns the subscriptions whose watchers lack the newest state.
     pub fn dirty(&self) -> &BTreeSet<SubscriptionId> {
         &self.dirty

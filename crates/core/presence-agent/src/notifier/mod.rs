@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::requests::subscribe::Condition;
+use crate::subscription_log::log_subscription;
 use crate::values::disposition::Disposition;
 use crate::values::next_hop::NextHop;
 use deliveries::Deliveries;
@@ -199,6 +200,15 @@ impl Notifier {
         moved.collect::<Vec<_>>().into_iter().for_each(|id| self.disown(id));
     }
 
+    /// Drops a subscription that another manager owns.
+    fn hand_over(&mut self, cx: &Context<'_>, id: SubscriptionId) {
+        log_subscription!(
+            cx.shard.subscription(id).filter(|_| self.deliveries.has(id)),
+            "Another manager notifies the watcher"
+        );
+        self.disown(id);
+    }
+
     /// Drops a subscription and its NOTIFY in flight, whose CSeq may now be used by another owner.
     fn disown(&mut self, id: SubscriptionId) {
         self.lists.disown(id);
@@ -270,7 +280,7 @@ impl Notifier {
             Effect::SubscriptionStateSet(id) => self.handle_state_set(cx, id),
             Effect::SubscriptionEnded(id) => self.disown(id),
             Effect::SubscriptionMoved { id, to, .. } if to == cx.config.node => self.handle_gained(cx, id),
-            Effect::SubscriptionMoved { id, from, .. } if from == cx.config.node => self.disown(id),
+            Effect::SubscriptionMoved { id, from, .. } if from == cx.config.node => self.hand_over(cx, id),
             _ => {}
         }
         if let Effect::NotifyDue(id)
@@ -378,6 +388,28 @@ impl Notifier {
             let subscription = || cx.shard.subscription(id);
             self.deliveries
                 .wake_if(id, || Some(cx.shard.due_position_with(subscription()?, Some(presentity))));
+            log_subscription!(
+                self.obstacle(cx, id).and_then(|_| subscription()),
+                cause = self.obstacle(cx, id),
+                "Withheld a NOTIFY"
+            );
+        }
+    }
+
+    /// Returns why a change cannot be sent to a watcher at once, for the log.
+    fn obstacle(&self, cx: &Context<'_>, id: SubscriptionId) -> Option<&'static str> {
+        if !self.deliveries.dirty().contains(&id) {
+            None
+        } else if self.deliveries.watcher(id).is_none() {
+            Some("the previous NOTIFY has no response yet")
+        } else if self.deliveries.awaits_retry(id) {
+            Some("the previous NOTIFY has failed, and its retry is not due")
+        } else if !cx.now.has_lease() {
+            Some("this manager has no contact with a majority")
+        } else if !self.clients.has_room() {
+            Some("too many NOTIFYs have no response yet")
+        } else {
+            None
         }
     }
 
@@ -390,12 +422,17 @@ impl Notifier {
     /// Adds an owned subscription to the deliveries, or drops it if another node owns it.
     fn own(&mut self, cx: &mut Context<'_>, id: SubscriptionId, delivered: Position) {
         let owned = cx.shard.subscription(id).filter(|subscription| subscription.owner == cx.config.node);
-        let Some(subscription) = owned else { return self.disown(id) };
+        let Some(subscription) = owned else { return self.hand_over(cx, id) };
         let (epoch, is_list) = (subscription.epoch, subscription.dialog.is_list());
         if subscription.ended.is_some() {
             self.peers.end(id, cx.now.monotonic);
         } else if subscription.is_pending() {
             self.peers.retain(id, |_| false);
+        }
+        if let Some(ended) = subscription.ended {
+            log_subscription!(owned, reason = ended.as_str(), "The subscription has ended");
+        } else {
+            log_subscription!(owned, state = ?subscription.state(), "This manager notifies the watcher");
         }
         let continues = self.deliveries.continues_versions(id, epoch, self.scan.is_some());
         if let Some(branch) = self.deliveries.own(id, epoch, delivered) {
@@ -424,6 +461,12 @@ impl Notifier {
         let disposition = Disposition::of(status, pause.is_some());
         cx.outbox.push(Output::Metric(MetricEvent::NotifyDone(disposition)));
         let NotifyTarget::Subscription { id, epoch } = tag else { return };
+        log_subscription!(
+            cx.shard.subscription(id),
+            status,
+            result = disposition.as_str(),
+            "A NOTIFY has ended"
+        );
         let Some((subscription, due)) =
             with_due_position(cx.shard, id).filter(|(subscription, _)| subscription.epoch == epoch)
         else {
@@ -456,7 +499,7 @@ impl Notifier {
         self.deliveries.note_failure(id, status);
         self.lists.handle_failed(id, status);
         if ends {
-            self.propose_end(cx, id, epoch);
+            self.propose_end(cx, id, epoch, "its NOTIFYs fail");
         }
     }
 
@@ -464,7 +507,8 @@ impl Notifier {
         cx.outbox.propose(Waiting::RaiseEpoch(id), Kind::RaiseEpoch(v1::RaiseEpoch { id: id.0, epoch }));
     }
 
-    fn propose_end(&mut self, cx: &mut Context<'_>, id: SubscriptionId, epoch: u32) {
+    fn propose_end(&mut self, cx: &mut Context<'_>, id: SubscriptionId, epoch: u32, cause: &str) {
+        log_subscription!(cx.shard.subscription(id), cause, "Ending the subscription");
         let end = v1::EndSubscription { id: id.0, epoch };
         cx.outbox.propose(Waiting::EndSubscription(id), Kind::EndSubscription(end));
     }

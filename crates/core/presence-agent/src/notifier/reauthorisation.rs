@@ -13,6 +13,7 @@ use crate::context::pending::{AuthorisationPurpose, Waiting};
 use crate::context::{Context, MetricEvent, Output};
 use crate::features::addresses;
 use crate::shard::{Capability, Ended, SubscriptionId, route_flow};
+use crate::subscription_log::log_subscription;
 
 /// No step begins while so many questions are open, so that billing keeps room for the requests of phones.
 const BUSY: usize = 32;
@@ -72,11 +73,23 @@ impl Notifier {
         };
         let (dialog, epoch) = (&subscription.dialog, subscription.epoch);
         if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {
-            return self.propose_subscription_state(cx, id, epoch, SubscriptionState::Rejected);
+            return self.propose_subscription_state(
+                cx,
+                id,
+                epoch,
+                SubscriptionState::Rejected,
+                "the tenants have changed",
+            );
         }
         // A phone that has the new password subscribes again at once (RFC 6665 section 4.1.3).
         if self.rechecks.of_former_passwords.contains(&id) {
-            return self.propose_subscription_state(cx, id, epoch, SubscriptionState::Deactivated);
+            return self.propose_subscription_state(
+                cx,
+                id,
+                epoch,
+                SubscriptionState::Deactivated,
+                "the password has changed",
+            );
         }
         let (watcher, realm) = (dialog.watcher(), subscription.presentity());
         let address = dialog.address();
@@ -96,6 +109,7 @@ impl Notifier {
         epoch: u32,
         authorisation: &Authorisation,
     ) {
+        log_subscription!(cx.shard.subscription(id), decision = ?authorisation.decision, "Billing decided");
         let Some(billing) = cx.gate.billing_state(authorisation) else {
             self.rechecks.pause(cx.now.monotonic);
             return self.rechecks.add(id);
@@ -118,7 +132,13 @@ impl Notifier {
             _ => cx.gate.subscription_state(watcher, presentity, subscription.dialog.package(), billing),
         };
         if subscription.state() != state {
-            return self.propose_subscription_state(cx, id, epoch, state);
+            return self.propose_subscription_state(
+                cx,
+                id,
+                epoch,
+                state,
+                "billing and the rules decided again",
+            );
         }
         self.lists.authorise_all(cx, id);
     }
@@ -133,7 +153,13 @@ impl Notifier {
         let Some(subscription) = moved.filter(|_| cx.shard.level().has(Capability::AddressOwners)) else {
             return false;
         };
-        self.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Deactivated);
+        self.propose_subscription_state(
+            cx,
+            id,
+            subscription.epoch,
+            SubscriptionState::Deactivated,
+            "the address belongs to another user",
+        );
         true
     }
 
@@ -162,7 +188,9 @@ impl Notifier {
         id: SubscriptionId,
         epoch: u32,
         state: SubscriptionState,
+        cause: &str,
     ) {
+        log_subscription!(cx.shard.subscription(id), ?state, cause, "Changing the subscription");
         let command = v1::SetSubscriptionState { id: id.0, epoch, state: state.into() };
         cx.outbox.propose(Waiting::SetSubscriptionState(id), Kind::SetSubscriptionState(command));
     }

@@ -73,12 +73,20 @@ impl Notifier {
         let (dialog, is_pending) = (&subscription.dialog, subscription.is_pending());
         let (watcher, presentity) = (dialog.watcher(), dialog.presentity());
         match cx.gate.subscription_state(watcher, presentity, dialog.package(), subscription.state()) {
-            SubscriptionState::Rejected => {
-                self.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Rejected)
-            }
-            SubscriptionState::Pending if !is_pending => {
-                self.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Pending)
-            }
+            SubscriptionState::Rejected => self.propose_subscription_state(
+                cx,
+                id,
+                subscription.epoch,
+                SubscriptionState::Rejected,
+                "the rules have changed",
+            ),
+            SubscriptionState::Pending if !is_pending => self.propose_subscription_state(
+                cx,
+                id,
+                subscription.epoch,
+                SubscriptionState::Pending,
+                "the rules have changed",
+            ),
             _ if have_changed => {
                 // Billing may have left the decision to the presentity, which then was made by a rule.
                 if is_pending || !cx.gate.has_own_rule_for(watcher, presentity) {

@@ -18,6 +18,7 @@ use crate::context::{Context, MetricEvent, Output};
 use crate::exchange::WatchState;
 use crate::requests::subscribe::{Condition, SubscribeRequest};
 use crate::shard::{Bound, Capability, Dialog, Ended, Subscription, SubscriptionId};
+use crate::subscription_log::log_subscription;
 use crate::values::next_hop::NextHop;
 
 /// What the next NOTIFY says about the state.
@@ -52,6 +53,12 @@ impl Notifier {
                 self.allowance -= 1;
                 if !self.deliveries.defers(id, || NextHop::of(&cx.shard.subscription(id)?.dialog)) {
                     self.notify(cx, id);
+                } else {
+                    log_subscription!(
+                        cx.shard.subscription(id),
+                        cause = "the dispatcher lags",
+                        "Withheld a NOTIFY"
+                    );
                 }
             }
         }
@@ -159,21 +166,27 @@ impl Notifier {
         let due = cx.shard.due_position_with(subscription, presentity);
         // The answer to a request of the watcher, and a change of the subscription's state, are sent in any case and at once.
         let is_due = watcher.delivered < subscription.asked_at;
+        let withheld = |cause: &str| log_subscription!(Some(subscription), cause, "Withheld a NOTIFY");
         // A NOTIFY states whole seconds, and a phone would refresh too late. The refresh or the end brings the change.
         if let (false, left @ 1..1_000) = (is_due, subscription.expires_at.0.saturating_sub(cx.now.log.0)) {
+            withheld("the subscription expires within a second");
             return self.retry_later(cx, id, Some(Duration::from_millis(left)));
         }
         let rates = self.pacing.rates(id, subscription);
         if !is_due && rates.is_some_and(|rates| self.pacing.holds(id, rates, cx.now.monotonic)) {
-            return;
+            return withheld("the watcher has asked for a lower rate");
         }
         let content = match self.content(cx, id, subscription, is_due) {
             Ok(Content::Document(shown)) if !is_due && shown.hash == watcher.document => {
+                withheld("the watcher has this document");
                 return self.deliveries.skip(id, due);
             }
             Ok(content) => content,
-            Err(Readiness::Waiting) => return,
-            Err(_) => return self.deliveries.skip(id, due),
+            Err(Readiness::Waiting) => return withheld("billing, a group or a peer has not answered yet"),
+            Err(_) => {
+                withheld("nothing that the watcher may see has changed");
+                return self.deliveries.skip(id, due);
+            }
         };
         if is_due || watcher.document == 0 {
             // A difference needs a document that the watcher has accepted (RFC 5263 section 4.4).
@@ -191,7 +204,9 @@ impl Notifier {
             Some(NextNotify::Send { cseq, version, hop }) => (cseq, version, hop),
             Some(NextNotify::EpochUsedUp) => return self.raise_epoch(cx, id, epoch),
             // The watcher gets a 481 at its next refresh and subscribes again.
-            Some(NextNotify::DialogUsedUp) => return self.propose_end(cx, id, epoch),
+            Some(NextNotify::DialogUsedUp) => {
+                return self.propose_end(cx, id, epoch, "its CSeqs are used up");
+            }
             None => return,
         };
         // A request may have brought another token.
@@ -206,6 +221,7 @@ impl Notifier {
         if !hop.is_some_and(|hop| {
             self.send(cx, id, &notify, content, hop, NotifyTarget::Subscription { id, epoch })
         }) {
+            withheld("the dialog has no usable route");
             return self.retry_later(cx, id, None);
         }
         rates.into_iter().for_each(|rates| self.pacing.sent(id, rates, cx.now.monotonic));
@@ -275,9 +291,13 @@ impl Notifier {
         let dialog = &subscription.dialog;
         match self.peers.state(cx, id, dialog, &subscription.presentity()).ok_or(Readiness::Waiting)? {
             WatchState::Active(shown) => return Ok(shown),
-            WatchState::Terminated(_) if subscription.ended.is_none() => {
-                self.propose_subscription_state(cx, id, subscription.epoch, v1::SubscriptionState::Rejected)
-            }
+            WatchState::Terminated(_) if subscription.ended.is_none() => self.propose_subscription_state(
+                cx,
+                id,
+                subscription.epoch,
+                v1::SubscriptionState::Rejected,
+                "the peer refuses the watcher",
+            ),
             WatchState::Terminated(_) | WatchState::Pending => {}
         }
         Ok(watch::document_of_peer(cx, dialog, dialog.presentity(), &[]))
@@ -335,6 +355,13 @@ impl Notifier {
             .start(notify.branch.clone(), bytes.clone(), hop.reliable, target, cx.now.monotonic)
             .is_ok();
         if started {
+            log_subscription!(
+                Some(notify.subscription),
+                cseq = notify.cseq,
+                has_state = body.is_some(),
+                dispatcher = %hop.address,
+                "Sent a NOTIFY"
+            );
             cx.outbox.push(Output::Send { next_hop: hop.address, bytes });
         }
         started

@@ -89,7 +89,7 @@ impl Refusal {
     }
 
     /// Returns the SIP status, and a reason phrase where the standard one is not specific enough.
-    fn status(&self) -> (u16, Option<&str>) {
+    pub fn status(&self) -> (u16, Option<&str>) {
         match self {
             Refusal::Fault(fault) => (fault.status, Some(fault.reason)),
             Refusal::Challenge(_) => (401, None),
@@ -126,6 +126,15 @@ impl Refusal {
             Refusal::Short(_) => (503, Some("Manager Is Short Of Memory")),
             Refusal::UnknownSecret => (503, Some("Dispatcher Has Another Secret")),
             Refusal::NotServing(reason) => (503, Some(reason)),
+        }
+    }
+
+    /// Describes the refusal for the log, without the nonces of a challenge.
+    pub fn cause(&self) -> String {
+        match self {
+            Refusal::Challenge(_) => "the request has no valid credentials".to_owned(),
+            Refusal::Command(refusal) => refusal.to_string(),
+            refusal => format!("{refusal:?}"),
         }
     }
 }

@@ -3,7 +3,6 @@
 use placement::PresentityKey;
 use presence::package;
 use proto::v1::SubscriptionState;
-use sip::Message;
 use sip::control::Onward;
 
 use crate::auth::{Authorisation, AuthorisationRequest, Decision};
@@ -18,6 +17,7 @@ use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
 use crate::server::{Server, limits, senders};
 use crate::shard::SubscriptionId;
+use crate::subscription_log::log_request;
 
 impl Server<'_> {
     pub(super) fn authorise(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent) {
@@ -59,6 +59,7 @@ impl Server<'_> {
         authorisation: &Authorisation,
     ) {
         let account = authorisation.account(question);
+        log_request!(client, decision = ?authorisation.decision, reason = authorisation.reason, "Billing decided");
         let evaluated = self.senders.authenticator.evaluate(&client.request, question, authorisation);
         if let Err(refusal) = &evaluated {
             senders::note_login(cx, &client, question, authorisation, refusal);
@@ -92,8 +93,7 @@ impl Server<'_> {
                 }
             }
         }
-        let granted =
-            identified.and_then(|()| self.grant(cx, &client.request, &mut intent, question, authorisation));
+        let granted = identified.and_then(|()| self.grant(cx, &client, &mut intent, question, authorisation));
         let counted = granted.and_then(|()| self.senders.check_nonce_count(cx, &client, question));
         match counted.and_then(|()| self.senders.charge(cx, &client, &intent, account)) {
             Ok(()) if self.is_for_upstream(cx, &client, &intent, authorisation) => {
@@ -140,7 +140,13 @@ impl Server<'_> {
         let subscription = subscription
             .filter(|subscription| subscription.ended.is_none() && subscription.dialog.watcher() == account);
         if let Some((id, subscription)) = SubscriptionId::of(&subscribe.local_tag).zip(subscription) {
-            self.notifier.propose_subscription_state(cx, id, subscription.epoch, SubscriptionState::Rejected);
+            self.notifier.propose_subscription_state(
+                cx,
+                id,
+                subscription.epoch,
+                SubscriptionState::Rejected,
+                "a refresh was denied",
+            );
         }
     }
 
@@ -148,12 +154,13 @@ impl Server<'_> {
     fn grant(
         &mut self,
         cx: &mut Context<'_>,
-        request: &Message,
+        client: &ClientRequest,
         intent: &mut Intent,
         question: &AuthorisationRequest,
         authorisation: &Authorisation,
     ) -> Result<(), Refusal> {
         let account = authorisation.account(question);
+        let request = &client.request;
         let denied = |status, reason| Err(Refusal::Denied { status, reason });
         if intent.is_of_watcher() {
             self.addresses.note_watcher(cx, question, authorisation);
@@ -166,6 +173,7 @@ impl Server<'_> {
                     cx.gate.admit(account, subscribe.presentity.as_str(), subscribe.package, authorisation)
                 };
                 let Some(state @ (SubscriptionState::Active | SubscriptionState::Pending)) = state else {
+                    log_request!(client, "The rules of the presentity or its tenant refuse the watcher");
                     return denied(403, String::new());
                 };
                 subscribe.read_list(request, account, cx.config, cx.shard.level())?;

@@ -15,6 +15,7 @@ use crate::requests::register::RegisterRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::SubscribeRequest;
 use crate::shard::Bound;
+use crate::subscription_log::log_request;
 use crate::values::LinkId;
 
 pub(crate) struct Responder {
@@ -46,6 +47,7 @@ impl Responder {
         subscribe: &SubscribeRequest,
         expires: u32,
     ) {
+        log_request!(client, kind = ?subscribe.kind, event = subscribe.package.name, expires, "Accepted a SUBSCRIBE");
         let bytes = responses::subscribed(
             &client.request,
             &subscribe.local_tag,
@@ -76,6 +78,7 @@ impl Responder {
 
     /// Lets the dispatcher send a request onward.
     pub(super) fn respond_onward(&mut self, cx: &mut Context<'_>, client: ClientRequest, onward: &Onward) {
+        log_request!(client, "Passed a SUBSCRIBE to the upstream, because no account has the name");
         let bytes = onward.response(&client.request, &cx.keys.tags.response_tag(client.id.key));
         self.respond_stateless(cx, client, bytes);
     }
@@ -160,5 +163,6 @@ fn refusal_response(cx: &Context<'_>, client: &ClientRequest, refusal: &Refusal)
     if *refusal == Refusal::Unavailable && cx.outbox.pending.has_copy(client.id.key, cx.now.monotonic) {
         return None;
     }
+    log_request!(client, status = refusal.status().0, cause = refusal.cause(), "Refused a SUBSCRIBE");
     Some(responses::refused(&client.request, &cx.keys.tags.response_tag(client.id.key), refusal))
 }

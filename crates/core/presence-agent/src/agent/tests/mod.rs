@@ -6,4 +6,5 @@ mod log_in;
 mod maintenance;
 mod reads;
 mod requests;
+mod subscription_log;
 mod writes;

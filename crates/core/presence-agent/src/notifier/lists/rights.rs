@@ -19,6 +19,7 @@ use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, EntryId, Waiting};
 use crate::shard::{Capability, SubscriptionId};
+use crate::subscription_log::log_subscription;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Decision {
@@ -95,6 +96,12 @@ impl Lists {
         self.turns.open -= 1;
         if let Some(list) = self.lists.get_mut(&id).filter(|list| list.generation == generation) {
             list.rights.open -= 1;
+            log_subscription!(
+                Some(&list.subscription),
+                entry = list.watches[usize::from(place)].entry.key.as_str(),
+                decision = ?answer.decision,
+                "Billing decided"
+            );
             match cx.gate.billing_state(answer) {
                 Some(billing) => {
                     list.rights.pauses = 0;
