@@ -369,7 +369,7 @@ impl Groups {
         let server = |group| {
             Server::with(Config {
                 group: GroupId(group),
-                slots: SlotTable::round_robin(count),
+                initial_slots: SlotTable::round_robin(count),
                 ..config(true)
             })
         };

@@ -93,7 +93,7 @@ impl Replica {
             group: group_id(group),
             incarnation,
             open: false,
-            slots,
+            initial_slots: slots,
             sent_by: format!("10.0.0.{node}:7070"),
             settings,
             ..Config::for_tests(SECRET)

@@ -1,13 +1,13 @@
-//! The configuration of the agent. `Shard::apply` reads none of it, so nodes with different settings hold the same
-//! state.
+//! The configuration of the agent, which never changes while it runs. `Shard::apply` reads none of it, so nodes with different
+//! settings hold the same state.
 
-use people::Served;
-use placement::{ClusterId, GroupId, NodeId, PresentityKey, Slot, SlotTable};
+use placement::{ClusterId, GroupId, NodeId, SlotTable};
 use sip::{Rate, Secret};
 
-pub use crate::settings::{Expires, LampState, Lamps, Settings, SharedMailbox};
 use crate::shard::Level;
 use crate::values::tenants::Tenants;
+
+pub use crate::settings::{Expires, LampState, Lamps, Settings, SharedMailbox};
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -22,8 +22,8 @@ pub struct Config {
     pub incarnation: u64,
     /// The domains of the settings, in lower case. Requests for others are refused, unless a tenant of the roster has them.
     pub domains: Vec<String>,
-    /// Which users may watch which across domains.
-    pub tenants: Tenants,
+    /// Which users may watch which across domains, by the settings alone.
+    pub configured_tenants: Tenants,
     pub peers: Vec<Peer>,
     /// Shared by the cluster. The keys for nonces, tags and flow tokens are derived from it.
     pub secret: Secret,
@@ -31,10 +31,8 @@ pub struct Config {
     pub open: bool,
     /// The roster has the accounts of phones, so billing is not asked.
     pub has_accounts: bool,
-    /// The tenants and people of the roster together with the settings. The agent sets it.
-    pub served: Served,
-    /// The groups of the presentities.
-    pub slots: SlotTable,
+    /// The groups of the presentities when the agent starts.
+    pub initial_slots: SlotTable,
     /// `host:port` of this manager's SIP link, for the Via of its requests.
     pub sent_by: String,
     pub settings: Settings,
@@ -58,13 +56,6 @@ impl Config {
         self.peers.iter().find(|peer| peer.domains.iter().any(|own| own == domain))
     }
 
-    pub fn serves(&self, domain: &str) -> bool {
-        // A domain may end with the dot of the DNS root.
-        let domain = domain.strip_suffix('.').unwrap_or(domain);
-        self.domains.iter().any(|ours| ours.eq_ignore_ascii_case(domain))
-            || self.served.tenant_of(&domain.to_ascii_lowercase()).is_some()
-    }
-
     /// Returns a configuration for tests and benches: the only manager of `lab.test`, without authentication.
     pub fn for_tests(secret: &str) -> Config {
         Config {
@@ -75,22 +66,16 @@ impl Config {
             group: GroupId(1),
             incarnation: 1,
             domains: vec!["lab.test".into()],
-            tenants: Tenants::default(),
+            configured_tenants: Tenants::default(),
             peers: Vec::new(),
             secret: Secret::new(secret),
             open: true,
             has_accounts: false,
-            served: Served::default(),
-            slots: SlotTable::round_robin(1),
+            initial_slots: SlotTable::round_robin(1),
             sent_by: "127.0.0.1:7101".into(),
             settings: Settings::for_tests(),
             limits: AgentLimits::default(),
         }
-    }
-
-    /// Returns whether the state of this presentity is in the group of the agent.
-    pub fn holds(&self, key: &PresentityKey) -> bool {
-        self.slots.group_of(Slot::of(key)) == self.group
     }
 }
 

@@ -111,7 +111,7 @@ const MAX_PROPOSED: usize = 256;
 
 /// Outputs the connectors and PBXs in this group, while the catalogue does not have those of all groups.
 pub(crate) fn report_unmoved(cx: &mut Context<'_>) {
-    if cx.config.served.roster.documents().unmoved_slots() == 0 {
+    if cx.env.served.roster.documents().unmoved_slots() == 0 {
         return;
     }
     let mut settings = proto::v1::StoredSettings::default();

@@ -10,6 +10,7 @@
 //! | `values`, `settings`, [`config`], [`api`] | what all parts share, and the requests of the API |
 //! | [`exchange`] | the calls and feeds between groups, as values |
 //! | `subscription_log` | the lines of the log that explain one subscription |
+//! | `environment` | the catalogue, the table of slots and the level, which change while the configuration stays |
 //! | `requests`, [`auth`] | SIP requests and answers of billing as values |
 //! | `gate` | what a reader may see; the only way to a composed document |
 //! | `context` | what a part gets of the agent: the state to read, the gate and the outbox |
@@ -27,6 +28,7 @@ pub mod auth;
 mod billing;
 pub mod config;
 mod context;
+mod environment;
 pub mod exchange;
 mod features;
 mod gate;

@@ -9,9 +9,9 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use crate::config::Config;
 use crate::context::pending::Waiting;
 use crate::context::{Context, Outbox};
+use crate::environment::Environment;
 use crate::features::ownership::{Ownership, rank_of};
 use crate::notifier::Notifier;
 use crate::shard::{Capability, Level, RecentChanges, Shard};
@@ -110,7 +110,7 @@ impl Maintenance {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.next = cx.now.monotonic + EVERY;
         if std::mem::take(&mut self.boot_failed) {
-            propose_boot(cx.outbox, cx.config, 0);
+            propose_boot(cx.outbox, cx.env, 0);
         }
     }
 
@@ -259,14 +259,14 @@ fn decided_in(cx: &Context<'_>, term: u64) -> u64 {
 }
 
 /// Proposes the Boot of this start, which raises the epochs of this node's subscriptions from `from_slot` on.
-pub(crate) fn propose_boot(outbox: &mut Outbox, config: &Config, from_slot: u16) {
-    let level = Level::new(config.level);
+pub(crate) fn propose_boot(outbox: &mut Outbox, env: &Environment, from_slot: u16) {
+    let level = Level::new(env.level);
     let boot = v1::Boot {
-        node: config.node.0,
-        incarnation: config.incarnation,
+        node: env.config.node.0,
+        incarnation: env.config.incarnation,
         level: level.recorded(),
         from_slot: from_slot.into(),
-        is_only_group: level.has(Capability::Catalogue) && config.slots.groups().len() == 1,
+        is_only_group: level.has(Capability::Catalogue) && env.slots.groups().len() == 1,
     };
     outbox.propose(Waiting::Boot, Kind::Boot(boot));
 }

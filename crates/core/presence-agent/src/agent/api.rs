@@ -116,13 +116,13 @@ impl Agent {
         if fact == Fact::CallRules && !key.is_domain() {
             return decision::stored_rules(&self.shard, key);
         }
-        let stored = self.shard.current_document(&self.config.served.roster, key, fact)?;
+        let stored = self.shard.current_document(&self.env.served.roster, key, fact)?;
         Some((stored.document.clone(), stored.changed_at))
     }
 
     /// Returns the state of a presentity for a token or a connector.
     pub fn presentity(&mut self, key: &PresentityKey) -> PresentityState {
-        let mut gate = self.gate.gate(&self.shard, &self.config, self.shard.stamp());
+        let mut gate = self.gate.gate(&self.shard, &self.env, self.shard.stamp());
         let shown = state(key.clone(), &gate.show(Reader::Operator, key.as_str(), package::presence()));
         let Some(stored) = self.shard.presentity(key) else {
             return PresentityState { as_of: self.shard.position(), ..shown };
@@ -139,7 +139,7 @@ impl Agent {
 
     /// Returns the status of a user for the lamps of a PBX.
     pub fn own_status(&mut self, key: &PresentityKey) -> crate::OwnStatus {
-        self.gate.gate(&self.shard, &self.config, self.shard.stamp()).own_status(key)
+        self.gate.gate(&self.shard, &self.env, self.shard.stamp()).own_status(key)
     }
 
     /// Returns whether there is any state of a presentity besides its watchers.

@@ -37,7 +37,7 @@ impl Agent {
     pub(super) fn use_authorisation(&mut self, answered: Answered, now: Now) {
         let Answered { purpose, ref question, ref authorisation } = answered;
         let Some(purpose) = self.unless_moved(purpose, question, now) else { return };
-        let of_peer = peers::answer(&self.config, question, authorisation);
+        let of_peer = peers::answer(&self.env, question, authorisation);
         let authorisation = of_peer.as_ref().unwrap_or(authorisation);
         let denial = self.denial_of_outsider(question, authorisation);
         let authorisation = denial.as_ref().unwrap_or(authorisation);

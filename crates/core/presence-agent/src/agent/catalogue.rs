@@ -9,7 +9,7 @@ use sip::Instant;
 use super::driver::Input;
 use super::{Agent, context};
 use crate::api::{ApiRequest, SetDocument};
-use crate::config::Config;
+use crate::environment::Environment;
 use crate::exchange::FeedUpdate;
 use crate::shard::{Bound, Shard};
 use crate::values::Now;
@@ -27,7 +27,7 @@ impl Agent {
         if !self.needs_catalogue(&input, Duration::ZERO) {
             return Some(input);
         }
-        if self.delayed.len() >= self.config.limits.pending {
+        if self.delayed.len() >= self.env.config.limits.pending {
             self.outbox.note_full(Bound::Pending);
             self.catalogue.version.give_up();
             return Some(input);
@@ -65,7 +65,7 @@ impl Agent {
 
     /// Returns whether the catalogue of this manager is older than the group has recorded.
     pub(super) fn lacks_catalogue(&self) -> bool {
-        self.shard.is_ahead_of(&self.config.served.roster)
+        self.shard.is_ahead_of(&self.env.served.roster)
     }
 
     pub(super) fn tick_catalogue(&mut self, leads: bool, now: Now) {
@@ -84,7 +84,7 @@ impl Agent {
     /// Applies the documents and the rights of a catalogue that has replaced `before`.
     pub(super) fn follow_catalogue(&mut self, before: &Roster, now: Now) {
         let cx = &mut context!(self, now);
-        let catalogue = &cx.config.served.roster;
+        let catalogue = &cx.env.served.roster;
         if catalogue.rights() == before.rights() {
             return;
         }
@@ -105,8 +105,8 @@ impl Agent {
 }
 
 /// Returns the clocks without the lease while the catalogue is too old, so that no feature sends anything by outdated rights.
-pub(super) fn leased(shard: &Shard, config: &Config, now: Now) -> Now {
-    if shard.is_ahead_of(&config.served.roster) { Now { lease: Instant(0), ..now } } else { now }
+pub(super) fn leased(shard: &Shard, env: &Environment, now: Now) -> Now {
+    if shard.is_ahead_of(&env.served.roster) { Now { lease: Instant(0), ..now } } else { now }
 }
 
 #[cfg(test)]

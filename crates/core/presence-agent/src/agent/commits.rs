@@ -42,7 +42,7 @@ impl Agent {
             };
             let traced = self.outbox.tracing.request_of(&kind);
             let applied = self.shard.apply(kind, position, entry.stamp);
-            self.account_counts.follow(&self.config, &self.shard, &mut self.outbox);
+            self.account_counts.follow(&self.env.config, &self.shard, &mut self.outbox);
             let waiting = ticket.and_then(|ticket| self.outbox.pending.take(ticket));
             let is_own = waiting.is_some();
             if let Some(request) = traced {
@@ -65,7 +65,7 @@ impl Agent {
         }
         self.status.applied = entry.index;
         self.notifier.note_entry(entry.index, entry.stamp);
-        if let Some(checksum) = self.shard.checksum(self.config.node, entry.index) {
+        if let Some(checksum) = self.shard.checksum(self.env.config.node, entry.index) {
             self.outbox.propose(Waiting::Nothing, Kind::Checksum(checksum));
         }
         self.finish_input(now);
@@ -165,10 +165,10 @@ impl Agent {
             Waiting::Boot
                 if self
                     .shard
-                    .node(self.config.node)
-                    .is_some_and(|state| state.incarnation > self.config.incarnation) =>
+                    .node(self.env.config.node)
+                    .is_some_and(|state| state.incarnation > self.env.config.incarnation) =>
             {
-                let node = self.config.node;
+                let node = self.env.config.node;
                 self.stop(format!(
                 "the log has a later start of node {node}: its data folder was replaced or restored from an old copy"
             ));
@@ -181,10 +181,10 @@ impl Agent {
     /// record of changes follows.
     fn handle_effect(&mut self, effect: Effect, now: Now) {
         match effect {
-            Effect::NodeBooted(node) if node == self.config.node => self.follow_boot(now),
+            Effect::NodeBooted(node) if node == self.env.config.node => self.follow_boot(now),
             Effect::EpochsRaised { node, incarnation, next_slot } => {
-                if (node, incarnation) == (self.config.node, self.config.incarnation) {
-                    maintenance::propose_boot(&mut self.outbox, &self.config, next_slot);
+                if (node, incarnation) == (self.env.config.node, self.env.config.incarnation) {
+                    maintenance::propose_boot(&mut self.outbox, &self.env, next_slot);
                 }
             }
             Effect::Diverged { index, slot, nodes } => {

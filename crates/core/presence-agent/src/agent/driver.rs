@@ -97,12 +97,12 @@ impl Agent {
     pub fn drive(&mut self, shell: &mut impl Shell) {
         self.catalogue
             .replies
-            .release(&self.config, &self.progress, &mut self.outbox, |group| shell.is_lost(group));
+            .release(&self.env, &self.progress, &mut self.outbox, |group| shell.is_lost(group));
         while let Some(output) = self.poll_output() {
             match output {
                 Output::Propose { ticket, command } => self.submit(shell, ticket, command),
                 Output::ProposeCounted { ticket, account, mut command } => {
-                    let scope = quotas::scope(&self.config, &self.shard);
+                    let scope = quotas::scope(&self.env.config, &self.shard);
                     command.counted_elsewhere = shell.subscriptions_elsewhere(scope, account);
                     let command = v1::Command { kind: Some(Kind::Subscribe(*command)) };
                     self.submit(shell, ticket, command.encode_to_vec().into());

@@ -35,6 +35,7 @@ use sip::Message;
 use crate::billing::Billing;
 use crate::config::Config;
 use crate::context::{Keys, Outbox, Output, ReplicaStatus};
+use crate::environment::Environment;
 use crate::features::addresses::Addresses;
 use crate::features::calls::Calls;
 use crate::features::calls::decision::Decisions;
@@ -56,7 +57,7 @@ use crate::values::{LinkId, Now};
 
 pub struct Agent {
     // What features get as their context.
-    config: Config,
+    env: Environment,
     keys: Keys,
     shard: Shard,
     gate: gate::Caches,
@@ -88,13 +89,14 @@ pub struct Agent {
 macro_rules! context {
     ($agent:ident, $now:expr) => {
         $crate::context::Context {
-            now: $crate::agent::catalogue::leased(&$agent.shard, &$agent.config, $now),
-            config: &$agent.config,
+            now: $crate::agent::catalogue::leased(&$agent.shard, &$agent.env, $now),
+            config: &$agent.env.config,
+            env: &$agent.env,
             shard: &$agent.shard,
             status: &$agent.status,
             has_given_up_catalogue: $agent.catalogue.version.lags(),
             keys: &$agent.keys,
-            gate: $agent.gate.gate(&$agent.shard, &$agent.config, $now.log),
+            gate: $agent.gate.gate(&$agent.shard, &$agent.env, $now.log),
             outbox: &mut $agent.outbox,
         }
     };
@@ -118,20 +120,19 @@ macro_rules! server {
 use server;
 
 impl Agent {
-    pub fn new(mut config: Config, now: Now) -> Agent {
-        let peers = config.peers.iter().flat_map(|peer| peer.domains.iter().chain([&peer.name]).cloned());
-        config.served =
-            people::Served::new(config.tenants.configured(config.domains.clone(), peers.collect()));
+    pub fn new(config: Config, now: Now) -> Agent {
+        let env = Environment::new(config);
+        let config = &env.config;
         let mut agent = Agent {
-            keys: Keys::new(&config),
+            keys: Keys::new(config),
             shard: Shard::default(),
-            gate: gate::Caches::new(&config),
-            outbox: Outbox::new(&config),
+            gate: gate::Caches::new(config),
+            outbox: Outbox::new(&env),
             status: ReplicaStatus::default(),
-            responder: Responder::new(&config),
-            senders: Senders::new(&config),
-            billing: Billing::new(&config),
-            notifier: Notifier::new(&config),
+            responder: Responder::new(config),
+            senders: Senders::new(config),
+            billing: Billing::new(config),
+            notifier: Notifier::new(&env),
             maintenance: Maintenance::new(now.monotonic),
             opening: None,
             delayed: Vec::new(),
@@ -144,10 +145,10 @@ impl Agent {
             progress: GroupProgress::default(),
             erasure: Erasure::default(),
             moved_phones: MovedPhones::default(),
-            jobs: Jobs::new(&config),
-            config,
+            jobs: Jobs::new(config),
+            env,
         };
-        maintenance::propose_boot(&mut agent.outbox, &agent.config, 0);
+        maintenance::propose_boot(&mut agent.outbox, &agent.env, 0);
         agent
     }
 
@@ -224,14 +225,14 @@ impl Agent {
 
     /// Proposes to raise the level of the group to that of the cluster.
     pub fn set_level(&mut self, level: u32) {
-        if level > self.config.level {
-            self.config.level = level;
-            maintenance::propose_boot(&mut self.outbox, &self.config, 0);
+        if level > self.env.level {
+            self.env.level = level;
+            maintenance::propose_boot(&mut self.outbox, &self.env, 0);
         }
     }
 
     pub fn slots(&self) -> &SlotTable {
-        &self.config.slots
+        &self.env.slots
     }
 
     /// See [`Shard::born_at`].
@@ -326,7 +327,7 @@ impl Agent {
 
     /// Handles a Boot of this node, or a snapshot that may have one.
     fn follow_boot(&mut self, now: Now) {
-        if self.shard.has_booted(self.config.node, self.config.incarnation) {
+        if self.shard.has_booted(self.env.config.node, self.env.config.incarnation) {
             self.share_roster(None, now);
         }
         self.begin_to_notify(now);

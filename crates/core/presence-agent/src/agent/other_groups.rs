@@ -67,14 +67,14 @@ impl Agent {
             feed.push(FeedUpdate::HasAliases);
         }
         let cx = &mut context!(self, now);
-        if cx.config.holds(&people::roster_key()) {
+        if cx.env.holds(&people::roster_key()) {
             feed.push(FeedUpdate::Catalogue(Box::new(cx.shard.roster().clone()), RosterNews::default()));
         }
-        feed.extend(self.notifier.lists_mut().begin_feed(cx.config));
+        feed.extend(self.notifier.lists_mut().begin_feed(cx.env));
         feed.extend(self.account_counts.begin(cx.config, cx.shard));
         feed.push(FeedUpdate::Erased(GroupProgress::own(cx)));
         feed.push(FeedUpdate::Complete {
-            slots: Arc::new(cx.config.slots.slots_of(cx.config.group).collect()),
+            slots: Arc::new(cx.env.slots.slots_of(cx.config.group).collect()),
             child,
         });
         cx.outbox.route(send(feed));

@@ -47,14 +47,14 @@ impl Agent {
 
     /// Takes the table of slots after a split of any group. Call it before any input that was made with this table.
     pub fn set_slots(&mut self, slots: &SlotTable, now: Now) {
-        let slots = self.config.slots.with_moved(Slot::all().zip(slots.iter()));
-        if slots == self.config.slots {
+        let slots = self.env.slots.with_moved(Slot::all().zip(slots.iter()));
+        if slots == self.env.slots {
             return;
         }
-        let new: Vec<_> = slots.groups().difference(&self.config.slots.groups()).copied().collect();
-        (self.config.slots, self.status.leads) = (slots, false);
+        let new: Vec<_> = slots.groups().difference(&self.env.slots.groups()).copied().collect();
+        (self.env.slots, self.status.leads) = (slots, false);
         self.outbox.routing.has_other_groups = true;
-        self.notifier.lists_mut().mark_groups(&self.config, &new);
+        self.notifier.lists_mut().mark_groups(&self.env, &new);
         self.finish_input(now);
     }
 
@@ -78,7 +78,7 @@ impl Agent {
 
     /// Keeps a request while the group opens. Returns any other input.
     pub(crate) fn keep_while_opening(&mut self, input: Input) -> Option<Input> {
-        let has_room = |opening: &&mut Opening| opening.requests.len() < self.config.limits.pending;
+        let has_room = |opening: &&mut Opening| opening.requests.len() < self.env.config.limits.pending;
         match (self.opening.as_mut().filter(has_room), input) {
             (Some(_), counts @ Input::Api(_, ApiRequest::Counts)) => Some(counts),
             (Some(opening), request @ (Input::Request { .. } | Input::Api(..))) => {
@@ -104,7 +104,7 @@ impl Agent {
         if self.shard.moved().next().is_none() {
             return;
         }
-        let slots = self.config.slots.with_moved(self.shard.moved());
+        let slots = self.env.slots.with_moved(self.shard.moved());
         self.status.split_at = Some(now.monotonic);
         self.outbox.push(Output::SlotsMoved(slots.clone()));
         self.notifier.disown_moved(&self.shard);
@@ -146,9 +146,10 @@ mod tests {
     #[test]
     fn a_new_group_waits_only_for_the_lists_of_groups_with_a_majority() {
         let mut config = config(true);
-        config.slots = SlotTable::round_robin(3);
-        config.group = config.slots.group_of(Slot::of(&people::roster_key()));
-        let others = Vec::from_iter(config.slots.groups().into_iter().filter(|group| *group != config.group));
+        config.initial_slots = SlotTable::round_robin(3);
+        config.group = config.initial_slots.group_of(Slot::of(&people::roster_key()));
+        let others =
+            Vec::from_iter(config.initial_slots.groups().into_iter().filter(|group| *group != config.group));
         let mut agent = Manager::start(config, None).agent;
         agent.await_opening(now());
         let mut opens_without = |lost: &[GroupId]| {

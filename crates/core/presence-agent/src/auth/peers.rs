@@ -7,6 +7,7 @@ use placement::PresentityKey;
 
 use super::{Authorisation, AuthorisationRequest, Decision};
 use crate::config::Config;
+use crate::environment::Environment;
 
 /// Returns the question to ask instead, if the watcher is a user of a peer.
 pub(crate) fn question_for_billing(
@@ -19,15 +20,15 @@ pub(crate) fn question_for_billing(
 
 /// Returns the answer for a user of a peer, given billing's answer to [`question_for_billing`].
 pub(crate) fn answer(
-    config: &Config,
+    env: &Environment,
     question: &AuthorisationRequest,
     billing: &Authorisation,
 ) -> Option<Authorisation> {
-    if !is_of_peer(config, question) {
+    if !is_of_peer(&env.config, question) {
         return None;
     }
     // The presentity of a list is its watcher, so a peer's user gets no list.
-    let is_served = config.serves(PresentityKey::restored(&question.subject.presentity).domain());
+    let is_served = env.serves(PresentityKey::restored(&question.subject.presentity).domain());
     let decision = match billing.decision {
         _ if !is_served => Decision::Deny,
         Decision::Unavailable => Decision::Unavailable,

@@ -9,26 +9,27 @@ use proto::v1::Person;
 
 use super::{Authorisation, AuthorisationRequest, Decision, Proof, Subject};
 use crate::config::Config;
+use crate::environment::Environment;
 
 /// Returns the answer if billing is not asked.
-pub(crate) fn answer(config: &Config, question: &AuthorisationRequest) -> Option<Authorisation> {
-    let (roster, subject) = (&config.served.roster, &question.subject);
+pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Option<Authorisation> {
+    let (roster, subject) = (&env.served.roster, &question.subject);
     // The client tries again after the erasure. Watchers stay, and see the address go offline.
     if roster.is_leaving(&subject.account)
         || subject.method != "SUBSCRIBE" && roster.is_leaving(&subject.presentity)
     {
         return Some(Authorisation::unavailable());
     }
-    config.has_accounts.then(|| match sender(roster, question) {
+    env.config.has_accounts.then(|| match sender(roster, question) {
         Some(person) => of_account(roster, question, &person),
-        None => unknown(config, roster, subject),
+        None => unknown(&env.config, roster, subject),
     })
 }
 
 /// Returns whether the roster has the accounts, and the account of this person was removed. [`answer`] still allows the person.
-pub(crate) fn is_removed(config: &Config, user: &PresentityKey) -> bool {
-    config.has_accounts
-        && config.served.roster.person(user.as_str()).is_some_and(|person| people::has_lost_account(&person))
+pub(crate) fn is_removed(env: &Environment, user: &PresentityKey) -> bool {
+    env.config.has_accounts
+        && env.served.roster.person(user.as_str()).is_some_and(|person| people::has_lost_account(&person))
 }
 
 /// A person without an account for phones can still be watched, and can watch on pages.

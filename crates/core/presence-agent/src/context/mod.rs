@@ -29,6 +29,7 @@ pub use self::tracing::{TraceStep, Traced};
 use crate::api::{ApiReply, ApiTicket};
 use crate::auth::AuthorisationRequest;
 use crate::config::Config;
+use crate::environment::Environment;
 use crate::gate::Gate;
 use crate::requests::dialog_tags::DialogTags;
 use crate::requests::summary::with_history;
@@ -38,6 +39,8 @@ use crate::values::Now;
 /// Valid during one input of the agent.
 pub(crate) struct Context<'a> {
     pub now: Now,
+    pub env: &'a Environment,
+    /// That of `env`.
     pub config: &'a Config,
     pub shard: &'a Shard,
     pub status: &'a ReplicaStatus,
@@ -82,15 +85,15 @@ impl Keys {
 }
 
 impl Outbox {
-    pub fn new(config: &Config) -> Outbox {
+    pub fn new(env: &Environment) -> Outbox {
         Outbox {
-            pending: Pending::new(config.limits.pending),
-            routing: Routing { has_other_groups: config.slots.groups().len() > 1, ..Routing::default() },
+            pending: Pending::new(env.config.limits.pending),
+            routing: Routing { has_other_groups: env.slots.groups().len() > 1, ..Routing::default() },
             tracing: Tracing::default(),
             outputs: VecDeque::new(),
             questions: VecDeque::new(),
-            branches: Branches::new(config),
-            history_seconds: config.limits.history_seconds,
+            branches: Branches::new(&env.config),
+            history_seconds: env.config.limits.history_seconds,
             is_tick_due: false,
         }
     }

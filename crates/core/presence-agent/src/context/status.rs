@@ -73,7 +73,7 @@ impl Context<'_> {
 
     /// Returns whether the catalogue of this manager is older than the group has recorded.
     pub fn lacks_catalogue(&self) -> bool {
-        self.shard.is_ahead_of(&self.config.served.roster)
+        self.shard.is_ahead_of(&self.env.served.roster)
     }
 
     fn unavailable_reason(&self) -> Option<&'static str> {

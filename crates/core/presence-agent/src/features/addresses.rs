@@ -63,7 +63,7 @@ impl Addresses {
         let known: BTreeSet<_> = old.named_watchers().collect();
         let added = new.named_watchers().filter(|uri| !known.contains(uri));
         let added = added.filter_map(|uri| PresentityKey::of_uri_in(uri, owner.domain()));
-        self.verify(cx, added.filter(|address| cx.config.serves(address.domain())));
+        self.verify(cx, added.filter(|address| cx.env.serves(address.domain())));
     }
 
     /// Finds the further address of a dialog that does not record one, because it began below level 3. Replaces `presentity` by the
@@ -74,7 +74,7 @@ impl Addresses {
             return;
         }
         match PresentityKey::of_uri_in(to, presentity.domain())
-            .filter(|to| to != presentity && cx.config.serves(to.domain()))
+            .filter(|to| to != presentity && cx.env.serves(to.domain()))
         {
             Some(to) if cx.shard.main_address(to.as_str()) == Some(presentity) => *presentity = to,
             to => self.verify(cx, to),
@@ -129,7 +129,7 @@ impl Addresses {
         }
         let is_alias = resolve(cx, &address, answer) != address;
         let is_denied =
-            answer.decision == Decision::Deny || answer.is_unknown || is_removed(cx.config, &address);
+            answer.decision == Decision::Deny || answer.is_unknown || is_removed(cx.env, &address);
         if !self.reported.remove(&address) {
             return;
         }

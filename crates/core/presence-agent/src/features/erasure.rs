@@ -67,7 +67,7 @@ impl Erasure {
             return false;
         }
         let elsewhere =
-            if broken(Mutant::ErasureEndsEarly) { u64::MAX } else { progress.erased_elsewhere(cx.config) };
+            if broken(Mutant::ErasureEndsEarly) { u64::MAX } else { progress.erased_elsewhere(cx.env) };
         let upto = elsewhere.min(cx.shard.erased());
         let roster = cx.shard.roster();
         let due = roster.leaving().filter(|(_, since)| *since <= upto);
@@ -110,8 +110,7 @@ impl Erasure {
             }
             Pass { has_changed: true, .. } => {}
             Pass { upto, names, .. } => {
-                let (own, others): (Vec<_>, Vec<_>) =
-                    names.into_iter().partition(|name| cx.config.holds(name));
+                let (own, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| cx.env.holds(name));
                 let [addresses, others] =
                     [own, others].map(|names| names.iter().map(ToString::to_string).collect());
                 self.propose(cx, Kind::Erase(v1::Erase { upto, addresses, others }));
@@ -149,7 +148,7 @@ impl Erasure {
 impl Pass {
     /// Takes the oldest erasures that this group has not done.
     fn begin(cx: &Context<'_>) -> Option<Pass> {
-        let (roster, mut due) = (&cx.config.served.roster, BTreeMap::<_, Vec<_>>::new());
+        let (roster, mut due) = (&cx.env.served.roster, BTreeMap::<_, Vec<_>>::new());
         for (address, since) in roster.leaving().filter(|(_, since)| *since > cx.shard.erased()) {
             due.entry(since).or_default().push(address);
         }

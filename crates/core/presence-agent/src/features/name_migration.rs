@@ -70,14 +70,14 @@ impl NameMigration {
     }
 
     fn move_presentity(&mut self, cx: &mut Context<'_>, from: PresentityKey, to: &PresentityKey) {
-        if cx.config.holds(to) {
+        if cx.env.holds(to) {
             let command = v1::MovePresentity { from: from.to_string(), to: to.to_string(), record: None };
             return cx.outbox.propose(Waiting::Job(JobCommand::Rename), Kind::MovePresentity(command));
         }
         // The other group commits a copy before this group removes its state.
         let (state, fingerprint) = cx.shard.copied(&from, to);
         let call = RoutedCall::ImportName { state: Box::new(state), calls_back: false, fingerprint };
-        let number = cx.outbox.call(cx.config.slots.group_of(Slot::of(to)), call);
+        let number = cx.outbox.call(cx.env.slots.group_of(Slot::of(to)), call);
         self.export = Some((number, from, fingerprint));
     }
 }
@@ -104,8 +104,7 @@ pub(crate) fn finish_import(
         return cx.outbox.answer(number, Err(CallFailure::Lost));
     }
     if let Some((name, fingerprint)) = call_back {
-        cx.outbox
-            .call(cx.config.slots.group_of(Slot::of(&name)), RoutedCall::RetireName { name, fingerprint });
+        cx.outbox.call(cx.env.slots.group_of(Slot::of(&name)), RoutedCall::RetireName { name, fingerprint });
     }
     cx.outbox.answer(number, Ok(RoutedAnswer::Done));
 }

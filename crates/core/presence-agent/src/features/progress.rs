@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use placement::GroupId;
 use proto::v1::ErasureProgress;
 
-use crate::config::Config;
 use crate::context::Context;
+use crate::environment::Environment;
 use crate::exchange::FeedUpdate;
 
 /// The newest report of each group, including this one.
@@ -19,7 +19,7 @@ impl GroupProgress {
         ErasureProgress {
             upto: cx.shard.erased(),
             catalogue: cx.shard.catalogue().version,
-            slots: cx.config.slots.slots_of(cx.config.group).count() as u32,
+            slots: cx.env.slots.slots_of(cx.config.group).count() as u32,
         }
     }
 
@@ -37,18 +37,18 @@ impl GroupProgress {
     }
 
     /// Returns the version up to which all other groups have erased.
-    pub fn erased_elsewhere(&self, config: &Config) -> u64 {
-        self.others(config).map(|(_, progress)| progress.upto).min().unwrap_or(u64::MAX)
+    pub fn erased_elsewhere(&self, env: &Environment) -> u64 {
+        self.others(env).map(|(_, progress)| progress.upto).min().unwrap_or(u64::MAX)
     }
 
     /// Returns the progress of each other group.
     ///
     /// The report of a group that has split without the knowledge of this manager counts only when the split is known, because the new
     /// group may be behind.
-    pub fn others(&self, config: &Config) -> impl Iterator<Item = (GroupId, ErasureProgress)> {
-        let others = config.slots.groups().into_iter().filter(|group| *group != config.group);
+    pub fn others(&self, env: &Environment) -> impl Iterator<Item = (GroupId, ErasureProgress)> {
+        let others = env.slots.groups().into_iter().filter(|group| *group != env.config.group);
         others.map(|group| {
-            let slots = config.slots.slots_of(group).count();
+            let slots = env.slots.slots_of(group).count();
             let report = self.0.get(&group).filter(|progress| slots <= progress.slots as usize);
             (group, report.copied().unwrap_or_default())
         })
@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn the_progress_of_a_group_counts_only_if_it_covers_all_its_known_slots() {
-        let config = Config { slots: SlotTable::round_robin(2), ..crate::agent::testing::config(true) };
+        let config =
+            Config { initial_slots: SlotTable::round_robin(2), ..crate::agent::testing::config(true) };
         let mut progress = GroupProgress::default();
 
         let erased = [256, 512].map(|slots| {

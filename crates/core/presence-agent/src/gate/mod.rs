@@ -27,6 +27,7 @@ use sip::Instant;
 
 use crate::auth::{Authorisation, Decision};
 use crate::config::Config;
+use crate::environment::Environment;
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Presentity, Shard};
 use presence::compositor::Contribution;
@@ -45,7 +46,7 @@ pub(crate) enum Reader<'a> {
 pub(crate) struct Gate<'a> {
     caches: &'a mut Caches,
     shard: &'a Shard,
-    config: &'a Config,
+    env: &'a Environment,
     now: Timestamp,
 }
 
@@ -76,8 +77,8 @@ impl Caches {
         Caches { rules: Rules::default(), documents, mailboxes }
     }
 
-    pub fn gate<'a>(&'a mut self, shard: &'a Shard, config: &'a Config, now: Timestamp) -> Gate<'a> {
-        Gate { caches: self, shard, config, now }
+    pub fn gate<'a>(&'a mut self, shard: &'a Shard, env: &'a Environment, now: Timestamp) -> Gate<'a> {
+        Gate { caches: self, shard, env, now }
     }
 
     /// Drops the documents that were not used lately. Returns whether documents were dropped for lack of room since the last call.
@@ -99,13 +100,13 @@ impl Gate<'_> {
     /// Returns whether the tenants let a watcher watch the users of a domain. Only local users reach those of a peer, so no subscription
     /// passes through this service to another one.
     pub fn may_reach(&self, watcher: &str, domain: &str) -> bool {
-        let (config, own) = (self.config, domain_of(watcher));
-        match (config.peer_of(own), config.peer_of(domain)) {
-            (_, Some(_)) => config.serves(own),
+        let own = domain_of(watcher);
+        match (self.env.config.peer_of(own), self.env.config.peer_of(domain)) {
+            (_, Some(_)) => self.env.serves(own),
             (Some(peer), None) => {
-                config.tenants.may_watch(own, domain) || config.tenants.may_watch(&peer.name, domain)
+                self.env.tenants.may_watch(own, domain) || self.env.tenants.may_watch(&peer.name, domain)
             }
-            (None, None) => config.tenants.may_watch(own, domain),
+            (None, None) => self.env.tenants.may_watch(own, domain),
         }
     }
 
@@ -304,7 +305,7 @@ impl Gate<'_> {
 
     /// Returns whether the tenants and the package let a watcher watch a presentity.
     fn may_ask(&self, watcher: &str, presentity: &str, package: &Package) -> bool {
-        let is_private = package.is_private && watcher != presentity && !self.config.open;
+        let is_private = package.is_private && watcher != presentity && !self.env.config.open;
         !is_private && self.may_reach(watcher, domain_of(presentity))
     }
 
@@ -327,8 +328,8 @@ impl Gate<'_> {
     /// Returns whether billing assigns the watcher and the presentity to different tenants, and that separates them.
     fn is_other_tenant(&self, billing: &Authorisation) -> bool {
         let (own, other) = (&billing.tenant, &billing.presentity_tenant);
-        let separates = self.config.settings.separate_tenants.unwrap_or(self.shard.is_strict());
-        separates && !own.is_empty() && !other.is_empty() && !self.config.tenants.may_watch_named(own, other)
+        let separates = self.env.config.settings.separate_tenants.unwrap_or(self.shard.is_strict());
+        separates && !own.is_empty() && !other.is_empty() && !self.env.tenants.may_watch_named(own, other)
     }
 
     /// As [`Self::subscription_state`]. `addresses`: further addresses of the watcher that may not be in the log yet.
@@ -362,7 +363,7 @@ impl Gate<'_> {
         presentity: &str,
         state: Option<&Presentity>,
     ) -> Option<Permit> {
-        let catalogue = &self.config.served.roster;
+        let catalogue = &self.env.served.roster;
         let may_have_rules = self.shard.may_have_rules(state) || catalogue.documents().has_rules();
         if watcher == presentity || !may_have_rules {
             return None;
@@ -373,6 +374,7 @@ impl Gate<'_> {
             address: watcher,
             further_addresses: &further,
             confirms_unlisted: self
+                .env
                 .config
                 .settings
                 .confirm_unlisted_watchers

@@ -204,7 +204,7 @@ impl User {
             true => self.version.clone(),
             false => CalendarVersion { bytes: self.version.bytes, ..CalendarVersion::default() },
         };
-        let email = cx.config.served.roster.email_of(user.as_str());
+        let email = cx.env.served.roster.email_of(user.as_str());
         let account = addresses.map(PresentityKey::to_string).chain(email).collect();
         CalendarOrder {
             user,

@@ -285,7 +285,7 @@ impl PbxSources {
         }
         self.woken.extend(known.main.replace(main.clone()));
         // A PBX speaks only for its own domain.
-        if main != address && main.domain() == address.domain() && cx.config.holds(&main) {
+        if main != address && main.domain() == address.domain() && cx.env.holds(&main) {
             self.names.entry(main.clone()).or_default().aliases.insert(address.clone());
             self.woken.push(main);
         }

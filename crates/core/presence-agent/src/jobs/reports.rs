@@ -176,7 +176,7 @@ fn report(key: PresentityKey, presentity: Option<&Presentity>, cx: &mut Context<
     // Another source may outweigh the newest one.
     let origin = newest.filter(|(_, source)| summarize(&source.document).status == Some(shown.status));
     Report {
-        name: cx.config.served.roster.name_of(key.as_str()),
+        name: cx.env.served.roster.name_of(key.as_str()),
         presentity: key,
         status: shown.status,
         note: shown.notes.first().cloned(),

@@ -43,9 +43,9 @@ use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message};
 pub(crate) use watchers::ListWatchers;
 
-use crate::config::Config;
 use crate::context::pending::Waiting;
 use crate::context::{Context, MetricEvent, Output};
+use crate::environment::Environment;
 use crate::shard::{Dialog, Effect, NodeState, Shard, Subscription, SubscriptionId};
 
 /// The subscriptions that this node owns, and their NOTIFYs.
@@ -92,16 +92,16 @@ const MAX_NAMED: usize = 512;
 const SCANNED_PER_STEP: usize = if mutants::SIMULATED { 3 } else { 5_000 };
 
 impl Notifier {
-    pub fn new(config: &Config) -> Notifier {
+    pub fn new(env: &Environment) -> Notifier {
         Notifier {
-            clients: ClientTransactions::new(config.limits.client_transactions),
+            clients: ClientTransactions::new(env.config.limits.client_transactions),
             allowance: usize::MAX,
             deliveries: Deliveries::default(),
             scan: None,
             rules_walk: None,
             rechecks: RecheckQueue::default(),
-            lists: Lists::new(config),
-            peers: PeerWatches::new(config),
+            lists: Lists::new(env),
+            peers: PeerWatches::new(&env.config),
             fetches: BTreeMap::new(),
             conditions: BTreeMap::new(),
             pacing: Pacing::default(),

@@ -35,7 +35,7 @@ impl Notifier {
         let marked = &mut self.rechecks.of_former_passwords;
         marked.retain(|id| cx.shard.subscription(*id).is_some());
         for account in news.people.iter().map(PresentityKey::as_str) {
-            let records = before.person(account).zip(cx.config.served.roster.person(account));
+            let records = before.person(account).zip(cx.env.served.roster.person(account));
             if records.is_some_and(|(old, new)| people::has_lost_sip_password(&old, &new)) {
                 marked.extend(cx.shard.subscriptions_of(account));
             }

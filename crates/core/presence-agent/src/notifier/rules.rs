@@ -104,5 +104,5 @@ impl Notifier {
 /// Returns whether the group has recorded rules that this manager lacks. The old rules might reject a watcher whom the new rules allow.
 /// All subscriptions are compared when the new rules arrive.
 fn lacks_rules(cx: &Context<'_>) -> bool {
-    cx.shard.catalogue().rules_version > cx.config.served.roster.version()
+    cx.shard.catalogue().rules_version > cx.env.served.roster.version()
 }

@@ -51,8 +51,8 @@ pub(super) fn document(
     if let Some(selector) = dialog.selector() {
         return cx.gate.narrow(presentity, selector, &shown).map_or(shown, hashed);
     }
-    if !cx.config.served.roster.is_empty() {
-        shown = named(dialog, shown, || cx.config.served.name_for(dialog.watcher(), presentity));
+    if !cx.env.served.roster.is_empty() {
+        shown = named(dialog, shown, || cx.env.served.name_for(dialog.watcher(), presentity));
     }
     in_form_of(dialog, address.as_ref().map_or(presentity, PresentityKey::as_str), shown)
 }

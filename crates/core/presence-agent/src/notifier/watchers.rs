@@ -11,8 +11,8 @@ use proto::v1::SubscriptionState;
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
-use crate::config::Config;
 use crate::context::Context;
+use crate::environment::Environment;
 use crate::shard::{Dialog, Ended, Subscription, SubscriptionId};
 
 /// The watches of all lists whose presentities belong to this group.
@@ -59,7 +59,7 @@ impl ListWatchers {
     /// billing. Returns the presentities whose watchers have changed.
     pub fn set(
         &mut self,
-        config: &Config,
+        env: &Environment,
         id: SubscriptionId,
         subscription: Option<Arc<Subscription>>,
         entries: Option<Vec<PresentityKey>>,
@@ -85,7 +85,7 @@ impl ListWatchers {
             let assumed = entries.into_iter().flatten().map(|key| (key, SubscriptionState::Active));
             let here = recorded
                 .chain(assumed)
-                .filter(|(key, billing)| *billing != SubscriptionState::Rejected && config.holds(key));
+                .filter(|(key, billing)| *billing != SubscriptionState::Rejected && env.holds(key));
             watches.extend(here.map(|(key, billing)| {
                 (key, if subscription.is_pending() { SubscriptionState::Pending } else { billing })
             }));

@@ -48,7 +48,7 @@ pub(crate) fn change_roster(
 
 /// Returns where this group stores a document for a key of its own.
 pub(crate) fn place_of(cx: &Context<'_>, key: &PresentityKey, fact: Fact) -> DocumentPlace {
-    if cx.config.holds(key) && cx.shard.roster().documents().has_moved(key, fact) {
+    if cx.env.holds(key) && cx.shard.roster().documents().has_moved(key, fact) {
         DocumentPlace::Catalogue
     } else {
         DocumentPlace::Group

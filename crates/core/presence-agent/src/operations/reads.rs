@@ -176,7 +176,7 @@ pub(crate) fn stored_in(cx: &Context<'_>, domain: &str) -> Vec<PresentityKey> {
     });
     let own_key = PresentityKey::of_domain(domain);
     let has_documents = Fact::all().any(|fact| {
-        fact.is_public() && cx.shard.current_document(&cx.config.served.roster, &own_key, fact).is_some()
+        fact.is_public() && cx.shard.current_document(&cx.env.served.roster, &own_key, fact).is_some()
     });
     let keys = has_documents.then_some(own_key).into_iter().chain(stored.map(|(key, _)| key.clone()));
     keys.take(NAMED).collect()

@@ -45,7 +45,7 @@ pub(crate) fn set_source(
     if cx.shard.level().has(Capability::NameMigration) && change.presentity.renamed().is_some() {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Moving));
     }
-    if cx.config.served.roster.is_leaving(change.presentity.as_str()) {
+    if cx.env.served.roster.is_leaving(change.presentity.as_str()) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
     if change.credentials.is_none() && may_be_further_address(cx, billing, &change.presentity) {
@@ -216,10 +216,10 @@ pub(crate) fn set_document(
     if fact.is_public() && may_be_further_address(cx, billing, &key) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
     }
-    if cx.config.served.roster.is_leaving(key.as_str()) {
+    if cx.env.served.roster.is_leaving(key.as_str()) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
-    let limits = (fact == Fact::CallRules).then(|| cx.config.served.target_limits(key.domain())).flatten();
+    let limits = (fact == Fact::CallRules).then(|| cx.env.served.target_limits(key.domain())).flatten();
     let check = |limits| {
         let stored = cx.shard.document(&key, fact).and_then(|stored| CallRules::parse(&stored.document).ok());
         Some(CallRules::parse(&document).ok()?.check_new_targets(&limits, &stored.unwrap_or_default()))
@@ -284,7 +284,7 @@ pub(crate) fn knows_further_addresses(cx: &Context<'_>) -> bool {
 /// Returns the version of the catalogue for a command. This agent refuses the people who are being erased in its own version, which
 /// may be older than the version of the door.
 fn admitted_at(cx: &Context<'_>, write: &Write) -> Option<u64> {
-    let own = cx.config.served.roster.version();
+    let own = cx.env.served.roster.version();
     let oldest = write.admitted_at.map_or(own, |earlier| earlier.min(own));
     cx.shard.level().has(Capability::Admissions).then_some(oldest)
 }

@@ -4,7 +4,7 @@ use placement::PresentityKey;
 use sip::Message;
 use sip::control::Offer;
 
-use crate::config::Config;
+use crate::environment::Environment;
 use crate::requests::common::presentity;
 use crate::requests::responses::Refusal;
 use crate::shard::Shard;
@@ -17,10 +17,10 @@ pub(crate) struct CallRequest {
 }
 
 impl CallRequest {
-    pub fn parse(request: &Message, shard: &Shard, config: &Config) -> Result<CallRequest, Refusal> {
-        let presentity = presentity(request.request_uri(), config)?;
+    pub fn parse(request: &Message, shard: &Shard, env: &Environment) -> Result<CallRequest, Refusal> {
+        let presentity = presentity(request.request_uri(), env)?;
         match Offer::of(request) {
-            _ if config.open => {
+            _ if env.config.open => {
                 Err(Refusal::NoCalls("calls between phones need accounts; this server has none"))
             }
             Some(Offer::Phone) => Ok(CallRequest { presentity }),

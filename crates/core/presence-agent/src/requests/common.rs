@@ -6,15 +6,16 @@ use placement::{PresentityKey, Slot};
 use presence::package;
 use sip::{Checked, Message, Method, Name, Scheme, Signed, Transport, Uri, Via};
 
-use crate::config::{Config, Expires};
+use crate::config::Expires;
+use crate::environment::Environment;
 use crate::requests::responses::Refusal;
 use crate::shard::route_uri;
 
 /// Returns the presentity in a URI if its domain is served here (RFC 3903 section 6 step 1).
-pub(crate) fn presentity(uri: &str, config: &Config) -> Result<PresentityKey, Refusal> {
-    let example = config.domains.first().map_or("", String::as_str);
+pub(crate) fn presentity(uri: &str, env: &Environment) -> Result<PresentityKey, Refusal> {
+    let example = env.config.domains.first().map_or("", String::as_str);
     let key = PresentityKey::read(uri).map_err(|bad| Refusal::BadAddress(bad.in_domain(example)))?;
-    config.serves(key.domain()).then_some(key).ok_or(Refusal::UnknownPresentity)
+    env.serves(key.domain()).then_some(key).ok_or(Refusal::UnknownPresentity)
 }
 
 /// Returns the slot whose group handles a request first; `None` if any group can.
@@ -52,9 +53,9 @@ pub fn resource(uri: &str, domains: &[String]) -> Option<PresentityKey> {
 }
 
 /// As [`presentity`], for the URI of a SUBSCRIBE or PUBLISH; see [`resource`].
-pub(crate) fn served_resource(uri: &str, config: &Config) -> Result<PresentityKey, Refusal> {
-    presentity(uri, config).or_else(|refusal| {
-        resource(uri, &config.domains).filter(|key| config.serves(key.domain())).ok_or(refusal)
+pub(crate) fn served_resource(uri: &str, env: &Environment) -> Result<PresentityKey, Refusal> {
+    presentity(uri, env).or_else(|refusal| {
+        resource(uri, &env.config.domains).filter(|key| env.serves(key.domain())).ok_or(refusal)
     })
 }
 

@@ -7,6 +7,7 @@ use proto::v1;
 use sip::{Message, Method, Name, Uri};
 
 use crate::config::Config;
+use crate::environment::Environment;
 use crate::requests::common::extensions;
 use crate::requests::feature_code::{FeatureCode, SOURCE};
 use crate::requests::intent::ClientRequest;
@@ -26,18 +27,18 @@ const MAX_TEXT: usize = 1_300;
 
 impl DialRequest {
     /// The presentity is the user in From.
-    pub fn parse(client: &ClientRequest, config: &Config) -> Result<DialRequest, Refusal> {
+    pub fn parse(client: &ClientRequest, env: &Environment) -> Result<DialRequest, Refusal> {
         let request = &client.request;
         extensions(request, &[])?;
         let presentity = client.sender()?.clone();
-        if !config.serves(presentity.domain()) {
+        if !env.serves(presentity.domain()) {
             return Err(Refusal::UnknownPresentity);
         }
         if request.method() == Method::Invite && request.contact().map_err(Refusal::Fault)?.is_none() {
             return Err(Refusal::NoContact);
         }
         let is_to_sender = PresentityKey::of(request.request_uri()).as_ref() == Some(&presentity);
-        DialRequest::new(request, presentity, is_to_sender, config)
+        DialRequest::new(request, presentity, is_to_sender, &env.config)
     }
 
     /// Reads a MESSAGE to any address of its sender.

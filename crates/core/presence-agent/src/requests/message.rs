@@ -7,7 +7,7 @@ use prost::Message as _;
 use proto::v1;
 use sip::{Message, Name, NameAddr};
 
-use crate::config::Config;
+use crate::environment::Environment;
 use crate::requests::common::{extensions, presentity};
 use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
@@ -31,13 +31,13 @@ const TRANSIENT: [&str; 2] = ["application/im-iscomposing+xml", "message/imdn+xm
 const MAX_HEADER: usize = 512;
 
 impl MessageRequest {
-    pub fn parse(client: &ClientRequest, config: &Config) -> Result<MessageRequest, Refusal> {
+    pub fn parse(client: &ClientRequest, env: &Environment) -> Result<MessageRequest, Refusal> {
         let request = &client.request;
         extensions(request, &[])?;
-        let presentity = presentity(request.request_uri(), config)?;
+        let presentity = presentity(request.request_uri(), env)?;
         let content_type = request.text(Name::ContentType).unwrap_or_default();
         // Without accounts there are no authenticated senders.
-        if config.open || config.limits.message_seconds == 0 {
+        if env.config.open || env.config.limits.message_seconds == 0 {
             return Err(Refusal::Denied { status: 480, reason: String::new() });
         }
         if request.body().len() > MAX_TEXT {

@@ -16,6 +16,7 @@ use proto::v1;
 use sip::{Message, Method, Name};
 
 use crate::config::{Config, Expires};
+use crate::environment::Environment;
 use crate::requests::common::{extensions, lifetime, served_resource};
 use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
@@ -60,9 +61,9 @@ impl PublishRequest {
         is_mailbox && request.to().is_ok_and(|to| to.tag().is_none())
     }
 
-    pub fn parse(request: &Message, config: &Config) -> Result<PublishRequest, Refusal> {
+    pub fn parse(request: &Message, env: &Environment) -> Result<PublishRequest, Refusal> {
         extensions(request, &[])?;
-        let presentity = served_resource(request.request_uri(), config)?;
+        let presentity = served_resource(request.request_uri(), env)?;
         let event = request.event().map_err(Refusal::Fault)?.ok_or(Refusal::UnknownEvent)?;
         let package = package::find(event.package)
             .filter(|package| package.reports_on.is_none() && package.name != package::REGISTRATIONS);
@@ -81,7 +82,7 @@ impl PublishRequest {
             converted: None,
             flaw: None,
         };
-        match expires(request, package, &publish.if_match, config) {
+        match expires(request, package, &publish.if_match, &env.config) {
             Ok(expires) => publish.expires = expires,
             Err(flaw) => publish.flawed(flaw)?,
         }

@@ -6,7 +6,8 @@ use proto::v1;
 use sip::header::{Contacts, NameAddr};
 use sip::{Checked, FlowToken, Message, Name, Secret};
 
-use crate::config::{Config, Expires};
+use crate::config::Expires;
+use crate::environment::Environment;
 use crate::requests::common::{at_most, extensions, lifetime};
 use crate::requests::responses::Refusal;
 use crate::shard::{route_uri, route_user};
@@ -39,28 +40,28 @@ impl RegisterRequest {
     pub fn parse(
         request: &Message,
         checked: &Checked<'_>,
-        config: &Config,
+        env: &Environment,
     ) -> Result<RegisterRequest, Refusal> {
-        RegisterRequest::with_lifetimes(request, checked, config, config.settings.register)
+        RegisterRequest::with_lifetimes(request, checked, env, env.config.settings.register)
     }
 
     /// As [`Self::parse`], with other lifetimes than the configured ones.
     pub fn with_lifetimes(
         request: &Message,
         checked: &Checked<'_>,
-        config: &Config,
+        env: &Environment,
         lifetimes: Expires,
     ) -> Result<RegisterRequest, Refusal> {
         extensions(request, SUPPORTED)?;
         let aor = PresentityKey::of(checked.to.uri).ok_or(Refusal::UnknownPresentity)?;
         // If neither the sender nor the address-of-record is in a domain served here, there is no realm for a
         // challenge.
-        if !config.serves(aor.domain()) && !config.serves(checked.from_uri.host) {
+        if !env.serves(aor.domain()) && !env.serves(checked.from_uri.host) {
             return Err(Refusal::UnknownPresentity);
         }
         let gruu = request.values(Name::Supported).any(|option| option.eq_ignore_ascii_case(b"gruu"));
         let (action, flaw) = match action(request, checked, lifetimes) {
-            _ if !config.serves(aor.domain()) => (RegisterAction::Query, Some(Refusal::UnknownPresentity)),
+            _ if !env.serves(aor.domain()) => (RegisterAction::Query, Some(Refusal::UnknownPresentity)),
             Ok(action) => (action, None),
             Err(flaw) => (RegisterAction::Query, Some(flaw)),
         };

@@ -8,7 +8,7 @@ use presence::package;
 use proto::v1;
 use sip::Message;
 
-use crate::config::Config;
+use crate::environment::Environment;
 use crate::requests::common::presentity;
 use crate::requests::responses::Refusal;
 use crate::shard::Shard;
@@ -25,11 +25,11 @@ pub(crate) struct ObservedCall {
 }
 
 impl ObservedCall {
-    pub fn parse(request: &Message, config: &Config) -> Result<ObservedCall, Refusal> {
+    pub fn parse(request: &Message, env: &Environment) -> Result<ObservedCall, Refusal> {
         let (body, expires) =
             (request.body(), request.expires().map_err(Refusal::Fault)?.unwrap_or_default());
         Ok(ObservedCall {
-            presentity: presentity(request.request_uri(), config)?,
+            presentity: presentity(request.request_uri(), env)?,
             source: request.call_id().to_owned(),
             document: if expires == 0 { Bytes::new() } else { body },
             expires,

@@ -8,7 +8,7 @@ use presence::registration::{Binding, RegisterRefused};
 use presence::time::Timestamp;
 use sip::{Fault, Message, Name, ResponseWriter, Uri};
 
-use crate::config::Config;
+use crate::environment::Environment;
 use crate::requests::common::extensions;
 use crate::shard::{Bound, CommandRefusal};
 
@@ -319,14 +319,14 @@ fn warning(why: &str) -> String {
 pub(crate) fn answer_options(
     request: &Message,
     to_tag: &str,
-    config: &Config,
+    env: &Environment,
     obstacle: Option<&'static str>,
     leads: bool,
 ) -> Bytes {
     if let Some(reason) = obstacle {
         return refused(request, to_tag, &Refusal::NotServing(reason));
     }
-    if is_for_another_domain(request, config) {
+    if is_for_another_domain(request, env) {
         return refused(request, to_tag, &Refusal::UnknownPresentity);
     }
     if let Err(refusal) = extensions(request, &[]) {
@@ -344,7 +344,7 @@ pub(crate) fn answer_options(
 
 /// Returns whether an OPTIONS is about a user of another domain. Without a user, or with an IP address, it is about
 /// this server (RFC 3261 section 11.2).
-fn is_for_another_domain(request: &Message, config: &Config) -> bool {
+fn is_for_another_domain(request: &Message, env: &Environment) -> bool {
     Uri::parse(request.request_uri())
-        .is_ok_and(|uri| uri.user.is_some() && uri.socket_addr().is_none() && !config.serves(uri.host))
+        .is_ok_and(|uri| uri.user.is_some() && uri.socket_addr().is_none() && !env.serves(uri.host))
 }

@@ -12,6 +12,7 @@ use sip::header::Contacts;
 use sip::{Checked, FlowToken, Message, Name, Scheme, Secret, uri};
 
 use crate::config::Config;
+use crate::environment::Environment;
 use crate::requests::common::{
     at_most, extensions, lifetime, own_contact, own_mailbox, phone_via, resource, served_resource,
 };
@@ -111,7 +112,7 @@ impl SubscribeRequest {
         checked: &Checked<'_>,
         known: Option<&Dialog>,
         id: &RequestId,
-        config: &Config,
+        env: &Environment,
         tags: &DialogTags,
     ) -> Result<SubscribeRequest, Refusal> {
         extensions(request, SUPPORTED)?;
@@ -126,20 +127,22 @@ impl SubscribeRequest {
         // In a dialog the Request-URI is our Contact, so the presentity is taken from To. Whether the dialog still
         // exists is decided when the command is applied.
         let own_mailbox = |uri| {
-            let code = Some(&config.settings.voicemail_code).filter(|_| package.name == package::MAILBOX)?;
-            own_mailbox(request, uri, code).filter(|sender| config.serves(sender.domain()))
+            let code =
+                Some(&env.config.settings.voicemail_code).filter(|_| package.name == package::MAILBOX)?;
+            own_mailbox(request, uri, code).filter(|sender| env.serves(sender.domain()))
         };
         let presentity = match (quoted, known) {
             // A refresh asks billing for the present owner of the address.
             (Some(_), Some(known)) if request.expires().ok() != Some(Some(0)) => known.address(),
             (Some(_), Some(known)) => PresentityKey::restored(known.presentity()),
             (Some(_), None) => own_mailbox(to.uri)
-                .or_else(|| resource(to.uri, &config.domains))
+                .or_else(|| resource(to.uri, &env.config.domains))
                 .ok_or(Refusal::UnknownDialog)?,
-            (None, _) => own_mailbox(request.request_uri())
-                .map_or_else(|| watched(request.request_uri(), config), Ok)?,
+            (None, _) => {
+                own_mailbox(request.request_uri()).map_or_else(|| watched(request.request_uri(), env), Ok)?
+            }
         };
-        let expires = lifetime(request.expires().map_err(Refusal::Fault)?, config.settings.subscribe)?;
+        let expires = lifetime(request.expires().map_err(Refusal::Fault)?, env.config.settings.subscribe)?;
         let accept = match known.filter(|_| request.header(Name::Accept).is_none()) {
             Some(known) => package
                 .form([known.accept()].into_iter(), request.text(Name::UserAgent).unwrap_or_default())
@@ -367,10 +370,10 @@ pub(crate) fn flow(request: &Message, key: &Secret) -> Result<Option<FlowToken>,
 }
 
 /// Returns the presentity of a first SUBSCRIBE, which may be a user of a peer.
-fn watched(uri: &str, config: &Config) -> Result<PresentityKey, Refusal> {
+fn watched(uri: &str, env: &Environment) -> Result<PresentityKey, Refusal> {
     match PresentityKey::of(uri) {
-        Some(key) if config.serves(key.domain()) || config.peer_of(key.domain()).is_some() => Ok(key),
-        _ => served_resource(uri, config),
+        Some(key) if env.serves(key.domain()) || env.config.peer_of(key.domain()).is_some() => Ok(key),
+        _ => served_resource(uri, env),
     }
 }
 

@@ -78,7 +78,7 @@ impl Server<'_> {
                 return self.responder.refuse_stateless(cx, client, &Refusal::UnknownDialog);
             }
             if main != *intent.presentity() {
-                if !cx.config.holds(&main) {
+                if !cx.env.holds(&main) {
                     return self.responder.forward(cx, client, main);
                 }
                 intent.set_presentity(&client, main, &cx.keys.tags);
@@ -178,7 +178,7 @@ impl Server<'_> {
                 };
                 subscribe.read_list(request, account, cx.config, cx.shard.level())?;
                 if subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog {
-                    self.notifier.lists().check_length(cx.config, &subscribe.presentity, account)?;
+                    self.notifier.lists().check_length(cx.env, &subscribe.presentity, account)?;
                 }
                 let max = if cx.config.open { 0 } else { cx.config.limits.subscriptions_per_account };
                 subscribe.apply(authorisation.grant(state, max));

@@ -25,8 +25,8 @@ use sip::remote::SubscriberTag;
 use sip::transaction::Received;
 use sip::{Checked, Message, Method, OwnRequests, Signed, control};
 
-use crate::config::Config;
 use crate::context::{Context, Output, TraceStep};
+use crate::environment::Environment;
 use crate::features::addresses::Addresses;
 use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
 use crate::features::calls::{Calls, dial};
@@ -137,10 +137,10 @@ impl Server<'_> {
         if obstacle.is_some() || Signed::of(&request) != Some(Signed::Question) {
             // Not for phones, whose requests have a second Via.
             let leads = cx.status.leads && checked.via_below.is_none();
-            let bytes = responses::answer_options(&request, &to_tag, cx.config, obstacle, leads);
+            let bytes = responses::answer_options(&request, &to_tag, cx.env, obstacle, leads);
             return cx.outbox.push(Output::Respond { link, bytes });
         }
-        let called = match called_user(&request, cx.config) {
+        let called = match called_user(&request, cx.env) {
             Ok(called) => called,
             Err(refusal) => {
                 let bytes = responses::refused(&request, &to_tag, &refusal);
@@ -180,7 +180,7 @@ impl Server<'_> {
             Ok(Some(intent))
                 if intent.is_passed_unchecked()
                     && client.main_address.is_none()
-                    && !cx.config.holds(intent.presentity()) =>
+                    && !cx.env.holds(intent.presentity()) =>
             {
                 self.responder.forward(cx, client, intent.presentity().clone());
             }
@@ -212,9 +212,9 @@ fn moved_slot(cx: &Context<'_>, request: &Message, main: Option<&PresentityKey>)
 }
 
 /// Returns the user whose call a dispatcher asks about.
-fn called_user(request: &Message, config: &Config) -> Result<PresentityKey, Refusal> {
-    if !OwnRequests::new(&config.secret).verify(request, Signed::Question) {
+fn called_user(request: &Message, env: &Environment) -> Result<PresentityKey, Refusal> {
+    if !OwnRequests::new(&env.config.secret).verify(request, Signed::Question) {
         return Err(Refusal::UnknownSecret);
     }
-    presentity(request.request_uri(), config)
+    presentity(request.request_uri(), env)
 }

@@ -52,23 +52,21 @@ impl Server<'_> {
         }
         Ok(Some(match request.method() {
             Method::Publish | Method::Notify => {
-                let publish = PublishRequest::parse(request, cx.config)?;
+                let publish = PublishRequest::parse(request, cx.env)?;
                 check_package(cx, publish.package)?;
                 Intent::Publish(Box::new(publish))
             }
-            Method::Register => {
-                Intent::Register(Box::new(RegisterRequest::parse(request, checked, cx.config)?))
-            }
+            Method::Register => Intent::Register(Box::new(RegisterRequest::parse(request, checked, cx.env)?)),
             Method::Invite if !is_to_code(request, &cx.config.settings.feature_code) => {
-                Intent::Call(Box::new(CallRequest::parse(request, cx.shard, cx.config)?))
+                Intent::Call(Box::new(CallRequest::parse(request, cx.shard, cx.env)?))
             }
-            Method::Invite | Method::Message => match DialRequest::parse(client, cx.config) {
+            Method::Invite | Method::Message => match DialRequest::parse(client, cx.env) {
                 // No feature code.
                 Err(Refusal::UnknownPresentity)
                     if request.method() == Method::Message
                         && cx.shard.level().has(Capability::StoredDocuments) =>
                 {
-                    Intent::Message(Box::new(MessageRequest::parse(client, cx.config)?))
+                    Intent::Message(Box::new(MessageRequest::parse(client, cx.env)?))
                 }
                 dial => Intent::Dial(Box::new(dial?)),
             },
@@ -85,7 +83,7 @@ impl Server<'_> {
         let request = &client.request;
         let known = known_dialog(cx, request, checked);
         let mut subscribe =
-            SubscribeRequest::parse(request, checked, known, &client.id, cx.config, &cx.keys.tags)?;
+            SubscribeRequest::parse(request, checked, known, &client.id, cx.env, &cx.keys.tags)?;
         check_package(cx, subscribe.package)?;
         let is_plain = subscribe.package.content_types.contains(&subscribe.accept);
         if !cx.shard.level().has(Capability::Packages) && !is_plain {
@@ -97,7 +95,7 @@ impl Server<'_> {
         let is_refresh = known.is_some() && subscribe.expires > 0;
         if !subscribe.is_list()
             && (known.is_none() || is_refresh && subscribe::supports_lists(request))
-            && self.notifier.lists().is_list(cx.config, subscribe.presentity.as_str(), sender)
+            && self.notifier.lists().is_list(cx.env, subscribe.presentity.as_str(), sender)
         {
             // A subscription never changes into a list (RFC 4662 section 4.5), so the phone has to begin a new one.
             if is_refresh {

@@ -57,7 +57,7 @@ impl Server<'_> {
         mut intent: Intent,
         main: PresentityKey,
     ) {
-        if main != *intent.presentity() && !cx.config.holds(&main) {
+        if main != *intent.presentity() && !cx.env.holds(&main) {
             return self.responder.forward(cx, client, main);
         }
         let account = main.to_string();
@@ -89,14 +89,14 @@ fn parse_report(cx: &mut Context<'_>, request: &Message, checked: &Checked<'_>) 
         return Err(Refusal::Unavailable);
     }
     if request.method() == Method::Register {
-        let mut register = RegisterRequest::with_lifetimes(request, checked, cx.config, REPORTED)?;
+        let mut register = RegisterRequest::with_lifetimes(request, checked, cx.env, REPORTED)?;
         return match register.flaw.take() {
             Some(flaw) => Err(flaw),
 
             None => Ok(Intent::Register(Box::new(register))),
         };
     }
-    let call = ObservedCall::parse(request, cx.config)?;
+    let call = ObservedCall::parse(request, cx.env)?;
     parsing::check_package(cx, package::find(package::DIALOG).unwrap_or(package::presence()))?;
     Ok(Intent::Observe(Box::new(call)))
 }

@@ -143,7 +143,7 @@ pub(super) fn pass_request(
     message: Message,
     main: Option<PresentityKey>,
 ) {
-    cx.outbox.pass_request(cx.config.slots.group_of(slot), RoutedRequest { link, message, main });
+    cx.outbox.pass_request(cx.env.slots.group_of(slot), RoutedRequest { link, message, main });
 }
 
 fn note_bound(cx: &mut Context<'_>, refusal: &Refusal) {

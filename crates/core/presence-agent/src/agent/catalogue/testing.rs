@@ -53,7 +53,7 @@ impl TwoManagers {
                 rank: node,
                 group,
                 level: level.recorded(),
-                slots: slots.clone(),
+                initial_slots: slots.clone(),
                 ..config(true)
             };
             let mut agent = Agent::new(config, now());

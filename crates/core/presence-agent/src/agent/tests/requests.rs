@@ -72,7 +72,7 @@ fn a_flow_signed_with_an_unknown_secret_is_refused() {
 #[test]
 fn another_copy_of_a_request_answered_503_is_answered_503_whatever_transport_the_phone_uses() {
     let mut manager = manager(Secret::new(NEW), 2, 1, None);
-    let room = manager.agent.config.limits.pending;
+    let room = manager.agent.env.config.limits.pending;
     for transport in ["UDP", "TCP"] {
         let text = format!(
             "SUBSCRIBE sip:bob@lab.test SIP/2.0\r\nVia: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKd{transport}\r\n\
@@ -82,7 +82,7 @@ fn another_copy_of_a_request_answered_503_is_answered_503_whatever_transport_the
         );
         let copy = Message::parse(text.into(), &Limits::default()).unwrap();
         for pending in [0, room] {
-            manager.agent.config.limits.pending = pending;
+            manager.agent.env.config.limits.pending = pending;
             manager.response.clear();
             manager.agent.handle_request(LinkId(1), copy.clone(), now());
             manager.perform();

@@ -16,7 +16,7 @@ const TICKET: ApiTicket = ApiTicket(7);
 #[test]
 fn a_change_beyond_the_limit_of_pending_requests_is_refused_and_counted() {
     let mut agent = agent();
-    agent.config.limits.pending = 0;
+    agent.env.config.limits.pending = 0;
 
     agent.handle_api(TICKET, ApiRequest::SetSource(change("alice", "alicepw")), now());
 

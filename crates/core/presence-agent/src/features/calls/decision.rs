@@ -104,8 +104,8 @@ impl Decisions {
             Asker::Api(ticket) if cx.shard.has_moved(Slot::of(&question.called)) => {
                 cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
             }
-            Asker::Dispatcher { link, request, .. } if !cx.config.holds(&question.called) => {
-                let group = cx.config.slots.group_of(Slot::of(&question.called));
+            Asker::Dispatcher { link, request, .. } if !cx.env.holds(&question.called) => {
+                let group = cx.env.slots.group_of(Slot::of(&question.called));
                 cx.outbox.pass_request(
                     group,
                     RoutedRequest { link, message: request, main: Some(question.called) },
@@ -156,7 +156,7 @@ impl Question {
         let visited = self.visited();
         let Question { called, caller, topic, asker, .. } = self;
         let user = user_of(&caller, &called);
-        let is_foreign = user.as_ref().is_none_or(|user| !cx.config.serves(user.domain()));
+        let is_foreign = user.as_ref().is_none_or(|user| !cx.env.serves(user.domain()));
         // A number that billing knows is a user of the domain, as in the call of that user's phone.
         let account = user.as_ref().filter(|_| !is_foreign && billing.names_account(cx.config.open));
         let user = billing.identity.as_ref().or(user.as_ref()).map_or("", PresentityKey::as_str);
@@ -257,7 +257,7 @@ fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
         cx.outbox.push(Output::Unreadable(called.clone(), Fact::CallRules));
         CallRules::default()
     });
-    cx.config.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
+    cx.env.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
 }
 
 /// `watcher`: the main and the further addresses of the caller, if the caller may watch the called user. The reason of a refusal has
@@ -290,7 +290,7 @@ fn has_rules(cx: &Context<'_>, user: &PresentityKey) -> bool {
     let owners = [user, &PresentityKey::of_domain(user.domain())];
     owners
         .into_iter()
-        .any(|owner| cx.shard.current_document(&cx.config.served.roster, owner, Fact::Rules).is_some())
+        .any(|owner| cx.shard.current_document(&cx.env.served.roster, owner, Fact::Rules).is_some())
 }
 
 /// Returns the address of a caller. A number is a user of the called domain.

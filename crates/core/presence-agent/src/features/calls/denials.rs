@@ -46,9 +46,9 @@ impl Denials {
     }
 
     pub fn ends_forwards(&self, cx: &Context<'_>, user: &PresentityKey) -> bool {
-        let roster = &cx.config.served.roster;
+        let roster = &cx.env.served.roster;
         let person = roster.person(user.as_str()).unwrap_or_default();
-        if person.erasure > 0 || people::is_blocked(&person) || is_removed(cx.config, user) {
+        if person.erasure > 0 || people::is_blocked(&person) || is_removed(cx.env, user) {
             return true;
         }
         match self.0.get(user) {

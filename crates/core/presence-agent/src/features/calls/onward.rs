@@ -29,8 +29,7 @@ impl CallRequest {
         let is_mutual = cx.gate.may_reach(called, account.rsplit_once('@').map_or("", |(_, domain)| domain))
             && (own.is_empty()
                 || other.is_empty()
-                || cx.config.tenants.may_watch_named(own, other)
-                    && cx.config.tenants.may_watch_named(other, own));
+                || cx.env.tenants.may_watch_named(own, other) && cx.env.tenants.may_watch_named(other, own));
         match cx.gate.admit(account, called, package::presence(), billing).filter(|_| is_mutual) {
             None | Some(SubscriptionState::Rejected) => denied(403),
             _ if billing.unknown_presentity => Err(Refusal::UnknownPresentity),

@@ -34,11 +34,11 @@ const UPLOAD_TIMEOUT: u64 = 60_000;
 impl DocumentMover {
     /// Returns the offer of this group's leader, if an offer is due.
     pub fn offer(&mut self, cx: &Context<'_>) -> Option<Arc<FrozenDocuments>> {
-        let catalogue = cx.config.served.roster.documents();
+        let catalogue = cx.env.served.roster.documents();
         if catalogue.unmoved_slots() == 0 || cx.now.monotonic < self.next_offer {
             return None;
         }
-        let slots = cx.config.slots.slots_of(cx.config.group);
+        let slots = cx.env.slots.slots_of(cx.config.group);
         let frozen =
             cx.shard.frozen_documents(slots.filter(|slot| !catalogue.moved_slots().contains(slot)))?;
         self.next_offer = cx.now.monotonic + OFFER_INTERVAL;
@@ -47,7 +47,7 @@ impl DocumentMover {
 
     /// Takes an offer, if this is the catalogue's group.
     pub fn handle_frozen(&mut self, cx: &mut Context<'_>, group: GroupId, frozen: Arc<FrozenDocuments>) {
-        if cx.config.holds(&people::roster_key()) && cx.shard.level().has(Capability::Catalogue) {
+        if cx.env.holds(&people::roster_key()) && cx.shard.level().has(Capability::Catalogue) {
             self.offers.insert(group, frozen);
             self.propose_next(cx);
         }

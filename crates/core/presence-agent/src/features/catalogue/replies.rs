@@ -8,8 +8,8 @@ use placement::GroupId;
 use sip::Instant;
 
 use crate::api::{ApiReply, ApiTicket};
-use crate::config::Config;
 use crate::context::{Context, Outbox, Output};
+use crate::environment::Environment;
 use crate::features::progress::GroupProgress;
 use crate::mutants::{Mutant, broken};
 use crate::shard::Bound;
@@ -54,7 +54,7 @@ impl HeldReplies {
     /// Sends the replies that wait for no reachable group.
     pub fn release(
         &mut self,
-        config: &Config,
+        env: &Environment,
         progress: &GroupProgress,
         outbox: &mut Outbox,
         is_lost: impl Fn(GroupId) -> bool,
@@ -63,7 +63,7 @@ impl HeldReplies {
             return;
         }
         let reachable = progress
-            .others(config)
+            .others(env)
             .filter(|(group, _)| !is_lost(*group) && !broken(Mutant::AnsweredBeforeRecorded));
         let oldest = reachable.map(|(_, progress)| progress.catalogue).min();
         let due = self.replies.partition_point(|reply| oldest.is_none_or(|oldest| reply.version <= oldest));

@@ -50,7 +50,7 @@ impl VersionRecorder {
         if self.is_proposed {
             return;
         }
-        let rights = cx.config.served.roster.rights();
+        let rights = cx.env.served.roster.rights();
         let removes_frozen = self.may_remove_frozen(cx);
         let command = if self.lags != cx.shard.is_lagging(node) {
             Kind::ReportLag(v1::ReportLag { node: node.0, lags: self.lags })
@@ -72,7 +72,7 @@ impl VersionRecorder {
     }
 
     fn measure_lag(&mut self, cx: &Context<'_>) {
-        let catalogue = &cx.config.served.roster;
+        let catalogue = &cx.env.served.roster;
         self.awaited.take_if(|(version, _)| *version <= catalogue.version());
         if cx.shard.is_ahead_of(catalogue) {
             self.awaited.get_or_insert((cx.shard.catalogue().version, cx.now.monotonic));
@@ -81,7 +81,7 @@ impl VersionRecorder {
     }
 
     fn may_remove_frozen(&mut self, cx: &Context<'_>) -> bool {
-        let catalogue = &cx.config.served.roster;
+        let catalogue = &cx.env.served.roster;
         if !cx.shard.has_frozen() || catalogue.documents().unmoved_slots() > 0 {
             return false;
         }

@@ -75,7 +75,7 @@ impl Job for PbxSources {
             known.ask_at = now + ASK_AGAIN;
             self.owners.ask(cx, key, known.main.is_some());
         }
-        let pbx = pbx.filter(|_| cx.config.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
+        let pbx = pbx.filter(|_| cx.env.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
         self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
         self.drop_outdated_mailboxes(key, &mut known, cx);
         let correction = self.correction(key, &known, pbx.is_some(), cx);

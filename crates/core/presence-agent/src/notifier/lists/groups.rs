@@ -11,8 +11,8 @@ use placement::{GroupId, PresentityKey, Slot};
 use super::rights::Decision;
 use super::stored::documents_of;
 use super::{Lists, SOURCE};
-use crate::config::Config;
 use crate::context::Context;
+use crate::environment::Environment;
 use crate::exchange::{FeedUpdate, ListDocuments};
 use crate::shard::{Capability, Subscription, SubscriptionId};
 
@@ -36,9 +36,9 @@ struct Arrived {
 type ListChanges = BTreeMap<PresentityKey, Option<Arc<ListDocuments>>>;
 
 impl Groups {
-    pub fn new(config: &Config) -> Groups {
-        let mut starting = config.slots.groups();
-        starting.remove(&config.group);
+    pub fn new(env: &Environment) -> Groups {
+        let mut starting = env.slots.groups();
+        starting.remove(&env.config.group);
         Groups { starting, arriving: BTreeMap::new() }
     }
 
@@ -54,9 +54,8 @@ impl Lists {
     }
 
     /// Reads the state of the watches in these groups again.
-    pub fn mark_groups(&mut self, config: &Config, groups: &[GroupId]) {
-        let is_meant =
-            |decision: &Decision| groups.contains(&config.slots.group_of(Slot::of(&decision.main)));
+    pub fn mark_groups(&mut self, env: &Environment, groups: &[GroupId]) {
+        let is_meant = |decision: &Decision| groups.contains(&env.slots.group_of(Slot::of(&decision.main)));
         for (id, list) in &mut self.lists {
             for place in list.places() {
                 if list.watches[usize::from(place)].decision.as_ref().is_some_and(is_meant) {
@@ -69,24 +68,24 @@ impl Lists {
 
     /// Reads all lists of this group, after a start or a snapshot. Reads all presentities.
     pub fn scan(&mut self, cx: &mut Context<'_>) {
-        let known = self.stored.keys().filter(|key| cx.config.holds(key)).map(|key| (key.clone(), None));
+        let known = self.stored.keys().filter(|key| cx.env.holds(key)).map(|key| (key.clone(), None));
         let stored = cx
             .shard
             .presentities()
             .filter_map(|(key, state)| Some((key.clone(), Some(documents_of(state)?))));
         self.set_stored(cx, known.chain(stored).collect());
-        let known = self.watchers.lists().filter(|id| cx.config.slots.group_of(id.slot()) == cx.config.group);
+        let known = self.watchers.lists().filter(|id| cx.env.slots.group_of(id.slot()) == cx.config.group);
         for id in known.chain(cx.shard.list_subscriptions()).collect::<BTreeSet<_>>() {
             self.set_subscription(cx, id, live_list(cx, id));
         }
     }
 
     /// Returns the whole topic. Call it after the scan.
-    pub fn begin_feed(&mut self, config: &Config) -> impl Iterator<Item = FeedUpdate> {
+    pub fn begin_feed(&mut self, env: &Environment) -> impl Iterator<Item = FeedUpdate> {
         self.questions.read_first();
-        let stored = self.stored.iter().filter(|(key, _)| config.holds(key));
+        let stored = self.stored.iter().filter(|(key, _)| env.holds(key));
         let subscriptions =
-            self.watchers.subscriptions().filter(|(id, _)| config.slots.group_of(id.slot()) == config.group);
+            self.watchers.subscriptions().filter(|(id, _)| env.slots.group_of(id.slot()) == env.config.group);
         stored
             .map(|(key, lists)| FeedUpdate::Lists(key.clone(), Some(lists.clone())))
             .chain(subscriptions.map(|(id, record)| FeedUpdate::ListSubscription(id, Some(record.clone()))))
@@ -109,7 +108,7 @@ impl Lists {
     /// Takes the updates about lists from a piece of another group's feed.
     pub fn handle_feed(&mut self, cx: &mut Context<'_>, source: GroupId, piece: &[FeedUpdate]) {
         // After a split, a late update of the parent would replace a newer update of the child.
-        let slots = &cx.config.slots;
+        let slots = &cx.env.slots;
         let is_of_source = |slot| slots.group_of(slot) == source;
         // Collected, so that a list with many inner lists is expanded once.
         let mut lists = ListChanges::new();
@@ -135,7 +134,7 @@ impl Lists {
                     subscriptions.insert(*id, subscription.clone());
                 }
                 FeedUpdate::Changed(key) => self.mark_presentity(key),
-                FeedUpdate::AllChanged => self.mark_groups(cx.config, &[source]),
+                FeedUpdate::AllChanged => self.mark_groups(cx.env, &[source]),
                 FeedUpdate::AliasesChanged(watcher) => {
                     cx.shard.subscriptions_of(watcher.as_str()).for_each(|id| self.mark_all(id));
                 }
@@ -168,7 +167,7 @@ impl Lists {
             self.timers.extend(self.lists.keys().map(|id| (cx.now.monotonic, *id)));
         }
         self.ask_group_again(source);
-        self.mark_groups(cx.config, &[source]);
+        self.mark_groups(cx.env, &[source]);
     }
 
     fn set_stored(&mut self, cx: &mut Context<'_>, stored: ListChanges) {
@@ -195,7 +194,7 @@ impl Lists {
         let unrecorded = subscription.as_ref().filter(|_| !cx.shard.level().has(Capability::Watches));
         let entries = unrecorded.map(|subscription| self.stored.expand(cx, &subscription.dialog).0);
         let entries = entries.map(|entries| entries.into_iter().map(|entry| entry.key).collect());
-        for key in self.watchers.set(cx.config, id, subscription, entries) {
+        for key in self.watchers.set(cx.env, id, subscription, entries) {
             self.woken.extend(cx.shard.watcher_info_subscriptions(&key));
         }
     }
@@ -217,7 +216,7 @@ mod tests {
     #[test]
     fn a_feed_that_begins_again_removes_what_it_lacks_when_it_is_complete_and_only_in_its_own_slots() {
         let moved = [("a", 2), ("b", 2), ("c", 3)].map(|(name, group)| (Slot::of_text(name), GroupId(group)));
-        let config = Config { slots: config(true).slots.with_moved(moved), ..config(true) };
+        let config = Config { initial_slots: config(true).initial_slots.with_moved(moved), ..config(true) };
         let mut lists = Lists::new(&config);
         let mut manager = Manager::start(config, None);
         let mut known_after = |group, piece: &[FeedUpdate]| {

@@ -29,8 +29,8 @@ use stored::{Listed, StoredLists};
 use super::peers::PeerWatches;
 use super::watch;
 use super::watchers::ListWatchers;
-use crate::config::Config;
 use crate::context::Context;
+use crate::environment::Environment;
 use crate::exchange::{FeedUpdate, WatchQuestion, WatchState};
 use crate::mutants::{Mutant, broken};
 use crate::requests::responses::Refusal;
@@ -121,13 +121,13 @@ pub(super) enum Readiness {
 }
 
 impl Lists {
-    pub fn new(config: &Config) -> Lists {
+    pub fn new(env: &Environment) -> Lists {
         Lists {
             lists: BTreeMap::new(),
             index: BTreeSet::new(),
             stored: StoredLists::default(),
             watchers: ListWatchers::default(),
-            groups: Groups::new(config),
+            groups: Groups::new(env),
             questions: Questions::default(),
             turns: Turns::default(),
             timers: BTreeSet::new(),
@@ -140,22 +140,22 @@ impl Lists {
 
     /// Returns whether this is the address of a list: a list for everybody, a list that the watcher made for itself, or that of a
     /// department or a tenant.
-    pub fn is_list(&self, config: &Config, address: &str, watcher: &str) -> bool {
-        self.stored.has(address, watcher) || config.served.list(address, watcher, 1).is_some()
+    pub fn is_list(&self, env: &Environment, address: &str, watcher: &str) -> bool {
+        self.stored.has(address, watcher) || env.served.list(address, watcher, 1).is_some()
     }
 
     /// Refuses the list of a department or a tenant with too many people.
     pub fn check_length(
         &self,
-        config: &Config,
+        env: &Environment,
         address: &PresentityKey,
         watcher: &str,
     ) -> Result<(), Refusal> {
-        let people = config
+        let people = env
             .served
             .list(address.as_str(), watcher, usize::MAX)
             .filter(|_| !self.stored.has(address.as_str(), watcher));
-        match (people.map_or(0, |people| people.len()), config.limits.list_entries.min(MAX_ENTRIES)) {
+        match (people.map_or(0, |people| people.len()), env.config.limits.list_entries.min(MAX_ENTRIES)) {
             (count, max) if count > max => Err(Refusal::ListTooLong { count, max }),
             _ => Ok(()),
         }
@@ -325,7 +325,7 @@ impl Lists {
                     }
                 };
                 state.into_iter().for_each(|state| list.set_state(place, state));
-            } else if cx.config.holds(&main) {
+            } else if cx.env.holds(&main) {
                 let state =
                     watch::state(cx, &list.subscription.dialog, &list.addresses, main.as_str(), billing);
                 list.set_state(place, state);

@@ -66,7 +66,7 @@ impl Questions {
     ) {
         let mut by_group = BTreeMap::<_, Vec<_>>::new();
         for watch in watches {
-            by_group.entry(cx.config.slots.group_of(Slot::of(&watch.1))).or_default().push(watch);
+            by_group.entry(cx.env.slots.group_of(Slot::of(&watch.1))).or_default().push(watch);
         }
         for (group, watches) in by_group {
             for part in watches.chunks(MAX_WATCHES) {
@@ -274,7 +274,7 @@ mod tests {
 
     fn without_alice(incarnation: u64) -> Config {
         let slots = config(false).slots.with_moved([(Slot::of_text("alice@lab.test"), GroupId(2))]);
-        Config { slots, incarnation, ..config(false) }
+        Config { initial_slots: slots, incarnation, ..config(false) }
     }
 
     fn owner_of_list() -> Manager {

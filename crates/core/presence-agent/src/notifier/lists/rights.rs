@@ -172,7 +172,7 @@ impl Lists {
         let Some(place) = place else { return };
         let (dialog, key) = (&list.subscription.dialog, &list.watches[usize::from(place)].entry.key);
         if !cx.gate.may_reach(dialog.watcher(), key.domain())
-            || !cx.config.serves(key.domain()) && cx.config.peer_of(key.domain()).is_none()
+            || !cx.env.serves(key.domain()) && cx.config.peer_of(key.domain()).is_none()
         {
             let decision =
                 Decision { main: key.clone(), billing: SubscriptionState::Rejected, is_unknown: false };

@@ -93,7 +93,7 @@ impl StoredLists {
         let own = self.0.get(&watcher).and_then(|stored| resource_lists::parse_own(&stored.own).ok());
         let mut own: BTreeMap<_, _> =
             own.into_iter().flatten().map(|list| (list.address, list.entries)).collect();
-        let served = &cx.config.served;
+        let served = &cx.env.served;
         // A list at the watcher's own address is not meant by an entry with that address.
         let mut open = |key: &PresentityKey, is_inner: bool| {
             let entry = |key: PresentityKey| Entry { uri: key.uri(), name: String::new() };

@@ -148,7 +148,8 @@ fn with_peer(tenants: Tenants) -> Office {
         max_subscriptions: 100,
     };
     let domains = vec!["lab.test".into(), "closed.test".into()];
-    let mut office = Office::start(Config { peers: vec![peer], tenants, domains, ..config(false) });
+    let mut office =
+        Office::start(Config { peers: vec![peer], configured_tenants: tenants, domains, ..config(false) });
     office.input(Input::Peer("globex".into(), remote(None)));
     office
 }
