@@ -15,8 +15,7 @@ use presence_agent::Config;
 use presence_agent::api::{ApiReply, ApiRequest, Cause, SetDocument, SetSource, SourceState, Write};
 use presence_agent::auth::{Decision as Billing, Invalidated};
 use presence_agent::driver::Input;
-use presence_agent::shard::{Capability, CommandRefusal};
-use proto::v1::SubscriptionState;
+use presence_agent::shard::{Capability, CommandRefusal, WatcherStatus};
 use sip::digest::Algorithm;
 
 use crate::phone::{PHONE, PRESENCE, authorization, nonce, notify, statuses, subscribe, text, to_tag, watch};
@@ -57,7 +56,7 @@ fn owner(server: &mut Server, user: &str) -> PresentityKey {
 }
 
 /// Returns the state of a user's view of alice, and whether the view has her note.
-fn view(server: &mut Server, user: &str) -> (SubscriptionState, bool) {
+fn view(server: &mut Server, user: &str) -> (WatcherStatus, bool) {
     let reply = server.ask(ApiRequest::View { watcher: key(user), presentity: key("alice") });
     let Some(ApiReply::Viewed(granted, state)) = reply else { panic!("{reply:?}") };
     (granted, format!("{state:?}").contains(NOTE))
@@ -147,7 +146,7 @@ fn a_refusal_has_the_note_only_for_a_caller_who_may_see_it() {
         );
         assert!(!view(&mut server, user).1, "{user}");
     }
-    assert_eq!(view(&mut server, "grace"), (SubscriptionState::Active, true));
+    assert_eq!(view(&mut server, "grace"), (WatcherStatus::Active, true));
 }
 
 #[test]
@@ -462,7 +461,7 @@ fn a_rule_that_names_a_further_address_applies_to_its_present_owner() {
 
     assert_eq!(
         (view(&mut server, "bob").0, view(&mut server, "carol").0),
-        (SubscriptionState::Active, SubscriptionState::Rejected)
+        (WatcherStatus::Active, WatcherStatus::Rejected)
     );
 }
 
@@ -477,12 +476,12 @@ fn a_rule_finds_the_owner_of_an_address_although_billing_names_no_further_addres
     server.store("alice@lab.test", "pres-rules", &rules(&[(&one("202"), "block", "")]));
     server.advance(100);
 
-    assert_eq!(view(&mut server, "bob").0, SubscriptionState::Rejected);
+    assert_eq!(view(&mut server, "bob").0, WatcherStatus::Rejected);
 }
 
 #[test]
 fn the_tenants_of_billing_separate_in_a_new_cluster_and_in_an_older_one_on_request() {
-    let (active, rejected) = (SubscriptionState::Active, SubscriptionState::Rejected);
+    let (active, rejected) = (WatcherStatus::Active, WatcherStatus::Rejected);
     for (founded_at, setting, expected) in
         [(3, None, rejected), (3, Some(false), active), (2, None, active), (2, Some(true), rejected)]
     {
@@ -651,7 +650,7 @@ fn stored_rules_that_cannot_be_parsed_show_nothing_and_are_reported() {
     server.store("alice@lab.test", "pres-rules", "<ruleset");
     server.store("alice@lab.test", "call-rules", "{");
 
-    assert_eq!(view(&mut server, "bob"), (SubscriptionState::Active, false));
+    assert_eq!(view(&mut server, "bob"), (WatcherStatus::Active, false));
     assert_eq!(asked(&mut server, "INVITE", "alice", "bob"), "SIP/2.0 200 OK");
     server.advance(100);
     assert_eq!(server.unreadable, [Fact::Rules, Fact::CallRules].into());

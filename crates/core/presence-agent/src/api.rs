@@ -19,12 +19,12 @@ use presence::repeat::RepeatKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use proto::Precondition;
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
 use serde::{Deserialize, Serialize};
 
 pub use self::person_edit::{PersonEdit, check_condition};
 pub use crate::shard::DomainDocuments;
-use crate::shard::{Bound, Capability, CommandRefusal, HistoryEntry, SubscriptionId};
+use crate::shard::{Bound, Capability, CommandRefusal, HistoryEntry, SubscriptionId, WatcherStatus};
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -243,7 +243,7 @@ pub enum BoardReader {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Admission {
     pub main: PresentityKey,
-    pub billing: SubscriptionState,
+    pub billing: WatcherStatus,
     /// The further addresses of the reader.
     pub addresses: Vec<PresentityKey>,
 }
@@ -251,7 +251,7 @@ pub struct Admission {
 /// What a board shows of a person.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Glance {
-    pub granted: SubscriptionState,
+    pub granted: WatcherStatus,
     /// `None` unless the watch is active.
     pub status: Option<Status>,
     pub notes: Vec<String>,
@@ -358,7 +358,7 @@ pub enum ApiReply {
     /// The present owner of an address.
     Resolved(Owner),
     /// The state of a watch, and the presentity as the watcher sees it while the watch is active.
-    Viewed(SubscriptionState, Option<Box<PresentityState>>),
+    Viewed(WatcherStatus, Option<Box<PresentityState>>),
     Decided(Decision),
     Explained(Explanation),
     State(PresentityState),

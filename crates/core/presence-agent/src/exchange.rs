@@ -9,11 +9,11 @@ use bytes::Bytes;
 use people::{Roster, RosterNews};
 use placement::{GroupId, PresentityKey, Slot};
 use presence::compositor::Composed;
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
 use sip::Message;
 
 use crate::api::{ApiReply, ApiRequest};
-use crate::shard::{FrozenDocuments, Subscription, SubscriptionId};
+use crate::shard::{FrozenDocuments, Subscription, SubscriptionId, WatcherStatus};
 use crate::values::LinkId;
 
 /// What an agent passes to the router of its manager.
@@ -106,7 +106,7 @@ pub struct WatchQuestion {
     /// The watcher may have a state from another manager, whose replica was ahead.
     pub needs_read: bool,
     /// The place in the list, the main address, and billing's decision.
-    pub watches: Vec<(u16, PresentityKey, SubscriptionState)>,
+    pub watches: Vec<(u16, PresentityKey, WatcherStatus)>,
 }
 
 #[derive(Clone, Debug)]

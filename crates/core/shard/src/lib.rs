@@ -22,7 +22,7 @@ pub use level::{Capability, Level};
 pub use records::{
     CommandRefusal, Dialog, DialogFields, Ended, History, HistoryEntry, IN_EXTENSIONS, Outcome,
     PRESENCE_OF_LINPHONE, Presentity, STORED, SharedValues, Source, SourceEvent, SourceEventKind,
-    StoredDocument, StoredDocuments, Subscription, SubscriptionId,
+    StoredDocument, StoredDocuments, Subscription, SubscriptionId, WatcherStatus,
 };
 pub use routes::{route_flow, route_uri, route_user};
 pub use state::{

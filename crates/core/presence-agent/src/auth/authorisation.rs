@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::package;
-use proto::v1::SubscriptionState;
 use sip::digest::{self, Algorithm, Credentials};
 
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::Grant;
+use crate::shard::WatcherStatus;
 
 /// A request to the auth-adapter.
 #[derive(Clone, Debug, PartialEq)]
@@ -240,7 +240,7 @@ impl Authorisation {
     }
 
     /// Returns the limits of a subscription. `max`: the number of subscriptions if billing sets none.
-    pub(crate) fn grant(&self, state: SubscriptionState, max: u32) -> Grant {
+    pub(crate) fn grant(&self, state: WatcherStatus, max: u32) -> Grant {
         let max_subscriptions = if self.max_subscriptions == 0 { max } else { self.max_subscriptions };
         Grant { state, max_expires: self.max_expires, max_subscriptions, tenant: self.tenant.clone() }
     }
@@ -401,7 +401,7 @@ mod tests {
     fn without_a_number_of_billing_the_configured_number_of_subscriptions_applies() {
         let limits = [(0, 10_000), (7, 10_000), (20_000, 10_000), (0, 0)].map(|(billing, max)| {
             let authorisation = Authorisation { max_subscriptions: billing, ..Authorisation::allowed() };
-            authorisation.grant(SubscriptionState::Active, max).max_subscriptions
+            authorisation.grant(WatcherStatus::Active, max).max_subscriptions
         });
 
         assert_eq!(limits, [10_000, 7, 20_000, 0]);

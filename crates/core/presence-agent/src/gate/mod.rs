@@ -21,7 +21,6 @@ use presence::format::dialog_info::{self, Selector};
 use presence::package::{self, Package};
 use presence::policy::Handling;
 use presence::time::Timestamp;
-use proto::v1::SubscriptionState;
 use rules::{Permit, Rules, Sight};
 use sip::Instant;
 
@@ -29,7 +28,7 @@ use crate::auth::{Authorisation, Decision};
 use crate::config::Config;
 use crate::environment::Environment;
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Presentity, Shard};
+use crate::shard::{Presentity, Shard, WatcherStatus};
 use presence::compositor::Contribution;
 use presence::package::Facts;
 
@@ -117,19 +116,19 @@ impl Gate<'_> {
         presentity: &str,
         package: &Package,
         billing: &Authorisation,
-    ) -> Option<SubscriptionState> {
+    ) -> Option<WatcherStatus> {
         let state = self.billing_state(billing)?;
         Some(self.decide(watcher, &billing.addresses, presentity, package, state))
     }
 
     /// Returns what billing's answer alone grants; `None` if billing did not answer.
-    pub fn billing_state(&self, billing: &Authorisation) -> Option<SubscriptionState> {
+    pub fn billing_state(&self, billing: &Authorisation) -> Option<WatcherStatus> {
         match billing.decision {
             Decision::Unavailable => None,
-            Decision::Deny => Some(SubscriptionState::Rejected),
-            _ if self.is_other_tenant(billing) => Some(SubscriptionState::Rejected),
-            Decision::Pending => Some(SubscriptionState::Pending),
-            Decision::Allow | Decision::Verify => Some(SubscriptionState::Active),
+            Decision::Deny => Some(WatcherStatus::Rejected),
+            _ if self.is_other_tenant(billing) => Some(WatcherStatus::Rejected),
+            Decision::Pending => Some(WatcherStatus::Pending),
+            Decision::Allow | Decision::Verify => Some(WatcherStatus::Active),
         }
     }
 
@@ -139,8 +138,8 @@ impl Gate<'_> {
         watcher: &str,
         presentity: &str,
         package: &Package,
-        billing: SubscriptionState,
-    ) -> SubscriptionState {
+        billing: WatcherStatus,
+    ) -> WatcherStatus {
         self.decide(watcher, &[], presentity, package, billing)
     }
 
@@ -269,13 +268,13 @@ impl Gate<'_> {
     pub fn explain(&mut self, watcher: &str, presentity: &str, billing: &Authorisation) -> Reason {
         let permit = self.permit(watcher, &billing.addresses, presentity);
         let granted = self.billing_state(billing).filter(|_| !billing.is_unknown);
-        let waits = granted == Some(SubscriptionState::Pending)
+        let waits = granted == Some(WatcherStatus::Pending)
             && permit.as_ref().is_none_or(|permit| permit.is_default && permit.handling > Handling::Confirm);
         let (decided_by, handling) = match &permit {
             _ if !self.may_reach(watcher, domain_of(presentity)) || self.is_other_tenant(billing) => {
                 ("tenant", Handling::Block)
             }
-            _ if granted == Some(SubscriptionState::Rejected) => ("billing", Handling::Block),
+            _ if granted == Some(WatcherStatus::Rejected) => ("billing", Handling::Block),
             _ if watcher == presentity => ("self", Handling::Allow),
             _ if waits => ("billing", Handling::Confirm),
             // The watcher waits because a client stored the rules, or they cannot be parsed.
@@ -339,15 +338,14 @@ impl Gate<'_> {
         addresses: &[PresentityKey],
         presentity: &str,
         package: &Package,
-        billing: SubscriptionState,
-    ) -> SubscriptionState {
-        if billing != SubscriptionState::Rejected
-            && self.shares_mailbox(watcher, addresses, presentity, package)
+        billing: WatcherStatus,
+    ) -> WatcherStatus {
+        if billing != WatcherStatus::Rejected && self.shares_mailbox(watcher, addresses, presentity, package)
         {
-            return SubscriptionState::Active;
+            return WatcherStatus::Active;
         }
-        if billing == SubscriptionState::Rejected || !self.may_ask(watcher, presentity, package) {
-            return SubscriptionState::Rejected;
+        if billing == WatcherStatus::Rejected || !self.may_ask(watcher, presentity, package) {
+            return WatcherStatus::Rejected;
         }
         self.permit(watcher, addresses, presentity).map_or(billing, |permit| permit.state(billing))
     }

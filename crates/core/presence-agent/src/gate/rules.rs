@@ -15,10 +15,9 @@ use placement::PresentityKey;
 use presence::policy::{self, Handling, Permissions, Ruleset};
 use presence::position::Position;
 use presence::time::Timestamp;
-use proto::v1::SubscriptionState;
 
 use super::documents;
-use crate::shard::{Presentity, Shard};
+use crate::shard::{Presentity, Shard, WatcherStatus};
 
 /// The parsed rules of presentities and domains.
 #[derive(Debug)]
@@ -90,12 +89,12 @@ impl Default for Rules {
 impl Permit {
     /// Combines the rules with billing's decision. If that left the decision to the presentity, only a rule of its own grants
     /// the subscription.
-    pub fn state(&self, billing: SubscriptionState) -> SubscriptionState {
+    pub fn state(&self, billing: WatcherStatus) -> WatcherStatus {
         match self.handling {
-            Handling::Block => SubscriptionState::Rejected,
-            Handling::Confirm => SubscriptionState::Pending,
-            _ if billing == SubscriptionState::Pending && self.is_default => SubscriptionState::Pending,
-            Handling::PoliteBlock | Handling::Allow => SubscriptionState::Active,
+            Handling::Block => WatcherStatus::Rejected,
+            Handling::Confirm => WatcherStatus::Pending,
+            _ if billing == WatcherStatus::Pending && self.is_default => WatcherStatus::Pending,
+            Handling::PoliteBlock | Handling::Allow => WatcherStatus::Active,
         }
     }
 }

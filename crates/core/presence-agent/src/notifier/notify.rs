@@ -171,7 +171,7 @@ mod tests {
     fn written(dialog: &Dialog, ended: Option<&str>, pending: bool, shown: Option<Composed>) -> String {
         let mut dialog = dialog.clone();
         dialog.numbers.state =
-            if pending { v1::SubscriptionState::Pending } else { v1::SubscriptionState::Active };
+            if pending { crate::shard::WatcherStatus::Pending } else { crate::shard::WatcherStatus::Active };
         let (owner, asked_at, expires_at) = (placement::NodeId(1), Default::default(), Timestamp(60_500));
         let subscription = &Subscription { dialog, owner, epoch: 1, asked_at, expires_at, ended: None };
         let notify = Notify {

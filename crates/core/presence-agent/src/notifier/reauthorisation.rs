@@ -4,15 +4,15 @@
 use people::{Roster, RosterNews};
 use placement::PresentityKey;
 use presence::position::Position;
+use proto::v1;
 use proto::v1::command::Kind;
-use proto::v1::{self, SubscriptionState};
 
 use super::Notifier;
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, Waiting};
 use crate::context::{Context, MetricEvent, Output};
 use crate::features::addresses;
-use crate::shard::{Capability, Ended, SubscriptionId, route_flow};
+use crate::shard::{Capability, Ended, SubscriptionId, WatcherStatus, route_flow};
 use crate::subscription_log::log_subscription;
 
 /// No step begins while so many questions are open, so that billing keeps room for the requests of phones.
@@ -77,7 +77,7 @@ impl Notifier {
                 cx,
                 id,
                 epoch,
-                SubscriptionState::Rejected,
+                WatcherStatus::Rejected,
                 "the tenants have changed",
             );
         }
@@ -87,7 +87,7 @@ impl Notifier {
                 cx,
                 id,
                 epoch,
-                SubscriptionState::Deactivated,
+                WatcherStatus::Deactivated,
                 "the password has changed",
             );
         }
@@ -120,7 +120,7 @@ impl Notifier {
             // The subscription moved meanwhile; authorise it again in its new epoch.
             return self.rechecks.add(id);
         }
-        if billing != SubscriptionState::Rejected && !subscription.dialog.is_list() {
+        if billing != WatcherStatus::Rejected && !subscription.dialog.is_list() {
             let main = addresses::resolve(cx, &subscription.dialog.address(), authorisation);
             if self.end_if_moved(cx, id, &main) {
                 return;
@@ -157,7 +157,7 @@ impl Notifier {
             cx,
             id,
             subscription.epoch,
-            SubscriptionState::Deactivated,
+            WatcherStatus::Deactivated,
             "the address belongs to another user",
         );
         true
@@ -187,7 +187,7 @@ impl Notifier {
         cx: &mut Context<'_>,
         id: SubscriptionId,
         epoch: u32,
-        state: SubscriptionState,
+        state: WatcherStatus,
         cause: &str,
     ) {
         log_subscription!(cx.shard.subscription(id), ?state, cause, "Changing the subscription");

@@ -3,12 +3,11 @@
 use std::ops::Bound;
 
 use placement::PresentityKey;
-use proto::v1::SubscriptionState;
 
 use super::Notifier;
 use crate::context::Context;
 use crate::exchange::FeedUpdate;
-use crate::shard::SubscriptionId;
+use crate::shard::{SubscriptionId, WatcherStatus};
 
 /// Subscriptions to which the changed rules of a domain are applied in one step; there are ten steps a second.
 const WALK_PER_STEP: usize = 2_000;
@@ -73,18 +72,18 @@ impl Notifier {
         let (dialog, is_pending) = (&subscription.dialog, subscription.is_pending());
         let (watcher, presentity) = (dialog.watcher(), dialog.presentity());
         match cx.gate.subscription_state(watcher, presentity, dialog.package(), subscription.state()) {
-            SubscriptionState::Rejected => self.propose_subscription_state(
+            WatcherStatus::Rejected => self.propose_subscription_state(
                 cx,
                 id,
                 subscription.epoch,
-                SubscriptionState::Rejected,
+                WatcherStatus::Rejected,
                 "the rules have changed",
             ),
-            SubscriptionState::Pending if !is_pending => self.propose_subscription_state(
+            WatcherStatus::Pending if !is_pending => self.propose_subscription_state(
                 cx,
                 id,
                 subscription.epoch,
-                SubscriptionState::Pending,
+                WatcherStatus::Pending,
                 "the rules have changed",
             ),
             _ if have_changed => {

@@ -17,7 +17,7 @@ use crate::context::pending::Waiting;
 use crate::context::{Context, MetricEvent, Output};
 use crate::exchange::WatchState;
 use crate::requests::subscribe::{Condition, SubscribeRequest};
-use crate::shard::{Bound, Capability, Dialog, Ended, Subscription, SubscriptionId};
+use crate::shard::{Bound, Capability, Dialog, Ended, Subscription, SubscriptionId, WatcherStatus};
 use crate::subscription_log::log_subscription;
 use crate::values::next_hop::NextHop;
 
@@ -295,7 +295,7 @@ impl Notifier {
                 cx,
                 id,
                 subscription.epoch,
-                v1::SubscriptionState::Rejected,
+                WatcherStatus::Rejected,
                 "the peer refuses the watcher",
             ),
             WatchState::Terminated(_) | WatchState::Pending => {}

@@ -7,12 +7,11 @@ use placement::PresentityKey;
 use presence::compositor::Composed;
 use presence::format::dialog_info;
 use presence::package;
-use proto::v1::SubscriptionState;
 
 use crate::auth::{Authorisation, Decision};
 use crate::context::Context;
 use crate::exchange::WatchState;
-use crate::shard::Dialog;
+use crate::shard::{Dialog, WatcherStatus};
 
 /// Returns the state of a watch to which billing gave the state `billing`. `addresses` are the watcher's further addresses.
 pub(super) fn state(
@@ -20,17 +19,17 @@ pub(super) fn state(
     dialog: &Dialog,
     addresses: &[PresentityKey],
     presentity: &str,
-    billing: SubscriptionState,
+    billing: WatcherStatus,
 ) -> WatchState {
     let decision = match billing {
-        SubscriptionState::Active => Decision::Allow,
-        SubscriptionState::Pending => Decision::Pending,
+        WatcherStatus::Active => Decision::Allow,
+        WatcherStatus::Pending => Decision::Pending,
         _ => Decision::Deny,
     };
     let billing = Authorisation { decision, addresses: addresses.to_vec(), ..Authorisation::default() };
     match cx.gate.admit(dialog.watcher(), presentity, dialog.package(), &billing) {
-        Some(SubscriptionState::Active) => WatchState::Active(document(cx, dialog, addresses, presentity)),
-        Some(SubscriptionState::Pending) => WatchState::Pending,
+        Some(WatcherStatus::Active) => WatchState::Active(document(cx, dialog, addresses, presentity)),
+        Some(WatcherStatus::Pending) => WatchState::Pending,
         _ => WatchState::Terminated("rejected"),
     }
 }

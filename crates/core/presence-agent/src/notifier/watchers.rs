@@ -7,13 +7,12 @@ use std::sync::Arc;
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
 use presence::package::{Facts, Package, Watcher};
-use proto::v1::SubscriptionState;
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
 use crate::context::Context;
 use crate::environment::Environment;
-use crate::shard::{Dialog, Ended, Subscription, SubscriptionId};
+use crate::shard::{Dialog, Ended, Subscription, SubscriptionId, WatcherStatus};
 
 /// The watches of all lists whose presentities belong to this group.
 #[derive(Debug, Default)]
@@ -21,7 +20,7 @@ pub(crate) struct ListWatchers {
     /// The live subscriptions to lists, each with the main addresses of its watches.
     lists: BTreeMap<SubscriptionId, (Arc<Subscription>, Box<[PresentityKey]>)>,
     /// Billing's decision about each watch.
-    index: BTreeMap<(PresentityKey, SubscriptionId), SubscriptionState>,
+    index: BTreeMap<(PresentityKey, SubscriptionId), WatcherStatus>,
     /// The presentities whose lists have changed since [`Self::take_changed`].
     changed: BTreeSet<PresentityKey>,
 }
@@ -79,15 +78,15 @@ impl ListWatchers {
             let recorded = subscription.dialog.watches().iter().map(|watch| {
                 (
                     PresentityKey::restored(if watch.main.is_empty() { &watch.entry } else { &watch.main }),
-                    watch.billing(),
+                    watch.billing().into(),
                 )
             });
-            let assumed = entries.into_iter().flatten().map(|key| (key, SubscriptionState::Active));
+            let assumed = entries.into_iter().flatten().map(|key| (key, WatcherStatus::Active));
             let here = recorded
                 .chain(assumed)
-                .filter(|(key, billing)| *billing != SubscriptionState::Rejected && env.holds(key));
+                .filter(|(key, billing)| *billing != WatcherStatus::Rejected && env.holds(key));
             watches.extend(here.map(|(key, billing)| {
-                (key, if subscription.is_pending() { SubscriptionState::Pending } else { billing })
+                (key, if subscription.is_pending() { WatcherStatus::Pending } else { billing })
             }));
         }
         let mut changed: Vec<_> = before.into_iter().filter(|key| !watches.contains_key(key)).collect();
@@ -107,7 +106,7 @@ impl ListWatchers {
     fn of(
         &self,
         key: &PresentityKey,
-    ) -> impl Iterator<Item = (SubscriptionId, &Subscription, SubscriptionState)> {
+    ) -> impl Iterator<Item = (SubscriptionId, &Subscription, WatcherStatus)> {
         let found =
             self.index.range((key.clone(), SubscriptionId(0))..=(key.clone(), SubscriptionId(u64::MAX)));
         found.filter_map(|((_, id), billing)| Some((*id, &*self.lists.get(id)?.0, *billing)))
@@ -170,8 +169,8 @@ impl Notifier {
             let (watcher, package) = (subscription.dialog.watcher(), subscription.dialog.package());
             !subscription.is_waiting()
                 || named.insert(watcher)
-                    && cx.gate.subscription_state(watcher, key.as_str(), package, SubscriptionState::Pending)
-                        == SubscriptionState::Pending
+                    && cx.gate.subscription_state(watcher, key.as_str(), package, WatcherStatus::Pending)
+                        == WatcherStatus::Pending
         });
         let watchers = found.into_iter().map(|Found { id, subscription, is_pending }| Watcher {
             id: id.to_string(),
@@ -197,8 +196,8 @@ impl Notifier {
         let listed = self.lists.watchers().of(key).filter_map(|(id, subscription, billing)| {
             let dialog = &subscription.dialog;
             let state = cx.gate.subscription_state(dialog.watcher(), key.as_str(), dialog.package(), billing);
-            let is_pending = state == SubscriptionState::Pending || subscription.is_pending();
-            (state != SubscriptionState::Rejected).then_some(Found { id, subscription, is_pending })
+            let is_pending = state == WatcherStatus::Pending || subscription.is_pending();
+            (state != WatcherStatus::Rejected).then_some(Found { id, subscription, is_pending })
         });
         plain.chain(listed).collect()
     }

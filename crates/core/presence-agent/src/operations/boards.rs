@@ -10,7 +10,6 @@ use presence::status::Status;
 use presence::time::Timestamp;
 use prost::Message as _;
 use proto::v1;
-use proto::v1::SubscriptionState;
 
 use super::reads::state;
 use crate::api::{Admission, ApiReply, ApiTicket, BoardReader, Cause, Glance};
@@ -19,7 +18,7 @@ use crate::context::Context;
 use crate::context::pending::AuthorisationPurpose;
 use crate::features::addresses;
 use crate::gate::Reader;
-use crate::shard::{HistoryEntry, Presentity, SourceEventKind};
+use crate::shard::{HistoryEntry, Presentity, SourceEventKind, WatcherStatus};
 
 /// The user as whom a screen watches. It has the domain of each person, and no rule names it.
 const COLLEAGUE: &str = "screen.invalid";
@@ -59,8 +58,8 @@ pub(crate) fn answer_admit(
     let billing = match answer.decision {
         _ if has_watcher => cx.gate.billing_state(answer),
         Decision::Unavailable => None,
-        _ if answer.approves_watchers => Some(SubscriptionState::Pending),
-        _ => Some(SubscriptionState::Active),
+        _ if answer.approves_watchers => Some(WatcherStatus::Pending),
+        _ => Some(WatcherStatus::Active),
     };
     let main = addresses::resolve(cx, &PresentityKey::restored(&question.subject.presentity), answer);
     let addresses = if has_watcher { answer.addresses.clone() } else { Vec::new() };
@@ -74,7 +73,7 @@ pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Admi
         let view = View::of(reader, watch);
         let nothing = Glance { granted: view.granted(cx), status: None, notes: Vec::new(), since: None };
         match cx.shard.presentity(&watch.main) {
-            _ if nothing.granted != SubscriptionState::Active => nothing,
+            _ if nothing.granted != WatcherStatus::Active => nothing,
             // Composing the document of each person without state would take most of the time.
             None => Glance { status: Some(*offline.get_or_insert_with(|| view.shown(cx).status)), ..nothing },
             Some(state) => {
@@ -90,7 +89,7 @@ pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Admi
 pub(crate) fn show(cx: &mut Context<'_>, reader: &BoardReader, watch: &Admission) -> ApiReply {
     let view = View::of(reader, watch);
     let granted = view.granted(cx);
-    let shown = (granted == SubscriptionState::Active).then(|| state(watch.main.clone(), &view.shown(cx)));
+    let shown = (granted == WatcherStatus::Active).then(|| state(watch.main.clone(), &view.shown(cx)));
     ApiReply::Viewed(granted, shown.map(Box::new))
 }
 
@@ -108,12 +107,12 @@ impl<'a> View<'a> {
         View { watcher, watch, is_in_scope }
     }
 
-    fn granted(&self, cx: &mut Context<'_>) -> SubscriptionState {
+    fn granted(&self, cx: &mut Context<'_>) -> WatcherStatus {
         let Admission { main, billing, addresses } = self.watch;
         match &self.watcher {
-            _ if !self.is_in_scope => SubscriptionState::Rejected,
+            _ if !self.is_in_scope => WatcherStatus::Rejected,
             Some(watcher) => cx.gate.decide(watcher, addresses, main.as_str(), package::presence(), *billing),
-            None => SubscriptionState::Active,
+            None => WatcherStatus::Active,
         }
     }
 

@@ -10,7 +10,6 @@ use presence::position::Position;
 use presence::status::PHONE;
 use presence::time::Timestamp;
 use proto::v1;
-use proto::v1::SubscriptionState;
 use proto::v1::command::Kind;
 
 use crate::api::{ApiReply, ApiTicket, Cause, Explanation, LiveSource, Owner, PresentityState};
@@ -21,6 +20,7 @@ use crate::features::addresses::{self, Addresses};
 use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
 use crate::gate::{Reader, Reason};
 use crate::notifier::Notifier;
+use crate::shard::WatcherStatus;
 
 /// Replies with the present owner of an address.
 pub(crate) fn resolve(cx: &mut Context<'_>, ticket: ApiTicket, address: PresentityKey) {
@@ -54,7 +54,7 @@ pub(crate) fn view(
         return;
     }
     if !cx.gate.may_reach(watcher.as_str(), presentity.domain()) {
-        return cx.outbox.reply(ticket, ApiReply::Viewed(SubscriptionState::Rejected, None));
+        return cx.outbox.reply(ticket, ApiReply::Viewed(WatcherStatus::Rejected, None));
     }
     let question = AuthorisationRequest::of_subscription(
         watcher.as_str(),
@@ -75,10 +75,10 @@ pub(crate) fn answer_view(
     let Subject { account, presentity, .. } = &question.subject;
     let reply = match cx.gate.admit(account, presentity, package::presence(), answer) {
         None => ApiReply::Unavailable(Cause::Billing),
-        Some(SubscriptionState::Active) => {
+        Some(WatcherStatus::Active) => {
             let shown = cx.gate.show_with(account, &answer.addresses, presentity, package::presence());
             ApiReply::Viewed(
-                SubscriptionState::Active,
+                WatcherStatus::Active,
                 Some(Box::new(state(PresentityKey::restored(presentity), &shown))),
             )
         }

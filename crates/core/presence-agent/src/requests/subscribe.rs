@@ -7,7 +7,6 @@ use presence::package::{self, Package};
 use presence::position::Position;
 use presence::repeat::RequestId;
 use proto::v1;
-use proto::v1::SubscriptionState;
 use sip::header::Contacts;
 use sip::{Checked, FlowToken, Message, Name, Scheme, Secret, uri};
 
@@ -21,8 +20,8 @@ use crate::requests::list_body::{self, BODY_LISTS};
 use crate::requests::rates::Rates;
 use crate::requests::responses::Refusal;
 use crate::shard::{
-    Capability, Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues, route_uri,
-    route_user,
+    Capability, Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues, WatcherStatus,
+    route_uri, route_user,
 };
 
 #[derive(Debug)]
@@ -76,7 +75,7 @@ pub(crate) struct Parties {
 /// What billing granted. The default leaves a dialog unchanged.
 #[derive(Debug, Default)]
 pub(crate) struct Grant {
-    pub state: SubscriptionState,
+    pub state: WatcherStatus,
     /// The longest lifetime in seconds; 0 is unlimited.
     pub max_expires: u32,
     /// The most subscriptions of the watcher; 0 is unlimited.
@@ -268,7 +267,7 @@ impl SubscribeRequest {
 
     /// Returns whether the watcher waits for approval.
     pub fn is_pending(&self) -> bool {
-        self.grant.state == SubscriptionState::Pending
+        self.grant.state == WatcherStatus::Pending
     }
 
     /// Returns the address to which NOTIFYs are sent.

@@ -2,7 +2,6 @@
 
 use placement::PresentityKey;
 use presence::package;
-use proto::v1::SubscriptionState;
 use sip::control::Onward;
 
 use crate::auth::{Authorisation, AuthorisationRequest, Decision};
@@ -16,7 +15,7 @@ use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
 use crate::server::{Server, limits, senders};
-use crate::shard::SubscriptionId;
+use crate::shard::{SubscriptionId, WatcherStatus};
 use crate::subscription_log::log_request;
 
 impl Server<'_> {
@@ -144,7 +143,7 @@ impl Server<'_> {
                 cx,
                 id,
                 subscription.epoch,
-                SubscriptionState::Rejected,
+                WatcherStatus::Rejected,
                 "a refresh was denied",
             );
         }
@@ -172,7 +171,7 @@ impl Server<'_> {
                 } else {
                     cx.gate.admit(account, subscribe.presentity.as_str(), subscribe.package, authorisation)
                 };
-                let Some(state @ (SubscriptionState::Active | SubscriptionState::Pending)) = state else {
+                let Some(state @ (WatcherStatus::Active | WatcherStatus::Pending)) = state else {
                     log_request!(client, "The rules of the presentity or its tenant refuse the watcher");
                     return denied(403, String::new());
                 };
@@ -196,10 +195,10 @@ impl Server<'_> {
             Intent::Message(message) => {
                 match cx.gate.admit(account, message.presentity.as_str(), package::presence(), authorisation)
                 {
-                    None | Some(SubscriptionState::Rejected) => return denied(403, String::new()),
+                    None | Some(WatcherStatus::Rejected) => return denied(403, String::new()),
                     _ if authorisation.unknown_presentity => return Err(Refusal::UnknownPresentity),
                     // For other senders the user is offline, so their messages are kept.
-                    Some(SubscriptionState::Active) => {
+                    Some(WatcherStatus::Active) => {
                         message.sees_recipient = cx.gate.shows_anything(
                             account,
                             &authorisation.addresses,

@@ -8,8 +8,9 @@ use placement::PresentityKey;
 use presence::package;
 use presence::repeat::RequestId;
 use presence::time::Lifetime;
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
 
+use super::WatcherStatus;
 use super::dialog_extensions;
 use super::dialog_fields::DialogFields;
 use super::shared_text::{Routes, SharedHeaders, SharedText, SharedValues};
@@ -36,7 +37,7 @@ pub struct Numbers {
     pub request: RequestId,
     pub cseq: u32,
     pub lifetime: Lifetime,
-    pub state: SubscriptionState,
+    pub state: WatcherStatus,
 }
 
 /// Where each value ends, in the order of the text. Between two values is the text that separates them in a NOTIFY.
@@ -83,7 +84,7 @@ impl Dialog {
             request: RequestId::recorded(&request.repeat_key),
             cseq: request.cseq,
             lifetime: Lifetime(request.expires),
-            state: request.state(),
+            state: request.state().into(),
         };
         let (routes, shared) = (Routes::new(&fields.route_set), SharedHeaders::new(fields.shared));
         Dialog::made_of(&fields, Arc::new(routes), Arc::new(shared), numbers, request.is_by_further_address)
@@ -130,7 +131,7 @@ impl Dialog {
     pub(crate) fn refreshed(&self, requested: Dialog) -> Option<Dialog> {
         let mut numbers = Numbers { state: self.numbers.state, ..requested.numbers };
         // A node without the dialog has authorised the presentity in To, which may be another one.
-        let is_authorised = requested.numbers.state != SubscriptionState::Unspecified
+        let is_authorised = requested.numbers.state != WatcherStatus::Undecided
             && requested.presentity() == self.presentity();
         if is_authorised {
             numbers.state = requested.numbers.state;
@@ -443,7 +444,7 @@ mod tests {
             repeat_key: vec![7; 16].into(),
             cseq: 3,
             expires: 600,
-            state: SubscriptionState::Active.into(),
+            state: v1::SubscriptionState::Active.into(),
             ..v1::Subscribe::default()
         };
         requested.write(&mut request, Level::SECOND);
@@ -476,14 +477,14 @@ mod tests {
         let moved = DialogFields { remote_target: "sip:bob@192.0.2.8", shared, route_set, ..requested() };
         for (routed, judged) in [(true, true), (true, false), (false, true), (false, false)] {
             let (mut new, mut expected) = (moved.clone(), moved.clone());
-            let (mut state, mut kept) = (SubscriptionState::Pending, SubscriptionState::Pending);
+            let (mut state, mut kept) = (v1::SubscriptionState::Pending, v1::SubscriptionState::Pending);
             if !routed {
                 new.route_set.clear();
                 (expected.route_set, expected.shared.contact) =
                     (requested().route_set, requested().shared.contact);
             }
             if !judged {
-                (state, kept) = (SubscriptionState::Unspecified, SubscriptionState::Active);
+                (state, kept) = (v1::SubscriptionState::Unspecified, v1::SubscriptionState::Active);
                 expected.shared.tenant = requested().shared.tenant;
             }
             let new = v1::Subscribe { cseq: 4, state: state.into(), ..request(&new) };

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use placement::Slot;
 use presence::format::dialog_info::Selector;
 use presence::format::resource_lists::{self, Entry, MAX_BYTES, MAX_ENTRIES};
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
 
 use super::presentity::own;
-use super::{Dialog, IN_EXTENSIONS};
+use super::{Dialog, IN_EXTENSIONS, WatcherStatus};
 
 pub(crate) type Extensions = Option<Arc<v1::DialogExtensions>>;
 
@@ -76,7 +76,7 @@ impl Dialog {
         let by_entry: BTreeMap<_, _> = all.map(|watch| (watch.entry.clone(), watch)).collect();
         let watches: Vec<_> = by_entry
             .into_values()
-            .filter(|watch| watch.billing() != SubscriptionState::Unspecified)
+            .filter(|watch| WatcherStatus::from(watch.billing()) != WatcherStatus::Undecided)
             .collect();
         let fits = watches.len() <= MAX_ENTRIES;
         if fits {

@@ -10,6 +10,7 @@ pub(crate) mod presentity;
 pub(crate) mod shared_text;
 mod stored_documents;
 mod subscription;
+mod watcher_status;
 
 pub use dialog::{Dialog, IN_EXTENSIONS, PRESENCE_OF_LINPHONE, STORED};
 pub use dialog_fields::DialogFields;
@@ -21,3 +22,4 @@ pub use shared_text::SharedValues;
 pub(crate) use stored_documents::is_change;
 pub use stored_documents::{StoredDocument, StoredDocuments};
 pub use subscription::{Ended, Subscription, SubscriptionId};
+pub use watcher_status::WatcherStatus;

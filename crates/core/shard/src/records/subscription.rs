@@ -7,10 +7,10 @@ use mutants::{Mutant, broken};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::time::{Lifetime, Timestamp};
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
 use serde::{Deserialize, Serialize};
 
-use super::{CommandRefusal, Dialog, Moment};
+use super::{CommandRefusal, Dialog, Moment, WatcherStatus};
 
 /// Identifies a subscription by the local tag of its dialog: the slot of the presentity in the highest bits, and a
 /// hash of the tag below. Tags are signed, so clients cannot choose an id. If two tags have the same id, the later
@@ -134,7 +134,7 @@ impl Subscription {
 
     /// Returns whether the watcher waits for approval.
     pub fn is_pending(&self) -> bool {
-        self.dialog.numbers.state == SubscriptionState::Pending
+        self.dialog.numbers.state == WatcherStatus::Pending
     }
 
     /// Returns whether the watcher may see the presentity's state.
@@ -143,10 +143,10 @@ impl Subscription {
         may_end_with_state && (!self.is_pending() || broken(Mutant::PendingShown))
     }
 
-    pub fn state(&self) -> SubscriptionState {
+    pub fn state(&self) -> WatcherStatus {
         match self.is_pending() {
-            true => SubscriptionState::Pending,
-            false => SubscriptionState::Active,
+            true => WatcherStatus::Pending,
+            false => WatcherStatus::Active,
         }
     }
 
@@ -188,14 +188,14 @@ impl Subscription {
     }
 
     /// Applies billing's decision. Returns whether it changes anything; the NOTIFY in flight is then outdated.
-    pub(crate) fn set_state(&mut self, state: SubscriptionState, moment: Moment) -> bool {
+    pub(crate) fn set_state(&mut self, state: WatcherStatus, moment: Moment) -> bool {
         if self.ended.is_some() {
             return false;
         }
         match state {
-            SubscriptionState::Rejected => self.end(Ended::Rejected, moment),
-            SubscriptionState::Deactivated => self.end(Ended::Deactivated, moment),
-            SubscriptionState::Active | SubscriptionState::Pending if state != self.state() => {
+            WatcherStatus::Rejected => self.end(Ended::Rejected, moment),
+            WatcherStatus::Deactivated => self.end(Ended::Deactivated, moment),
+            WatcherStatus::Active | WatcherStatus::Pending if state != self.state() => {
                 self.dialog.numbers.state = state;
                 self.asked_at = moment.at;
             }

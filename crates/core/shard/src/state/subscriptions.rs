@@ -105,8 +105,8 @@ impl Shard {
         if self.subscription(id).is_none_or(|subscription| subscription.epoch != command.epoch) {
             return Applied::done();
         }
-        let changed =
-            self.change_subscription(id, |subscription| subscription.set_state(command.state(), moment));
+        let changed = self
+            .change_subscription(id, |subscription| subscription.set_state(command.state().into(), moment));
         Applied::done().with((changed == Some(true)).then_some(Effect::SubscriptionStateSet(id)))
     }
 

@@ -14,7 +14,8 @@ use people::Served;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence_agent::api::{Admission, ApiRequest, BoardReader, Glance};
-use proto::v1::{self, SubscriptionState, Tile};
+use presence_agent::shard::WatcherStatus;
+use proto::v1::{self, Tile};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
@@ -162,13 +163,13 @@ fn places(
             Ok(address) => {
                 let watch = Admission {
                     main: address.clone(),
-                    billing: SubscriptionState::Unspecified,
+                    billing: WatcherStatus::Undecided,
                     addresses: Vec::new(),
                 };
                 places.push(Place { number, address, after, watch, sent: None });
             }
             Err(reason) if content == Content::States => return Err(Status::invalid_argument(reason)),
-            Err(_) => rejected.push(blank_tile(number, SubscriptionState::Rejected)),
+            Err(_) => rejected.push(blank_tile(number, WatcherStatus::Rejected)),
         }
     }
     Ok((places, rejected))
@@ -310,7 +311,7 @@ impl Place {
 
     fn status_tile(&self, reader: &BoardReader, served: &Served, glance: Glance, now: u64) -> Tile {
         let mut tile = blank_tile(self.number, glance.granted);
-        if matches!(glance.granted, SubscriptionState::Rejected | SubscriptionState::Unspecified) {
+        if matches!(glance.granted, WatcherStatus::Rejected | WatcherStatus::Undecided) {
             return tile;
         }
         let main = &self.watch.main;
@@ -335,7 +336,7 @@ impl Place {
     }
 }
 
-fn blank_tile(place: u32, granted: SubscriptionState) -> Tile {
+fn blank_tile(place: u32, granted: WatcherStatus) -> Tile {
     Tile { place, subscription_state: state_name(granted), ..Tile::default() }
 }
 

@@ -10,7 +10,7 @@ use metrics::counter;
 use pbx::{BadPbx, CallOrder, PbxAuthor, PbxSettings, StoredPbx};
 use presence_agent::api::BoardReader;
 use presence_agent::api::{ApiReply, Write};
-use presence_agent::shard::{Capability, Level};
+use presence_agent::shard::{Capability, Level, WatcherStatus};
 use proto::v1::pbxs_server::Pbxs;
 use proto::v1::{
     CallStarted, ConnectorRights, ListPbxsRequest, Pbx, PbxLink, PbxList, PbxRemoved, RemovePbxRequest,
@@ -143,7 +143,7 @@ impl Pbxs for PbxsService {
             .filter(|_| is_pickup);
         let views = ReaderViews { link: self.link.clone(), reader: BoardReader::User(owner.main.clone()) };
         if let Some(picked) = picked
-            && views.view(picked.clone()).await?.0 != proto::v1::SubscriptionState::Active
+            && views.view(picked.clone()).await?.0 != WatcherStatus::Active
         {
             let error = format!("{} may not watch {}", owner.main.uri(), picked.uri());
             return Err(refused(

@@ -12,9 +12,10 @@ use facts::Fact;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::{PresentityKey, Slot};
 use presence_agent::api::{ApiReply, ApiRequest, LogIn, Write};
+use presence_agent::shard::WatcherStatus;
 use prost::Message as _;
+use proto::v1;
 use proto::v1::readers_server::Readers;
-use proto::v1::{self, SubscriptionState};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use sip::Secret;
 use tonic::{Request, Response, Status};
@@ -143,12 +144,12 @@ impl Readers for ReadersService {
         let is_one = presentities.len() == 1;
         let views = stream::iter(presentities).map(|presentity| async move {
             let Ok(address) = addresses::presentity(&presentity, &api.domains()?) else {
-                return Ok(view(SubscriptionState::Rejected, None));
+                return Ok(view(WatcherStatus::Rejected, None));
             };
             match views.view(address).await {
                 Ok((granted, state)) => Ok(view(granted, state.map(codec::state))),
                 Err(error) if !is_one && api.demux.is_of_lost_group(&error) => {
-                    Ok(view(SubscriptionState::Unspecified, None))
+                    Ok(view(WatcherStatus::Undecided, None))
                 }
                 Err(error) => Err(error),
             }
@@ -218,7 +219,7 @@ impl Readers for ReadersService {
     }
 }
 
-fn view(granted: SubscriptionState, state: Option<v1::PresentityState>) -> v1::View {
+fn view(granted: WatcherStatus, state: Option<v1::PresentityState>) -> v1::View {
     v1::View { subscription_state: state_name(granted), state }
 }
 

@@ -4,8 +4,8 @@
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::{PresentityKey, Slot};
 use presence_agent::api::{Admission, ApiReply, ApiRequest, BoardReader, Cause, Glance, PresentityState};
-use presence_agent::shard::CommandRefusal;
-use proto::v1::{self, SubscriptionState};
+use presence_agent::shard::{CommandRefusal, WatcherStatus};
+use proto::v1;
 use tonic::Status;
 
 use crate::groups::api_link::{ApiLink, call, failure};
@@ -21,7 +21,7 @@ pub struct ReaderViews {
 }
 
 /// The state of a watch, and while the watch is active the presentity as the reader sees it.
-pub type WholeView = (SubscriptionState, Option<PresentityState>);
+pub type WholeView = (WatcherStatus, Option<PresentityState>);
 
 impl ReaderViews {
     pub async fn of(link: &ApiLink, reader: Option<v1::BoardReader>) -> Result<ReaderViews, Status> {
@@ -37,7 +37,7 @@ impl ReaderViews {
     pub async fn view(&self, address: PresentityKey) -> Result<WholeView, Status> {
         let watch = self.admit(address).await?;
         match self.show(watch).await? {
-            (SubscriptionState::Unspecified, _) => Err(no_majority()),
+            (WatcherStatus::Undecided, _) => Err(no_majority()),
             view => Ok(view),
         }
     }
@@ -55,7 +55,7 @@ impl ReaderViews {
     pub async fn glance(&self, watches: &[Admission]) -> Result<Vec<Glance>, Status> {
         let api = self.link.api()?;
         let unknown =
-            Glance { granted: SubscriptionState::Unspecified, status: None, notes: Vec::new(), since: None };
+            Glance { granted: WatcherStatus::Undecided, status: None, notes: Vec::new(), since: None };
         let mut glances = vec![unknown; watches.len()];
         let mut unread: Vec<_> = (0..watches.len()).filter(|index| !is_undecided(&watches[*index])).collect();
         while let Some(first) = unread.first() {
@@ -86,7 +86,7 @@ impl ReaderViews {
     /// Returns the state of a watch with its document. Only a token gets the position and the counts.
     pub async fn show(&self, watch: Admission) -> Result<WholeView, Status> {
         if is_undecided(&watch) {
-            return Ok((SubscriptionState::Unspecified, None));
+            return Ok((WatcherStatus::Undecided, None));
         }
         let demux = &self.link.api()?.demux;
         let group = demux.group_of(&watch.main);
@@ -95,9 +95,9 @@ impl ReaderViews {
             reader => ApiRequest::Show(reader.clone(), watch),
         };
         match self.link.call(group, request).await? {
-            ApiReply::State(state) => Ok((SubscriptionState::Active, Some(state))),
+            ApiReply::State(state) => Ok((WatcherStatus::Active, Some(state))),
             ApiReply::Viewed(granted, state) => Ok((granted, state.map(|state| *state))),
-            _ if demux.is_lost(group) => Ok((SubscriptionState::Unspecified, None)),
+            _ if demux.is_lost(group) => Ok((WatcherStatus::Undecided, None)),
             other => Err(failure(other)),
         }
     }
@@ -105,11 +105,9 @@ impl ReaderViews {
     async fn admit(&self, address: PresentityKey) -> Result<Admission, Status> {
         let demux = &self.link.api()?.demux;
         match self.ask_billing(address.clone()).await {
-            Err(_) if demux.is_lost(demux.group_of(&address)) => Ok(Admission {
-                main: address,
-                billing: SubscriptionState::Unspecified,
-                addresses: Vec::new(),
-            }),
+            Err(_) if demux.is_lost(demux.group_of(&address)) => {
+                Ok(Admission { main: address, billing: WatcherStatus::Undecided, addresses: Vec::new() })
+            }
             answer => answer,
         }
     }
@@ -118,7 +116,7 @@ impl ReaderViews {
         // A token needs only the user of the address, who is known also while billing is silent.
         if self.reader == BoardReader::Token {
             let (main, _) = self.link.kept(address).await?;
-            return Ok(Admission { main, billing: SubscriptionState::Active, addresses: Vec::new() });
+            return Ok(Admission { main, billing: WatcherStatus::Active, addresses: Vec::new() });
         }
         let api = self.link.api()?;
         let _turn = api.boards.questions().acquire().await;
@@ -131,7 +129,7 @@ impl ReaderViews {
 
 /// Such a watch must not reach the gate.
 pub fn is_undecided(watch: &Admission) -> bool {
-    watch.billing == SubscriptionState::Unspecified
+    watch.billing == WatcherStatus::Undecided
 }
 
 pub fn no_majority() -> Status {
@@ -139,12 +137,12 @@ pub fn no_majority() -> Status {
 }
 
 /// Returns the name in `v1::View` and `v1::Tile`.
-pub fn state_name(granted: SubscriptionState) -> String {
+pub fn state_name(granted: WatcherStatus) -> String {
     match granted {
-        SubscriptionState::Active => "active",
-        SubscriptionState::Pending => "pending",
-        SubscriptionState::Rejected | SubscriptionState::Deactivated => "rejected",
-        SubscriptionState::Unspecified => "unavailable",
+        WatcherStatus::Active => "active",
+        WatcherStatus::Pending => "pending",
+        WatcherStatus::Rejected | WatcherStatus::Deactivated => "rejected",
+        WatcherStatus::Undecided => "unavailable",
     }
     .to_owned()
 }

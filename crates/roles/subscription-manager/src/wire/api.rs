@@ -8,9 +8,9 @@ use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
-use presence_agent::shard::{Capability, CommandRefusal, HistoryEntry, SourceEvent};
+use presence_agent::shard::{Capability, CommandRefusal, HistoryEntry, SourceEvent, WatcherStatus};
 use presence_agent::{Bound, api};
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
 
 use super::WireFault;
 use super::form::{
@@ -166,8 +166,8 @@ convert!(Capability, u32, |capability| capability.level().number(), |level| matc
     3 => Capability::Deadlines,
     _ => Capability::TwoClocks,
 });
-convert!(SubscriptionState, i32, |state| (*state).into(), |number| {
-    number.try_into().map_err(|_| WireFault::Unknown("state of a subscription"))?
+convert!(WatcherStatus, i32, |state| (*state).into(), |number| {
+    v1::SubscriptionState::try_from(number).map_err(|_| WireFault::Unknown("state of a subscription"))?.into()
 });
 convert!(Status, String, |status| status.name().to_owned(), |name| {
     Status::parse(&name).ok_or(WireFault::Unknown("status"))?

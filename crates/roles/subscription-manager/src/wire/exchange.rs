@@ -6,9 +6,9 @@ use presence::format::pidf::Basic;
 use presence_agent::exchange::{
     CallFailure, CallResult, FeedUpdate, ListDocuments, RoutedAnswer, RoutedCall, WatchQuestion, WatchState,
 };
-use presence_agent::shard::Subscription;
+use presence_agent::shard::{Subscription, WatcherStatus};
+use proto::v1;
 use proto::v1::wire_answer::Kind as Answer;
-use proto::v1::{self, SubscriptionState};
 
 use super::WireFault;
 use super::form::{
@@ -24,7 +24,7 @@ variants! { RoutedCall, v1::wire_call::Kind {
 }}
 
 fields! { WatchQuestion, v1::WireQuestion { id, generation, subscription, addresses, needs_read, watches } }
-tuple! { (u16, PresentityKey, SubscriptionState), v1::WireWatch { place, main, billing } }
+tuple! { (u16, PresentityKey, WatcherStatus), v1::WireWatch { place, main, billing } }
 required!(RoutedCall, v1::wire_call::Kind);
 required!(Subscription, v1::SubscriptionRecord);
 required!(v1::MovePresentity, v1::MovePresentity);

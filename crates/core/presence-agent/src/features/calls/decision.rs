@@ -13,7 +13,6 @@ use placement::{PresentityKey, Slot};
 use presence::package;
 use presence::position::Position;
 use presence::status::Status;
-use proto::v1::SubscriptionState;
 use sip::control::{self, Answer, CallDecision, DiversionReason};
 use sip::{Instant, Message, Uri};
 
@@ -26,7 +25,7 @@ use crate::context::{Context, Output};
 use crate::exchange::RoutedRequest;
 use crate::features::{addresses, wall_time};
 use crate::gate::Reader;
-use crate::shard::{CommandRefusal, Shard};
+use crate::shard::{CommandRefusal, Shard, WatcherStatus};
 use crate::values::LinkId;
 
 /// The questions about calls that wait for billing, by their deadlines.
@@ -166,8 +165,8 @@ impl Question {
         let state = cx.gate.admit(user, called.as_str(), package::presence(), billing);
         // A user whom a rule restricts could hide their number, and would see more than as a watcher.
         let is_hidden = is_outsider && has_rules(cx, &called) && !cx.gate.has_rule_for(user, called.as_str());
-        let watcher = (state == Some(SubscriptionState::Active) && !is_hidden)
-            .then_some((user, &billing.addresses[..]));
+        let watcher =
+            (state == Some(WatcherStatus::Active) && !is_hidden).then_some((user, &billing.addresses[..]));
         let aliases = billing.identity.iter().chain(&billing.addresses).chain(account);
         let aliases: Vec<_> = aliases.map(PresentityKey::uri).collect();
         let mut rules = permitted_rules(cx, &called);

@@ -5,7 +5,6 @@
 
 use placement::PresentityKey;
 use presence::package;
-use proto::v1::SubscriptionState;
 use sip::control::{Location, Offer, Onward};
 use sip::{Message, Name};
 
@@ -14,7 +13,7 @@ use crate::context::Context;
 use crate::requests::call::CallRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
-use crate::shard::{Presentity, Shard, route_flow};
+use crate::shard::{Presentity, Shard, WatcherStatus, route_flow};
 
 /// The phones among which the dispatcher takes the first whose connection is not closed.
 const MAX_CANDIDATES: usize = 4;
@@ -31,11 +30,9 @@ impl CallRequest {
                 || other.is_empty()
                 || cx.env.tenants.may_watch_named(own, other) && cx.env.tenants.may_watch_named(other, own));
         match cx.gate.admit(account, called, package::presence(), billing).filter(|_| is_mutual) {
-            None | Some(SubscriptionState::Rejected) => denied(403),
+            None | Some(WatcherStatus::Rejected) => denied(403),
             _ if billing.unknown_presentity => Err(Refusal::UnknownPresentity),
-            Some(SubscriptionState::Active)
-                if cx.gate.shows_anything(account, &billing.addresses, called) =>
-            {
+            Some(WatcherStatus::Active) if cx.gate.shows_anything(account, &billing.addresses, called) => {
                 Ok(())
             }
             Some(_) => denied(480),

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use placement::{GroupId, PresentityKey, Slot};
+use proto::v1;
 use proto::v1::command::Kind;
-use proto::v1::{self, SubscriptionState};
 use sip::Instant;
 use tracing::debug;
 
@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall, WatchQuestion};
 use crate::notifier::watch;
-use crate::shard::SubscriptionId;
+use crate::shard::{SubscriptionId, WatcherStatus};
 
 /// Limits the size of an answer, which has a document for each watch.
 const MAX_WATCHES: usize = 256;
@@ -62,7 +62,7 @@ impl Questions {
         &mut self,
         cx: &mut Context<'_>,
         question: &WatchQuestion,
-        watches: Vec<(Place, PresentityKey, SubscriptionState)>,
+        watches: Vec<(Place, PresentityKey, WatcherStatus)>,
     ) {
         let mut by_group = BTreeMap::<_, Vec<_>>::new();
         for watch in watches {

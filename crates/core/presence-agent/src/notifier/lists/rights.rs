@@ -10,7 +10,6 @@ use std::time::Duration;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1;
-use proto::v1::SubscriptionState;
 use proto::v1::command::Kind;
 use sip::Instant;
 
@@ -18,7 +17,7 @@ use super::{List, Lists, Place, Queue};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, EntryId, Waiting};
-use crate::shard::{Capability, SubscriptionId};
+use crate::shard::{Capability, SubscriptionId, WatcherStatus};
 use crate::subscription_log::log_subscription;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -26,7 +25,7 @@ pub(super) struct Decision {
     /// The address under which the state of the presentity is stored.
     pub main: PresentityKey,
     /// The rules of the presentity apply on top of it.
-    pub billing: SubscriptionState,
+    pub billing: WatcherStatus,
     /// No account has the address.
     pub is_unknown: bool,
 }
@@ -67,7 +66,7 @@ const MAX_COMMAND_BYTES: usize = 32 * 1024;
 impl Decision {
     pub fn of(record: &v1::Watch) -> Decision {
         let main = PresentityKey::restored(if record.main.is_empty() { &record.entry } else { &record.main });
-        Decision { main, billing: record.billing(), is_unknown: record.is_unknown }
+        Decision { main, billing: record.billing().into(), is_unknown: record.is_unknown }
     }
 
     fn record(&self, entry: &PresentityKey) -> v1::Watch {
@@ -175,7 +174,7 @@ impl Lists {
             || !cx.env.serves(key.domain()) && cx.config.peer_of(key.domain()).is_none()
         {
             let decision =
-                Decision { main: key.clone(), billing: SubscriptionState::Rejected, is_unknown: false };
+                Decision { main: key.clone(), billing: WatcherStatus::Rejected, is_unknown: false };
             self.decide(id, place, decision);
             return self.record(cx, id);
         }

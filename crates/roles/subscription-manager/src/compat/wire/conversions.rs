@@ -12,11 +12,11 @@ use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use presence_agent::exchange::{ListDocuments, WatchQuestion, WatchState};
 use presence_agent::shard::{
-    Capability, CommandRefusal, HistoryEntry, SourceEvent, SourceEventKind, Subscription,
+    Capability, CommandRefusal, HistoryEntry, SourceEvent, SourceEventKind, Subscription, WatcherStatus,
 };
 use presence_agent::{Bound, api};
 use prost::Message as _;
-use proto::v1::{self, SubscriptionState};
+use proto::v1;
 
 use super::frozen;
 use crate::wire::WireFault;
@@ -171,8 +171,12 @@ names! { Basic, frozen::Basic { Open, Closed } }
 names! { Status, frozen::Status {
     DoNotDisturb, Ringing, OnThePhone, InConference, Occupied, Custom, Chat, Away, Available, Unreachable,
 }}
-names! { SubscriptionState, frozen::SubscriptionState {
-    Unspecified, Active, Pending, Rejected, Deactivated,
+variants! { WatcherStatus, frozen::SubscriptionState {
+    Undecided = Unspecified,
+    Active = Active,
+    Pending = Pending,
+    Rejected = Rejected,
+    Deactivated = Deactivated,
 }}
 names! { Fact, frozen::Fact {
     Rules, List, OwnLists, ResourceLists, RlsServices, PermanentStatus, CallRules, Calendar, Connector, Pbx,
@@ -201,7 +205,7 @@ convert!(
     |contact| AltContact::new(&contact.uri, contact.priority.into()).map_err(WireFault::invalid)?
 );
 convert!(
-    (u16, PresentityKey, SubscriptionState),
+    (u16, PresentityKey, WatcherStatus),
     (u16, String, frozen::SubscriptionState),
     |(place, main, billing)| (*place, main.to_wire()?, billing.to_wire()?),
     |(place, main, billing)| (place, WireForm::from_wire(main)?, WireForm::from_wire(billing)?)

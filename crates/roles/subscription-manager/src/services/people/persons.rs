@@ -6,8 +6,9 @@ use presence::status::Status as PresenceStatus;
 use presence_agent::api::{
     Admission, ApiReply, ApiRequest, BoardReader, ChangeRoster, Glance, PersonEdit, Write, check_condition,
 };
+use presence_agent::shard::WatcherStatus;
 use proto::v1::roster_change::Kind;
-use proto::v1::{self, AuditEntry, Person, SubscriptionState};
+use proto::v1::{self, AuditEntry, Person};
 use tonic::Status;
 
 use crate::groups::api_link::{ApiLink, call, failure};
@@ -90,7 +91,7 @@ async fn with_status(
             |(watch, glance): (Admission, Glance)| (glance.status == Some(status)).then_some(watch.main);
         Ok::<Vec<_>, Status>(watches.into_iter().zip(glances).filter_map(has_status).collect())
     };
-    let granted = |main| Admission { main, billing: SubscriptionState::Active, addresses: Vec::new() };
+    let granted = |main| Admission { main, billing: WatcherStatus::Active, addresses: Vec::new() };
     let mut found = matching(addresses.into_iter().map(granted).collect()).await?;
     if views.reader != BoardReader::Token {
         found.truncate(MAX_PLACES);
