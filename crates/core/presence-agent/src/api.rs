@@ -164,7 +164,7 @@ pub struct Write {
     /// In the log time of the group.
     pub deadline: Option<Timestamp>,
     /// Who writes, through which door and from where. Without it the change is not audited.
-    pub actor: Option<Arc<v1::AuditEntry>>,
+    pub actor: Option<Arc<Actor>>,
     /// The oldest version of the catalogue on which the admission of the write depends.
     #[serde(default)]
     pub admitted_at: Option<u64>,
@@ -194,7 +194,34 @@ impl Write {
 
     /// Returns an entry of the audit log that has only the actor.
     pub fn audit_entry(&self) -> v1::AuditEntry {
-        self.actor.as_deref().cloned().unwrap_or_default()
+        self.actor.as_deref().map(Actor::entry).unwrap_or_default()
+    }
+}
+
+/// Who makes a change, as the audit log names it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Actor {
+    /// An address, "token NAME", "operator", or the name of a job.
+    pub who: String,
+    /// Only recorded, so it may be a door that a newer API server has added.
+    pub door: String,
+    /// The address of the client.
+    pub client: String,
+    /// The domain whose administrators read the entry, if the changed thing has no domain.
+    pub domain: String,
+}
+
+impl Actor {
+    /// Returns an entry of the audit log that does not name the change yet. Servers also send an actor in this form.
+    pub fn entry(&self) -> v1::AuditEntry {
+        let Actor { who, door, client, domain } = self.clone();
+        v1::AuditEntry { who, door, client, domain, ..v1::AuditEntry::default() }
+    }
+}
+
+impl From<v1::AuditEntry> for Actor {
+    fn from(v1::AuditEntry { who, door, client, domain, .. }: v1::AuditEntry) -> Actor {
+        Actor { who, door, client, domain }
     }
 }
 

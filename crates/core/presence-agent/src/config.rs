@@ -8,7 +8,6 @@ use crate::shard::Level;
 use crate::values::tenants::Tenants;
 
 pub use crate::settings::{Expires, LampState, Lamps, Settings, SharedMailbox};
-
 #[derive(Clone, Debug)]
 pub struct Config {
     pub cluster: ClusterId,

@@ -14,13 +14,13 @@ use crate::auth::AuthorisationRequest;
 use crate::context::pending::AuthorisationPurpose;
 use crate::features::calls::decision;
 use crate::gate::Reader;
-use crate::operations::reads::{self, state};
+use crate::operations::reads;
 use crate::operations::{self, boards, catalogue, log_in, writes};
 use crate::shard::Presentity;
 use crate::values::Now;
 
 impl Agent {
-    /// Handles a request of the API. [`Output::Reply`] has the reply. While the agent does not serve, its state may be incomplete.
+    /// Handles a request of the API. `Output::Reply` has the reply. While the agent does not serve, its state may be incomplete.
     pub(crate) fn handle_api(&mut self, ticket: ApiTicket, request: ApiRequest, now: Now) {
         self.start_operation(ticket, request, now);
         if self.outbox.has_questions() {
@@ -123,7 +123,8 @@ impl Agent {
     /// Returns the state of a presentity for a token or a connector.
     pub fn presentity(&mut self, key: &PresentityKey) -> PresentityState {
         let mut gate = self.gate.gate(&self.shard, &self.env, self.shard.stamp());
-        let shown = state(key.clone(), &gate.show(Reader::Operator, key.as_str(), package::presence()));
+        let shown =
+            reads::state(key.clone(), &gate.show(Reader::Operator, key.as_str(), package::presence()));
         let Some(stored) = self.shard.presentity(key) else {
             return PresentityState { as_of: self.shard.position(), ..shown };
         };

@@ -1,7 +1,6 @@
 //! Passes each answer of billing to the part that asked, and each report of changed accounts to all parts.
 
-use super::{context, server};
-use crate::agent::Agent;
+use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated, peers};
 use crate::billing::Answered;

@@ -2,8 +2,7 @@
 
 use sip::Instant;
 
-use super::context;
-use crate::agent::Agent;
+use super::{Agent, context};
 use crate::context::Output;
 use crate::features::calls::dial;
 use crate::shard::Bound;

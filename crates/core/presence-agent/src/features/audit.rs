@@ -9,16 +9,17 @@ use presence::compositor::Origin;
 use prost::Message as _;
 use proto::v1::{AuditEntries, AuditEntry};
 
+use crate::api::Actor;
 use crate::context::Context;
 use crate::shard::Capability;
 
 /// The longest detail, in bytes.
 const MAX_DETAIL: usize = 500;
 
-/// Returns the `audit` of a command that stores a document. `actor` has who, the door and the client.
+/// Returns the `audit` of a command that stores a document.
 pub(crate) fn of_document(
     cx: &Context<'_>,
-    actor: &AuditEntry,
+    actor: &Actor,
     key: &PresentityKey,
     fact: Fact,
     document: &[u8],
@@ -42,7 +43,7 @@ pub(crate) fn of_document(
     };
     encoded(
         cx,
-        AuditEntry { what, whom: whom.to_owned(), domain: domain.to_owned(), detail, ..actor.clone() },
+        AuditEntry { what, whom: whom.to_owned(), domain: domain.to_owned(), detail, ..actor.entry() },
     )
 }
 
@@ -50,7 +51,7 @@ pub(crate) fn of_document(
 /// users make themselves.
 pub(crate) fn of_status(
     cx: &Context<'_>,
-    actor: &AuditEntry,
+    actor: &Actor,
     user: &PresentityKey,
     source: &str,
     status: Option<&str>,
@@ -66,7 +67,7 @@ pub(crate) fn of_status(
     let what = what.to_owned();
     let (whom, domain, detail) =
         (user.to_string(), user.domain().to_owned(), status.unwrap_or_default().to_owned());
-    encoded(cx, AuditEntry { what, whom, domain, detail, ..actor.clone() })
+    encoded(cx, AuditEntry { what, whom, domain, detail, ..actor.entry() })
 }
 
 /// Returns whether the user's status was chosen again in another source, so that the removal of `source` leaves it as it is.

@@ -60,16 +60,19 @@ mod tests {
     use placement::SlotTable;
 
     use super::*;
+    use crate::config::Config;
 
     #[test]
     fn the_progress_of_a_group_counts_only_if_it_covers_all_its_known_slots() {
-        let config =
-            Config { initial_slots: SlotTable::round_robin(2), ..crate::agent::testing::config(true) };
+        let env = Environment::new(Config {
+            initial_slots: SlotTable::round_robin(2),
+            ..crate::agent::testing::config(true)
+        });
         let mut progress = GroupProgress::default();
 
         let erased = [256, 512].map(|slots| {
             progress.handle_report(GroupId(2), ErasureProgress { upto: 7, slots, catalogue: 0 });
-            progress.erased_elsewhere(&config)
+            progress.erased_elsewhere(&env)
         });
 
         assert_eq!(erased, [0, 7]);

@@ -20,7 +20,7 @@ pub fn write_of<T>(request: &Request<T>) -> Write {
     Write {
         repeat_key: idempotency_key.map(|key| RepeatKey(key.to_be_bytes())),
         deadline: deadline.map(Timestamp),
-        actor: actor.map(Arc::new),
+        actor: actor.map(|sent| Arc::new(sent.into())),
         admitted_at,
         condition,
     }

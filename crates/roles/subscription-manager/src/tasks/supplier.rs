@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use people::Editor;
-use presence_agent::api::Write;
+use presence_agent::api::{Actor, Write};
 use presence_agent::shard::{Capability, Level};
-use proto::v1::{AuditEntry, ConnectorRights, Health, ListedAccount};
+use proto::v1::{ConnectorRights, Health, ListedAccount};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
@@ -132,8 +132,7 @@ async fn supply(
         .iter()
         .for_each(|doubt| tracing::warn!(doubt, "An account does not fit the person in the directory"));
     supply.problems.splice(..0, supply.doubts);
-    let actor =
-        AuditEntry { who: "accounts".to_owned(), door: "accounts".to_owned(), ..AuditEntry::default() };
+    let actor = Actor { who: "accounts".to_owned(), door: "accounts".to_owned(), ..Actor::default() };
     let write = Write { actor: Some(actor.into()), ..Write::internal() };
     link.store_people(supply.changes, &write, |_, _| {}, || true).await.map(|()| supply.problems)
 }

@@ -159,7 +159,8 @@ enumeration! { Bound, v1::WireBound {
     PeerSubscriptions, Memory, Disk,
 }}
 
-unchanged!(v1::AuditEntry, v1::Phone);
+unchanged!(v1::Phone);
+convert!(api::Actor, v1::AuditEntry, |actor| actor.entry(), |entry| entry.into());
 // A receiver uses only the level of a capability.
 convert!(Capability, u32, |capability| capability.level().number(), |level| match level {
     2 => Capability::RequestBranches,

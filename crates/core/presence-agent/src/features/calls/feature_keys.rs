@@ -17,6 +17,7 @@ use proto::v1::command::Kind;
 
 use super::dial::dialled;
 use super::rules;
+use crate::api::Actor;
 use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::features::{audit, new_repeat_key};
@@ -88,7 +89,7 @@ fn set_forward(
     }
     if cx.shard.level().has(Capability::CallRulesOnKeys) {
         let mut set = set_rules(user, state, &pressed, repeat_key);
-        let actor = v1::AuditEntry { who: user.to_string(), door: "phone".to_owned(), ..Default::default() };
+        let actor = Actor { who: user.to_string(), door: "phone".to_owned(), ..Default::default() };
         set.audit = audit::of_document(cx, &actor, user, Fact::CallRules, &set.document);
         return Ok(Kind::SetDocument(set));
     }

@@ -210,6 +210,7 @@ fn live_list(cx: &Context<'_>, id: SubscriptionId) -> Option<Arc<Subscription>> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Config;
     use crate::agent::testing::{Manager, config};
     use crate::exchange::FeedUpdate::{Begin, Complete};
 

@@ -273,7 +273,7 @@ mod tests {
     }
 
     fn without_alice(incarnation: u64) -> Config {
-        let slots = config(false).slots.with_moved([(Slot::of_text("alice@lab.test"), GroupId(2))]);
+        let slots = config(false).initial_slots.with_moved([(Slot::of_text("alice@lab.test"), GroupId(2))]);
         Config { initial_slots: slots, incarnation, ..config(false) }
     }
 

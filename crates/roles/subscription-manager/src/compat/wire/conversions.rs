@@ -64,6 +64,9 @@ fields! { api::SetDocument, frozen::SetDocument { key, fact, document, replaces,
 fields! { api::Admission, frozen::Admission { main, billing, addresses } }
 fields! { api::LogIn, frozen::LogIn { authorization, method, realm, source, is_of_session } }
 fields! { v1::AuditEntry, frozen::AuditEntry { who, door, client, what, whom, detail, domain } }
+convert!(api::Actor, frozen::AuditEntry, |actor| actor.entry().to_wire()?, |entry| {
+    v1::AuditEntry::from_wire(entry)?.into()
+});
 
 variants! { api::ApiReply, frozen::ApiReply {
     Done(position) = Done(position),
