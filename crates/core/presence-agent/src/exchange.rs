@@ -13,7 +13,7 @@ use proto::v1;
 use sip::Message;
 
 use crate::api::{ApiReply, ApiRequest};
-use crate::shard::{FrozenDocuments, Subscription, SubscriptionId, WatcherStatus};
+use crate::shard::{Ended, FrozenDocuments, Subscription, SubscriptionId, WatcherStatus};
 use crate::values::LinkId;
 
 /// What an agent passes to the router of its manager.
@@ -114,7 +114,7 @@ pub enum WatchState {
     Active(Arc<Composed>),
     Pending,
     /// With a reason of RFC 6665 section 4.1.3. Only "rejected" travels between groups.
-    Terminated(&'static str),
+    Terminated(Ended),
 }
 
 /// The newest value of one key in the feed of a group. An update replaces an unsent update of the same key.

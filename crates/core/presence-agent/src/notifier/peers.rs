@@ -15,7 +15,7 @@ use super::watch;
 use crate::config::Config;
 use crate::context::{Context, Output};
 use crate::exchange::WatchState;
-use crate::shard::{Bound, Dialog, SubscriptionId};
+use crate::shard::{Bound, Dialog, Ended, SubscriptionId};
 use crate::subscriber::{self, Occasion, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
 use crate::values::LinkId;
 
@@ -38,7 +38,7 @@ enum Answer {
     /// Empty while the peer is lost: the user appears offline.
     Document(Bytes),
     Pending,
-    Refused(&'static str),
+    Refused(Ended),
 }
 
 /// How long the first NOTIFY waits for the peer.

@@ -11,7 +11,7 @@ use presence::package;
 use crate::auth::{Authorisation, Decision};
 use crate::context::Context;
 use crate::exchange::WatchState;
-use crate::shard::{Dialog, WatcherStatus};
+use crate::shard::{Dialog, Ended, WatcherStatus};
 
 /// Returns the state of a watch to which billing gave the state `billing`. `addresses` are the watcher's further addresses.
 pub(super) fn state(
@@ -30,7 +30,7 @@ pub(super) fn state(
     match cx.gate.admit(dialog.watcher(), presentity, dialog.package(), &billing) {
         Some(WatcherStatus::Active) => WatchState::Active(document(cx, dialog, addresses, presentity)),
         Some(WatcherStatus::Pending) => WatchState::Pending,
-        _ => WatchState::Terminated("rejected"),
+        _ => WatchState::Terminated(Ended::Rejected),
     }
 }
 

@@ -11,6 +11,7 @@ use super::remote::{Link, Loss};
 use super::{AFTER_END, CHECK, EXPIRES, Occasion, Purpose, RemoteEvent, Step, Subscriber};
 use crate::context::Context;
 use crate::mutants::{Mutant, broken};
+use crate::shard::Ended;
 
 /// The most seconds that a 423 can raise a subscription to.
 const MAX_EXPIRES: u32 = 86_400;
@@ -97,7 +98,10 @@ impl<K: Clone + Ord> Subscriber<K> {
         let event = match state.map(|state| state.state) {
             Some(State::Terminated) => {
                 let text = notify.text(Name::SubscriptionState).unwrap_or_default().to_ascii_lowercase();
-                match ["rejected", "noresource"].into_iter().find(|reason| text.contains(reason)) {
+                match [Ended::Rejected, Ended::NoResource]
+                    .into_iter()
+                    .find(|reason| text.contains(reason.as_str()))
+                {
                     Some(reason) => {
                         self.restart(tag.number, AFTER_REFUSAL, Some(RemoteEvent::Refused(reason)), now)
                     }
@@ -161,7 +165,7 @@ impl<K: Clone + Ord> Subscriber<K> {
     pub(super) fn restart(&mut self, number: u64, pause: Duration, event: Option<RemoteEvent>, now: Instant) {
         let Some((wanted, link)) = self.parts(number) else { return };
         let Purpose::Watch(key) = &wanted.purpose else { return self.remove(number) };
-        let is_absent = matches!(event, Some(RemoteEvent::Refused("noresource")));
+        let is_absent = matches!(event, Some(RemoteEvent::Refused(Ended::NoResource)));
         link.health.absent += usize::from(is_absent);
         link.health.absent -= usize::from(std::mem::replace(&mut wanted.is_absent, is_absent));
         let active_since = wanted.active_since.take();
@@ -220,8 +224,8 @@ impl<K: Clone + Ord> Subscriber<K> {
                     ));
                 }
                 let (pause, event) = match status {
-                    401 | 403 | 407 | 603 => (AFTER_REFUSAL, RemoteEvent::Refused("rejected")),
-                    404 | 410 | 489 | 604 => (AFTER_REFUSAL, RemoteEvent::Refused("noresource")),
+                    401 | 403 | 407 | 603 => (AFTER_REFUSAL, RemoteEvent::Refused(Ended::Rejected)),
+                    404 | 410 | 489 | 604 => (AFTER_REFUSAL, RemoteEvent::Refused(Ended::NoResource)),
                     _ => (AFTER_ERROR, RemoteEvent::Lost),
                 };
                 self.restart(number, pause, Some(event), now);

@@ -28,6 +28,7 @@ use sip::{Instant, Message, Name};
 
 use crate::config::Config;
 use crate::requests::publish::charset;
+use crate::shard::Ended;
 use crate::values::LinkId;
 pub(crate) use crate::values::jobs::{Remote, RemoteHealth};
 
@@ -57,7 +58,7 @@ pub(crate) enum RemoteEvent {
     },
     Pending,
     /// The server has refused or ended the subscription, with a reason of RFC 6665 section 4.1.3.
-    Refused(&'static str),
+    Refused(Ended),
     /// The state is unknown until the next attempt succeeds.
     Lost,
 }

@@ -6,7 +6,7 @@ use presence::format::pidf::Basic;
 use presence_agent::exchange::{
     CallFailure, CallResult, FeedUpdate, ListDocuments, RoutedAnswer, RoutedCall, WatchQuestion, WatchState,
 };
-use presence_agent::shard::{Subscription, WatcherStatus};
+use presence_agent::shard::{Ended, Subscription, WatcherStatus};
 use proto::v1;
 use proto::v1::wire_answer::Kind as Answer;
 
@@ -57,7 +57,7 @@ oneof! { WatchState, v1::WireWatchState, v1::wire_watch_state::Kind {
 } to_wire {
     Self::Terminated(_) => Wire::Rejected(()),
 } from_wire {
-    Wire::Rejected(()) => Self::Terminated("rejected"),
+    Wire::Rejected(()) => Self::Terminated(Ended::Rejected),
 }}
 
 fields! { Composed, v1::WireComposed {

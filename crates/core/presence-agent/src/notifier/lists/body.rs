@@ -18,7 +18,7 @@ use crate::context::Context;
 use crate::exchange::WatchState;
 use crate::notifier::notify::Body;
 use crate::notifier::watch;
-use crate::shard::SubscriptionId;
+use crate::shard::{Ended, SubscriptionId};
 use crate::values::next_hop::NextHop;
 
 /// The state of a watch that the watcher lacks.
@@ -183,7 +183,7 @@ impl List {
             {
                 match rlmi::with_contact(&shown.document, &decision.main.uri()) {
                     // With a contact, linphone would offer to call the number as a SIP user.
-                    Some(_) if decision.is_unknown => WatchState::Terminated("noresource"),
+                    Some(_) if decision.is_unknown => WatchState::Terminated(Ended::NoResource),
                     Some(document) => WatchState::Active(watch::hashed(Composed {
                         document: document.into(),
                         ..(*shown).clone()
@@ -196,7 +196,7 @@ impl List {
         let of_state = match &state {
             WatchState::Active(shown) => shown.hash,
             WatchState::Pending => 0,
-            WatchState::Terminated(reason) => placement::hash(reason.as_bytes()),
+            WatchState::Terminated(reason) => placement::hash(reason.as_str().as_bytes()),
         };
         let hashed =
             [watch.entry.uri().as_bytes(), b" ", watch.entry.name.as_bytes(), &of_state.to_be_bytes()]
@@ -277,7 +277,7 @@ impl List {
                 Instance::Active { document, content_type, version: watch.version }
             }
             WatchState::Pending => Instance::Pending,
-            WatchState::Terminated(reason) => Instance::Terminated(reason),
+            WatchState::Terminated(reason) => Instance::Terminated(reason.as_str()),
         });
         Resource { uri, name: &watch.entry.name, instance }
     }

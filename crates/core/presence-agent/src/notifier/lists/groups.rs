@@ -210,8 +210,8 @@ fn live_list(cx: &Context<'_>, id: SubscriptionId) -> Option<Arc<Subscription>> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
     use crate::agent::testing::{Manager, config};
+    use crate::config::Config;
     use crate::exchange::FeedUpdate::{Begin, Complete};
 
     #[test]

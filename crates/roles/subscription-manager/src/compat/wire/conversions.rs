@@ -12,7 +12,8 @@ use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use presence_agent::exchange::{ListDocuments, WatchQuestion, WatchState};
 use presence_agent::shard::{
-    Capability, CommandRefusal, HistoryEntry, SourceEvent, SourceEventKind, Subscription, WatcherStatus,
+    Capability, CommandRefusal, Ended, HistoryEntry, SourceEvent, SourceEventKind, Subscription,
+    WatcherStatus,
 };
 use presence_agent::{Bound, api};
 use prost::Message as _;
@@ -160,7 +161,7 @@ variants! { WatchState, frozen::WatchState {
 } to_wire {
     Self::Terminated(_) => Wire::Terminated,
 } from_wire {
-    Wire::Terminated => Self::Terminated("rejected"),
+    Wire::Terminated => Self::Terminated(Ended::Rejected),
 }}
 
 fields! { WatchQuestion, frozen::Question { id, generation, subscription, addresses, needs_read, watches } }
