@@ -27,9 +27,6 @@ const FILES: [&str; 21] = [
     "routing",
 ];
 
-/// The types within the values that `GroupCall` carries.
-const IN_CALLS: [&str; 3] = ["AuditEntry", "Phone", "SubscriptionState"];
-
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = FILES.iter().map(|name| format!("vedette/v1/{name}.proto"));
     let files: Vec<_> = files.chain(["opentelemetry/trace.proto".to_owned()]).collect();
@@ -38,15 +35,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let descriptors = protox::compile(&files, ["."])?;
     let pool = protox::prost_reflect::DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
-    let with_serde = |builder: tonic_prost_build::Builder, name| {
-        builder
-            .type_attribute(format!(".vedette.v1.{name}"), "#[derive(serde::Serialize, serde::Deserialize)]")
-    };
-    IN_CALLS
-        .into_iter()
-        .fold(tonic_prost_build::configure(), with_serde)
-        .bytes(".")
-        .compile_fds(descriptors)?;
+    tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
     let mut api = protox::Compiler::new(["."])?;
     api.include_imports(true).include_source_info(true);
     api.open_files(["vedette/v1/presence.proto", "vedette/v1/call_policy.proto", "vedette/v1/states.proto"])?;

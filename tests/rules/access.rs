@@ -618,7 +618,7 @@ fn a_domain_that_rings_through_needs_level_3() {
     let mut server = Server::with(Config { level: 2, ..config(false) });
 
     server.store("alice@lab.test", "call-rules", rules);
-    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::CallerDomains)));
+    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::CallerDomains.level())));
     server.raise_level(3);
     server.store("alice@lab.test", "call-rules", rules);
 
@@ -631,7 +631,7 @@ fn a_document_larger_than_a_command_is_stored_whole_and_below_level_3_refused_wi
     let mut server = Server::with(Config { level: 2, ..config(false) });
 
     server.store("team@lab.test", "list", &list.join(" "));
-    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::DocumentParts)));
+    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::DocumentParts.level())));
     server.raise_level(3);
     server.store("team@lab.test", "list", &list.join(" "));
 

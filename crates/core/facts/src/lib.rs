@@ -12,11 +12,10 @@ use placement::PresentityKey;
 use presence::format::{STORED_DOCUMENT_BYTES, resource_lists};
 use presence::policy::Ruleset;
 use presence::position::Position;
-use serde::{Deserialize, Serialize};
 use xcap::Usage;
 
 /// A kind of stored document. A presentity has at most one document of each kind, except messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fact {
     /// Who may see the presentity (RFC 5025). The rules of a domain apply to watchers that no rule of a user matches.
     Rules,

@@ -1,6 +1,4 @@
 //! The values of API requests to an agent and of its replies.
-//!
-//! They travel between managers by the names of their variants and fields. So keep these, and give a new field a `#[serde(default)]`.
 
 mod person_edit;
 
@@ -20,26 +18,23 @@ use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use proto::Precondition;
 use proto::v1;
-use serde::{Deserialize, Serialize};
 
 pub use self::person_edit::{PersonEdit, check_condition};
 pub use crate::shard::DomainDocuments;
-use crate::shard::{Bound, Capability, CommandRefusal, HistoryEntry, SubscriptionId, WatcherStatus};
+use crate::shard::{Bound, CommandRefusal, HistoryEntry, Level, SubscriptionId, WatcherStatus};
 
 /// Identifies an API request that waits for the log; chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ApiTicket(pub u64);
 
 /// A request of the API. Addresses are main addresses of this group, except that of `Resolve`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub enum ApiRequest {
     SetSource(SetSource),
     SetDocument(SetDocument),
     /// A change of a document that has moved to the catalogue or is frozen for the move. Only for the catalogue's group.
-    #[serde(skip)]
     SetInCatalogue(SetDocument),
     /// Only for the group of [`people::roster_key`].
-    #[serde(skip)]
     ChangeRoster(ChangeRoster),
     /// Billing's decision about a watch of a board. The address may be a further one.
     Admit(BoardReader, PresentityKey),
@@ -76,7 +71,6 @@ pub enum ApiRequest {
     Explain {
         watcher: PresentityKey,
         presentity: PresentityKey,
-        #[serde(with = "package_name")]
         package: &'static Package,
         is_owner: bool,
     },
@@ -148,7 +142,7 @@ impl ApiRequest {
 }
 
 /// The user name and password of an account.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone)]
 pub struct ProgramCredentials {
     pub username: String,
     pub realm: String,
@@ -158,7 +152,7 @@ pub struct ProgramCredentials {
 }
 
 /// What the first door fixes for a write; retries at other managers keep it. Every request that proposes a change has one.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub struct Write {
     pub repeat_key: Option<RepeatKey>,
     /// In the log time of the group.
@@ -166,10 +160,8 @@ pub struct Write {
     /// Who writes, through which door and from where. Without it the change is not audited.
     pub actor: Option<Arc<Actor>>,
     /// The oldest version of the catalogue on which the admission of the write depends.
-    #[serde(default)]
     pub admitted_at: Option<u64>,
     /// Checked when the change is planned. The command then names the revision that met the condition.
-    #[serde(skip)]
     pub condition: Precondition,
 }
 
@@ -199,7 +191,7 @@ impl Write {
 }
 
 /// Who makes a change, as the audit log names it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Actor {
     /// An address, "token NAME", "operator", or the name of a job.
     pub who: String,
@@ -256,7 +248,7 @@ pub struct RosterState {
 }
 
 /// Whose view a board shows.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum BoardReader {
     /// By the main address.
     User(PresentityKey),
@@ -267,7 +259,7 @@ pub enum BoardReader {
 }
 
 /// What billing grants a watch of a board.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Admission {
     pub main: PresentityKey,
     pub billing: WatcherStatus,
@@ -276,7 +268,7 @@ pub struct Admission {
 }
 
 /// What a board shows of a person.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Glance {
     pub granted: WatcherStatus,
     /// `None` unless the watch is active.
@@ -286,7 +278,7 @@ pub struct Glance {
 }
 
 /// A change of an API source. Every replica stores its name, so the name must be short.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct SetSource {
     pub presentity: PresentityKey,
     pub source: String,
@@ -297,7 +289,7 @@ pub struct SetSource {
     pub write: Write,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub struct SourceState {
     /// `None` publishes only the contacts.
     pub status: Option<Status>,
@@ -311,7 +303,7 @@ pub struct SourceState {
 }
 
 /// A change of a document about a presentity or a domain.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct SetDocument {
     pub key: PresentityKey,
     pub fact: Fact,
@@ -323,7 +315,7 @@ pub struct SetDocument {
 }
 
 /// HTTP digest credentials to be checked.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone)]
 pub struct LogIn {
     /// The value of Authorization; empty for a challenge.
     pub authorization: String,
@@ -336,7 +328,7 @@ pub struct LogIn {
 }
 
 /// Why a watcher sees of a presentity what it sees.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Explanation {
     pub decided_by: Cow<'static, str>,
     pub rules: Vec<String>,
@@ -347,7 +339,7 @@ pub struct Explanation {
     pub subscriptions: Vec<ExplainedSubscription>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ExplainedSubscription {
     pub id: SubscriptionId,
     pub state: Cow<'static, str>,
@@ -360,7 +352,7 @@ pub struct ExplainedSubscription {
 }
 
 /// The result of a change or a read.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum ApiReply {
     Done(Position),
     /// The version of the roster with the change.
@@ -400,7 +392,7 @@ pub enum ApiReply {
     /// Certainly not stored.
     Unavailable(Cause),
     /// Not stored, because the upgrade of the cluster is not finished.
-    NeedsLevel(Capability),
+    NeedsLevel(Level),
     /// Not stored, because memory or disk is short. Existing state can be changed and removed.
     Short(Bound),
     /// Stored or not: the result of the commit is unknown.
@@ -408,7 +400,7 @@ pub enum ApiReply {
 }
 
 /// Why a request cannot be served at present.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Cause {
     #[error("this manager is starting or stopping")]
     NotServing,
@@ -427,7 +419,7 @@ pub enum Cause {
 }
 
 /// The user who has an address.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Owner {
     pub main: PresentityKey,
     /// The further addresses, as far as billing names them.
@@ -437,12 +429,11 @@ pub struct Owner {
     /// Billing refuses the account.
     pub is_denied: bool,
     /// Billing denies the address, and does not call it unknown.
-    #[serde(default)]
     pub is_blocked: bool,
 }
 
 /// The state of a presentity at this replica.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PresentityState {
     pub presentity: PresentityKey,
     pub position: Position,
@@ -471,7 +462,7 @@ impl PresentityState {
 }
 
 /// An API source or a publication that has not expired.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct LiveSource {
     /// The name of the source; for a phone the one in its history.
     pub source: String,
@@ -483,7 +474,7 @@ pub struct LiveSource {
 }
 
 /// A subscription that has not ended.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct WatcherState {
     pub watcher: String,
     pub event: String,
@@ -507,7 +498,7 @@ impl fmt::Debug for LogIn {
 }
 
 /// Counts for metrics and status requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Counts {
     pub presentities: usize,
     pub publications: usize,
@@ -552,19 +543,5 @@ mod tests {
         assert!(state(0, 9).is_news_after(Position(5)));
         assert!(!state(0, 4).is_news_after(Position(5)));
         assert!(!state(0, 9).is_news_after(Position(0)));
-    }
-}
-
-mod package_name {
-    use presence::package::{self, Package};
-    use serde::{Deserialize, Deserializer, Serializer, de};
-
-    pub fn serialize<S: Serializer>(package: &Package, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(package.name)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<&'static Package, D::Error> {
-        package::find(&String::deserialize(deserializer)?)
-            .ok_or_else(|| de::Error::custom("an unknown package"))
     }
 }

@@ -4,13 +4,12 @@
 //! manager's Boot raises the level after all members have announced support for the level. A level never falls.
 
 use presence::package::{self, Package};
-use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(u32);
 
 /// What a level adds. Level 1 is release f011ab3, level 2 is release ff99d2f, level 3 is version 0.3.0.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Capability {
     // Level 2
     /// Repeats of a request are recognised by Contact, Event, Expires and the phone's branch too. A new publication of a client

@@ -3,7 +3,6 @@
 use jiff::civil::DateTime;
 use presence::status::Status;
 use presence::time::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use crate::bad_rules::{self, BadRules};
 use crate::document::{Condition, Document, Forward};
@@ -46,7 +45,7 @@ pub struct QuietHours {
     pub until: Option<Timestamp>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     Ring {
         if_busy: Option<Target>,

@@ -6,13 +6,11 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::time::{Lifetime, Timestamp};
 
 /// A 128-bit hash of the parts that all copies of a request have in common. Via is not included, because a copy may arrive
 /// through another dispatcher.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RepeatKey(pub [u8; 16]);
 
 /// The identity of a request in the records that it changed.

@@ -24,7 +24,7 @@ pub(crate) fn change_roster(
         return;
     }
     if !cx.shard.level().has(Capability::People) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::People));
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::People.level()));
     }
     // An operator must be able to log in while a manager is short of room.
     let adds = |change: &v1::RosterChange| match &change.kind {

@@ -106,10 +106,10 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
     let mailbox = change.state.as_ref().and_then(|state| state.voice_messages);
     if mailbox.is_some() && !cx.shard.level().has(Capability::Packages) {
         // Managers of level 1 would take it for a status.
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::Packages));
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::Packages.level()));
     }
     if change.source.starts_with(PHONE) && !cx.shard.level().has(Capability::RemovablePublications) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::RemovablePublications));
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::RemovablePublications.level()));
     }
     let ends_choice = Origin::of_source(&change.source) == Origin::Person
         && change.state.as_ref().is_some_and(|state| state.status == Some(Status::Available));
@@ -208,7 +208,7 @@ pub(crate) fn set_document(
         return;
     }
     if !cx.shard.level().has(needed) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(needed));
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(needed.level()));
     }
     if place == v1::DocumentPlace::Catalogue && !cx.shard.roster().documents().has_moved(&key, fact) {
         return cx.outbox.reply(ticket, ApiReply::Refused(CommandRefusal::Frozen));

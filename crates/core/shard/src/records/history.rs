@@ -16,7 +16,6 @@ use presence::position::Position;
 use presence::status::PHONE;
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
-use serde::{Deserialize, Serialize};
 
 use super::{Moment, Presentity};
 
@@ -29,7 +28,7 @@ pub struct History {
 }
 
 /// An entry of the history. Most entries share their `event` with an earlier one.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct HistoryEntry {
     pub position: Position,
     /// Calendar time.
@@ -41,18 +40,18 @@ pub struct HistoryEntry {
 }
 
 /// A whole minute of log time. Entries expire at these, so that one Expire removes many.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Minute(u32);
 
 /// A source and what it did.
-#[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub struct SourceEvent {
     /// The name of an API source, or "phone" and the address of a publisher.
     pub source: Box<str>,
     pub kind: SourceEventKind,
 }
 
-#[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub enum SourceEventKind {
     /// A [`v1::StatusSummary`] as encoded in the command: builds may decode it differently, but must store
     /// the same bytes.

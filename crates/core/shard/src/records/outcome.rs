@@ -7,7 +7,6 @@ use presence::position::Position;
 use presence::publication::TagUnmatched;
 use presence::registration::RegisterRefused;
 use presence::time::{Lifetime, Timestamp};
-use serde::{Deserialize, Serialize};
 
 use super::SubscriptionId;
 use crate::bound::Bound;
@@ -51,16 +50,13 @@ pub enum Outcome {
 }
 
 /// Why a command was refused. `responses.rs` maps these to SIP statuses.
-#[derive(Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum CommandRefusal {
     #[error(transparent)]
-    #[serde(skip)]
     TagUnmatched(#[from] TagUnmatched),
     #[error(transparent)]
-    #[serde(skip)]
     Register(#[from] RegisterRefused),
     #[error(transparent)]
-    #[serde(skip)]
     Roster(#[from] RosterRefusal),
     #[error("the dialog has no live subscription; subscribe again")]
     UnknownSubscription,
@@ -90,9 +86,5 @@ pub enum CommandRefusal {
     #[error("the document is being moved to the catalogue")]
     Frozen,
     #[error("the command is malformed: {0}")]
-    Malformed(#[serde(skip, default = "reason_elsewhere")] &'static str),
-}
-
-fn reason_elsewhere() -> &'static str {
-    "another manager has refused it"
+    Malformed(&'static str),
 }

@@ -8,14 +8,13 @@ use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
-use serde::{Deserialize, Serialize};
 
 use super::{CommandRefusal, Dialog, Moment, WatcherStatus};
 
 /// Identifies a subscription by the local tag of its dialog: the slot of the presentity in the highest bits, and a
 /// hash of the tag below. Tags are signed, so clients cannot choose an id. If two tags have the same id, the later
 /// dialog is refused as unknown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SubscriptionId(pub u64);
 
 /// Why a subscription ended (RFC 6665 section 4.1.3).

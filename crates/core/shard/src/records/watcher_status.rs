@@ -2,11 +2,10 @@
 
 use proto::v1;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WatcherStatus {
     /// Billing was not asked, or has not answered. A refresh with this status keeps the status of its dialog.
     #[default]
-    #[serde(rename = "Unspecified")]
     Undecided,
     Active,
     /// The watcher waits for approval; its NOTIFYs have no state.

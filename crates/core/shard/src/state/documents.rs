@@ -12,7 +12,6 @@ use presence::position::Position;
 use presence::repeat::RequestId;
 use presence::time::Timestamp;
 use proto::v1;
-use serde::{Deserialize, Serialize};
 
 use super::{Applied, Effect, Shard};
 use crate::bound::Bound;
@@ -30,7 +29,7 @@ const MAX_UPLOADED: usize = 8 << 20;
 pub(super) struct Uploads(BTreeMap<u64, (u64, Vec<u8>)>);
 
 /// The originals and the copies of the domains' documents in one group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DomainDocuments {
     /// Differs after each change.
     pub version: u64,

@@ -16,7 +16,6 @@ use presence::time::{Lifetime, Timestamp};
 use prost::Message;
 use proto::v1;
 use proto::v1::snapshot_chunk::Kind;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::checksums::Checksums;
 use super::documents::Uploads;
@@ -408,20 +407,6 @@ impl Subscription {
 
     pub fn of_record(record: v1::SubscriptionRecord) -> Result<Subscription, BadSnapshot> {
         subscription(record, &mut SharedText::default())
-    }
-}
-
-impl Serialize for Subscription {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&subscription_record(self, Level::new(u32::MAX)).encode_to_vec())
-    }
-}
-
-impl<'de> Deserialize<'de> for Subscription {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Subscription, D::Error> {
-        let record =
-            v1::SubscriptionRecord::decode(Bytes::deserialize(deserializer)?).map_err(de::Error::custom)?;
-        subscription(record, &mut SharedText::default()).map_err(de::Error::custom)
     }
 }
 

@@ -45,7 +45,6 @@ mod summary;
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use services::Services;
 use sources::Sources;
 use summary::Summary;
@@ -104,7 +103,7 @@ impl Origin {
 }
 
 /// A composed document. The other fields summarize the state for `presence`, and are empty for other packages.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Composed {
     pub document: Bytes,
     /// Of the document, for those that compare documents; 0: not computed.

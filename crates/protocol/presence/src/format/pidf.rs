@@ -6,8 +6,6 @@
 
 use std::borrow::Cow;
 
-use serde::{Deserialize, Serialize};
-
 use super::markup::{Markup, Namespace, Node};
 use super::page::Page;
 use super::schema::write_extension;
@@ -16,7 +14,7 @@ pub use super::{BadDocument, DEFAULT_DOCUMENT_BYTES, DocumentLimits, STORED_DOCU
 use super::{lexis, quotable, xml};
 
 /// Whether a service, or any service of a presentity, accepts communication.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Basic {
     Open,
     Closed,

@@ -1,11 +1,9 @@
 //! Other contacts of a presentity, outside of its registered phones.
 
-use serde::{Deserialize, Serialize};
-
 use crate::format::simple::{self, Simple};
 
 /// An external address, with the priority of its tuple (RFC 3863 section 4.1.5).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AltContact {
     uri: String,
     priority: u16,

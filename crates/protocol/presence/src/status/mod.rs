@@ -10,8 +10,6 @@ mod names;
 mod source;
 mod table;
 
-use serde::{Deserialize, Serialize};
-
 pub use contact::{AltContact, BadContact};
 pub use source::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, PHONE, is_listed_name, is_source_name};
 
@@ -19,7 +17,7 @@ use crate::format::dialog_info::DialogState;
 use crate::format::pidf::Basic;
 
 /// A status. The variants are in the order of precedence, the highest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Status {
     DoNotDisturb,
     Ringing,

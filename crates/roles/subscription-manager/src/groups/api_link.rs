@@ -284,7 +284,7 @@ pub fn failure(reply: ApiReply) -> Status {
         }
         ApiReply::Denied(reason) => Status::permission_denied(reason),
         ApiReply::Unavailable(cause) => Status::unavailable(format!("{cause}; nothing was changed")),
-        ApiReply::NeedsLevel(capability) => RefusalCause::needs_level(capability.level().number()),
+        ApiReply::NeedsLevel(level) => RefusalCause::needs_level(level.number()),
         ApiReply::Short(bound) => Status::resource_exhausted(format!(
             "this manager is short of {bound}: it stores no new state, but existing state can be changed and removed"
         )),

@@ -61,7 +61,7 @@ impl Pbxs for PbxsService {
         let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
         let domain = opened(&rights, &domain)?;
         if !has_level(api) {
-            return Err(failure(ApiReply::NeedsLevel(Capability::PbxSources)));
+            return Err(failure(ApiReply::NeedsLevel(Capability::PbxSources.level())));
         }
         refuse_if_in_file(api, &domain)?;
         if !api.domains()?.contains(&domain) {

@@ -8,7 +8,7 @@ use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
-use presence_agent::shard::{Capability, CommandRefusal, HistoryEntry, SourceEvent, WatcherStatus};
+use presence_agent::shard::{CommandRefusal, HistoryEntry, Level, SourceEvent, WatcherStatus};
 use presence_agent::{Bound, api};
 use proto::v1;
 
@@ -26,6 +26,7 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Show(reader, watch) = Show(v1::WireShow { reader, watch }),
     Belongings(user) = Belongings(user),
     Lists = Lists(()),
+    AllLists = AllLists(()),
     StoredIn(domain) = StoredIn(domain),
     DomainDocuments(version) = DomainDocuments(v1::WireKnownVersion { version }),
     CatchUp = CatchUp(()),
@@ -45,9 +46,9 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Counts = Counts(()),
 } to_wire {
     // Every manager has a replica of the catalogue.
-    Self::ChangeRoster(_) | Self::SetInCatalogue(_) => return Err(WireFault::Unsendable("a change of the catalogue")),
-} from_wire {
-    Wire::AllLists(()) => Self::Lists,
+    Self::ChangeRoster(_) | Self::SetInCatalogue(_) => {
+        return Err(WireFault::Unsendable("a change of the catalogue"));
+    }
 }}
 
 oneof! { api::BoardReader, v1::WireReader, v1::wire_reader::Kind {
@@ -56,7 +57,10 @@ oneof! { api::BoardReader, v1::WireReader, v1::wire_reader::Kind {
     Token = Token(()),
 }}
 
-fields! { api::Write, v1::WireWrite { idempotency_key as repeat_key, deadline, actor } }
+// The calling manager has checked the condition, and `replaces` has the result.
+fields! { api::Write, v1::WireWrite { idempotency_key as repeat_key, deadline, actor, admitted_at } local {
+    condition: proto::Precondition::default()
+}}
 fields! { api::SetSource, v1::WireSetSource { presentity, source, state, credentials, write } }
 fields! { api::SourceState, v1::WireSourceState { status, note, contacts, expires, voice_messages } }
 fields! { api::ProgramCredentials, v1::Credentials { username, realm, password, source } }
@@ -107,6 +111,7 @@ oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {
     QuotaUsedUp(limit) = QuotaUsedUp(limit),
     DocumentChanged = DocumentChanged(()),
     Late = Late(()),
+    Erased = Erased(()),
     Frozen = Frozen(()),
     CallEnded = CallEnded(()),
     OutdatedId = OutdatedId(()),
@@ -118,7 +123,6 @@ oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {
     }
 } from_wire {
     Wire::Malformed(()) => Self::Malformed(REFUSED_ELSEWHERE),
-    Wire::Erased(()) => return Err(WireFault::Unknown("refusal")),
 }}
 
 oneof! { Decision, v1::WireDecision, v1::wire_decision::Kind {
@@ -161,12 +165,7 @@ enumeration! { Bound, v1::WireBound {
 
 unchanged!(v1::Phone);
 convert!(api::Actor, v1::AuditEntry, |actor| actor.entry(), |entry| entry.into());
-// A receiver uses only the level of a capability.
-convert!(Capability, u32, |capability| capability.level().number(), |level| match level {
-    2 => Capability::RequestBranches,
-    3 => Capability::Deadlines,
-    _ => Capability::TwoClocks,
-});
+convert!(Level, u32, |level| level.number(), |number| Level::new(number));
 convert!(WatcherStatus, i32, |state| (*state).into(), |number| {
     v1::SubscriptionState::try_from(number).map_err(|_| WireFault::Unknown("state of a subscription"))?.into()
 });

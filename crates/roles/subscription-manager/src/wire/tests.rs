@@ -5,8 +5,9 @@ use std::fmt::Debug;
 use bytes::Bytes;
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
-use presence_agent::api::{ApiReply, ApiRequest, BoardReader};
+use presence_agent::api::{ApiReply, ApiRequest, BoardReader, SetSource, Write};
 use presence_agent::exchange::{CallFailure, CallNumber, FeedUpdate, RoutedAnswer, RoutedCall};
+use presence_agent::shard::{CommandRefusal, Level};
 use prost::Message as _;
 use proto::v1::{self, WireFromReplica, WireToReplica};
 use router::{FromReplica, ToReplica};
@@ -55,6 +56,26 @@ fn messages_from_a_replica_arrive_unchanged() {
         FromReplica::Feed(vec![FeedUpdate::Begin, progress, split]),
         FromReplica::History(v1::RecordPart { deleted, ..Default::default() }),
     ] {
+        assert_same(&sent_from_replica(message.clone()), &message);
+    }
+}
+
+#[test]
+fn the_values_that_level_4_adds_arrive_unchanged() {
+    let presentity = PresentityKey::restored("alice@lab.test");
+    let write = Write { admitted_at: Some(0), ..Write::internal() };
+    let change = SetSource { presentity, source: "desk".into(), state: None, credentials: None, write };
+
+    for request in [ApiRequest::AllLists, ApiRequest::SetSource(change)] {
+        let message = ToReplica::Call(NUMBER, RoutedCall::Api(Box::new(request)));
+        assert_same(&sent_to_replica(message.clone()), &message);
+    }
+    for reply in [
+        ApiReply::Refused(CommandRefusal::Erased),
+        ApiReply::Refused(CommandRefusal::Frozen),
+        ApiReply::NeedsLevel(Level::FOURTH),
+    ] {
+        let message = FromReplica::Answer(NUMBER, Ok(RoutedAnswer::Api(Box::new(reply))));
         assert_same(&sent_from_replica(message.clone()), &message);
     }
 }

@@ -12,8 +12,7 @@ use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use presence_agent::exchange::{ListDocuments, WatchQuestion, WatchState};
 use presence_agent::shard::{
-    Capability, CommandRefusal, Ended, HistoryEntry, SourceEvent, SourceEventKind, Subscription,
-    WatcherStatus,
+    CommandRefusal, Ended, HistoryEntry, Level, SourceEvent, SourceEventKind, Subscription, WatcherStatus,
 };
 use presence_agent::{Bound, api};
 use prost::Message as _;
@@ -48,7 +47,10 @@ variants! { api::ApiRequest, frozen::ApiRequest {
     Document(presentity, name) = Document(presentity, name),
     Counts = Counts,
 } to_wire {
-    Self::ChangeRoster(_) | Self::SetInCatalogue(_) => return Err(WireFault::Unsendable("a change of the catalogue")),
+    Self::AllLists => Wire::Lists,
+    Self::ChangeRoster(_) | Self::SetInCatalogue(_) => {
+        return Err(WireFault::Unsendable("a change of the catalogue"));
+    }
 }}
 
 variants! { api::BoardReader, frozen::BoardReader {
@@ -57,7 +59,9 @@ variants! { api::BoardReader, frozen::BoardReader {
     Token = Token,
 }}
 
-fields! { api::Write, frozen::Write { repeat_key, deadline, actor } }
+fields! { api::Write, frozen::Write { repeat_key, deadline, actor } local {
+    admitted_at: None, condition: proto::Precondition::default()
+}}
 fields! { api::SetSource, frozen::SetSource { presentity, source, state, credentials, write } }
 fields! { api::SourceState, frozen::SourceState { status, note, contacts, expires, voice_messages } }
 fields! { api::ProgramCredentials, frozen::ProgramCredentials { username, realm, password, source } }
@@ -113,8 +117,8 @@ variants! { CommandRefusal, frozen::CommandRefusal {
     Moved = Moved,
 } to_wire {
     Self::Malformed(_) => Wire::Malformed,
-    // Nothing was stored, and the repeat of the write finds the catalogue.
-    Self::Frozen => Wire::Late,
+    // Nothing was stored, and the repeat of the write is admitted by the newer catalogue.
+    Self::Frozen | Self::Erased => Wire::Late,
     Self::TagUnmatched(_) | Self::Register(_) | Self::Roster(_) => {
         return Err(WireFault::Unsendable("the refusal of a local command"));
     }
@@ -216,21 +220,17 @@ convert!(
 );
 
 /// A receiver uses only the level of a capability.
-impl WireForm<frozen::Capability> for Capability {
+impl WireForm<frozen::Capability> for Level {
     fn to_wire(&self) -> Result<frozen::Capability, WireFault> {
-        match self.level().number() {
+        match self.number() {
             2 => Ok(frozen::Capability::RequestBranches),
             3 => Ok(frozen::Capability::Deadlines),
             _ => Err(WireFault::Unsendable("a capability above level 3")),
         }
     }
 
-    fn from_wire(capability: frozen::Capability) -> Result<Capability, WireFault> {
-        Ok(if capability < frozen::Capability::Deadlines {
-            Capability::RequestBranches
-        } else {
-            Capability::Deadlines
-        })
+    fn from_wire(capability: frozen::Capability) -> Result<Level, WireFault> {
+        Ok(if capability < frozen::Capability::Deadlines { Level::SECOND } else { Level::THIRD })
     }
 }
 
