@@ -127,7 +127,7 @@ fn a_refusal_has_the_note_only_for_a_caller_who_may_see_it() {
         let waits = subject.account.starts_with("frank@") && subject.presentity.starts_with("alice@");
         answer.decision = if waits { Billing::Pending } else { answer.decision };
     });
-    set_status(&mut server, Status::DoNotDisturb, Write::default());
+    set_status(&mut server, Status::DoNotDisturb, Write::internal());
 
     assert!(asked(&mut server, "INVITE", "alice", "grace").contains(NOTE));
     assert!(message(&mut server, "grace", "alice").contains(NOTE));
@@ -173,7 +173,7 @@ fn a_message_to_an_address_that_is_no_account_is_refused() {
 fn a_number_means_its_present_owner_from_the_first_request() {
     let mut server = Server::with_digest();
     let owners = with_numbers(&mut server, &[("201", "alice")]);
-    set_status(&mut server, Status::DoNotDisturb, Write::default());
+    set_status(&mut server, Status::DoNotDisturb, Write::internal());
     assert!(asked(&mut server, "INVITE", "201", "bob").contains(" 480 "));
     assert_eq!(owner(&mut server, "201"), key("alice"));
 
@@ -376,7 +376,7 @@ fn a_caller_rings_through_under_each_of_its_addresses() {
             "call-rules",
             &format!(r#"{{"do_not_disturb":{{"ring_through":["{listed}"]}}}}"#),
         );
-        set_status(&mut server, Status::DoNotDisturb, Write::default());
+        set_status(&mut server, Status::DoNotDisturb, Write::internal());
 
         assert_eq!(asked(&mut server, "INVITE", "alice", caller), "SIP/2.0 200 OK");
         assert!(asked(&mut server, "INVITE", "alice", "bob").contains(" 480 "));
@@ -400,7 +400,7 @@ fn an_explanation_includes_the_decision_of_billing() {
         (Billing::Allow, ("no-rule", "allow")),
     ] {
         let mut server = Server::with_digest();
-        set_status(&mut server, Status::Away, Write::default());
+        set_status(&mut server, Status::Away, Write::internal());
         server.billing = Box::new(move |_, answer| answer.decision = decision);
 
         let (watcher, presentity, package) = (key("bob"), key("alice"), presence::package::presence());
@@ -439,7 +439,7 @@ fn without_a_report_of_billing_an_owner_counts_for_the_cache_time() {
 fn a_call_does_not_wait_for_billing_and_goes_by_the_last_known_owner() {
     let mut server = Server::with_digest();
     with_numbers(&mut server, &[("201", "alice")]);
-    set_status(&mut server, Status::DoNotDisturb, Write::default());
+    set_status(&mut server, Status::DoNotDisturb, Write::internal());
     owner(&mut server, "201");
 
     server.is_billing_silent = true;
@@ -536,16 +536,16 @@ fn wrong_passwords_are_limited_by_account_and_source_and_lock_no_other_source_ou
 #[test]
 fn a_write_that_reaches_the_log_after_its_deadline_is_not_stored() {
     let mut server = Server::with_digest();
-    set_status(&mut server, Status::Away, Write::default());
+    set_status(&mut server, Status::Away, Write::internal());
 
     server.log_paused = true;
-    assert_eq!(set_status(&mut server, Status::DoNotDisturb, Write::default()), None);
+    assert_eq!(set_status(&mut server, Status::DoNotDisturb, Write::internal()), None);
     server.advance(4_000);
     server.log_paused = false;
     server.commit_all();
 
     assert_eq!(server.reply.take(), Some(ApiReply::Refused(CommandRefusal::Late)));
-    let retry = Write { deadline: Some(Timestamp(1)), ..Write::default() };
+    let retry = Write { deadline: Some(Timestamp(1)), ..Write::internal() };
     assert_eq!(
         set_status(&mut server, Status::DoNotDisturb, retry),
         Some(ApiReply::Refused(CommandRefusal::Late))
@@ -579,13 +579,13 @@ fn while_billing_is_down_nothing_is_stored_under_what_may_be_a_further_address()
 
     let refused = Some(ApiReply::Unavailable(Cause::Billing));
     assert_eq!(server.reply, refused);
-    assert_eq!(set_status(&mut server, Status::Away, Write::default()), refused);
+    assert_eq!(set_status(&mut server, Status::Away, Write::internal()), refused);
 }
 
 #[test]
 fn a_repeated_write_does_not_undo_a_later_one() {
     let (mut server, write) =
-        (Server::with_digest(), Write { repeat_key: Some(RepeatKey([7; 16])), ..Write::default() });
+        (Server::with_digest(), Write { repeat_key: Some(RepeatKey([7; 16])), ..Write::internal() });
     let list = |document: &'static str, write| SetDocument {
         key: key("team"),
         fact: Fact::List,
@@ -594,7 +594,7 @@ fn a_repeated_write_does_not_undo_a_later_one() {
         write,
     };
     set_status(&mut server, Status::DoNotDisturb, write.clone());
-    set_status(&mut server, Status::Away, Write::default());
+    set_status(&mut server, Status::Away, Write::internal());
     let other = Write { repeat_key: Some(RepeatKey([8; 16])), ..write.clone() };
     server.ask(ApiRequest::SetDocument(list("bob@lab.test", other.clone())));
     server.store("team@lab.test", "list", "");
@@ -645,7 +645,7 @@ fn a_document_larger_than_a_command_is_stored_whole_and_below_level_3_refused_wi
 #[test]
 fn stored_rules_that_cannot_be_parsed_show_nothing_and_are_reported() {
     let mut server = Server::with_digest();
-    set_status(&mut server, Status::Away, Write::default());
+    set_status(&mut server, Status::Away, Write::internal());
 
     server.store("alice@lab.test", "pres-rules", "<ruleset");
     server.store("alice@lab.test", "call-rules", "{");

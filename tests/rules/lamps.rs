@@ -67,7 +67,7 @@ fn a_publication_is_removed_by_the_name_under_which_it_is_listed() {
     let presentity = placement::PresentityKey::restored("alice@lab.test");
 
     let source = format!("phone {PBX}");
-    let removal = SetSource { presentity, source, state: None, credentials: None, write: Write::default() };
+    let removal = SetSource { presentity, source, state: None, credentials: None, write: Write::internal() };
     server.handle(Input::Api(ApiTicket(1), ApiRequest::SetSource(removal)));
 
     assert!(lamp(&mut server, 1).contains("terminated"));

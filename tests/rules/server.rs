@@ -255,7 +255,7 @@ impl Server {
             fact,
             document: document.to_owned().into(),
             replaces,
-            write: Write::default(),
+            write: Write::internal(),
         };
         self.handle(Input::Api(ApiTicket(1), ApiRequest::SetDocument(change)))
     }

@@ -48,7 +48,7 @@ impl World {
                     [(address(leaver), Fact::Calendar, "{}".to_owned()), (list_of(leaver), Fact::List, list)]
                 {
                     let (document, replaces, write) =
-                        (document.into(), Position::default(), Write::default());
+                        (document.into(), Position::default(), Write::internal());
                     self.ask_any(
                         &key.clone(),
                         ApiRequest::SetDocument(SetDocument { key, fact, document, replaces, write }),

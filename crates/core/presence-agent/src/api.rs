@@ -152,7 +152,7 @@ pub struct ProgramCredentials {
 }
 
 /// What the first door fixes for a write; retries at other managers keep it. Every request that proposes a change has one.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Write {
     pub repeat_key: Option<RepeatKey>,
     /// In the log time of the group.

@@ -87,7 +87,7 @@ impl Manager {
             source: source.into(),
             state,
             credentials: None,
-            write: Write::default(),
+            write: Write::internal(),
         };
         self.agent.handle_api(ApiTicket(1), ApiRequest::SetSource(change), now());
         self.perform();

@@ -29,6 +29,12 @@ const REACH: Duration = Duration::from_secs(2);
 /// How often a change is planned while others change the same record.
 const ATTEMPTS: usize = 5;
 
+/// The calls to the group of the catalogue.
+#[derive(Clone, Copy)]
+pub struct CatalogueLink<'a> {
+    link: &'a ApiLink,
+}
+
 /// Returns the slot that every manager needs.
 pub fn roster_slot() -> placement::Slot {
     placement::Slot::of(&people::roster_key())
@@ -99,24 +105,30 @@ impl Api {
 }
 
 impl ApiLink {
+    pub fn catalogue(&self) -> CatalogueLink<'_> {
+        CatalogueLink { link: self }
+    }
+}
+
+impl CatalogueLink<'_> {
     /// Returns the roster with every change that was committed before.
-    pub(crate) async fn served(&self) -> Result<Served, Status> {
-        self.catch_up(self.api()?.home()).await?;
-        Ok(self.api()?.roster()?.served)
+    pub(crate) async fn newest(self) -> Result<Served, Status> {
+        self.link.catch_up(self.link.api()?.home()).await?;
+        Ok(self.link.api()?.roster()?.served)
     }
 
     /// Returns the version with the changes, once this manager has it. ABORTED if a record has changed since it was read.
-    pub(crate) async fn change_roster(
-        &self,
+    pub(crate) async fn change(
+        self,
         write: Write,
         changes: Vec<RosterChange>,
         audit: Vec<AuditEntry>,
     ) -> Result<u64, Status> {
         let request = ApiRequest::ChangeRoster(ChangeRoster { changes, audit, write });
-        match self.call(self.api()?.home(), request).await? {
+        match self.link.call(self.link.api()?.home(), request).await? {
             ApiReply::RosterAt(version) => {
                 // The change is stored, so the answer must not say that nothing was changed.
-                self.reach_roster(version).await.map_err(|_| failure(ApiReply::Unknown))?;
+                self.reach(version).await.map_err(|_| failure(ApiReply::Unknown))?;
                 Ok(version)
             }
             ApiReply::Refused(CommandRefusal::Roster(changed @ RosterRefusal::Changed)) => {
@@ -127,16 +139,16 @@ impl ApiLink {
     }
 
     /// Makes the change that `plan` derives from the newest roster, again if another change came between. Returns the version.
-    pub(crate) async fn edit_roster(
-        &self,
+    pub(crate) async fn edit(
+        self,
         plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
     ) -> Result<u64, Status> {
         for _ in 0..ATTEMPTS {
-            let served = self.served().await?;
+            let served = self.newest().await?;
             let Some(ChangeRoster { changes, audit, write }) = plan(&served)? else {
                 return Ok(served.roster.version());
             };
-            match self.change_roster(write, changes, audit).await {
+            match self.change(write, changes, audit).await {
                 Err(status) if status.code() == Code::Aborted => {}
                 result => return result,
             }
@@ -145,45 +157,56 @@ impl ApiLink {
     }
 
     /// Returns the addresses of all stored lists. UNAVAILABLE if a group has not reported its lists since the start of this manager.
-    pub(crate) async fn all_lists(&self) -> Result<BTreeSet<PresentityKey>, Status> {
-        Ok(call!(self, self.api()?.home(), ApiRequest::AllLists, Addresses(lists)).into_iter().collect())
+    pub(crate) async fn all_lists(self) -> Result<BTreeSet<PresentityKey>, Status> {
+        Ok(call!(self.link, self.link.api()?.home(), ApiRequest::AllLists, Addresses(lists))
+            .into_iter()
+            .collect())
     }
 
     /// Returns the addresses of the lists that this manager knows, so that people can be changed while another group has no majority.
-    pub(crate) async fn stored_lists(&self) -> Result<BTreeSet<PresentityKey>, Status> {
-        Ok(call!(self, self.api()?.home(), ApiRequest::Lists, Addresses(lists)).into_iter().collect())
+    pub(crate) async fn stored_lists(self) -> Result<BTreeSet<PresentityKey>, Status> {
+        Ok(call!(self.link, self.link.api()?.home(), ApiRequest::Lists, Addresses(lists))
+            .into_iter()
+            .collect())
     }
 
     /// Returns the present and former further addresses of a person, without those that another person, an account or a list has by now.
     pub(crate) async fn addresses_to_erase(
-        &self,
+        self,
         served: &Served,
         person: &Person,
     ) -> Result<Vec<String>, Status> {
-        let (has_accounts, mut own) = (self.api()?.has_accounts, Vec::new());
-        let lists = self.stored_lists().await?;
-        for address in person
-            .addresses
-            .iter()
-            .chain(&person.former_addresses)
-            .filter(|address| !lists.contains(address.as_str()))
-        {
+        let api = self.link.api()?;
+        let aliases = || person.addresses.iter().chain(&person.former_addresses);
+        // An unknown list at an alias would be erased with the person.
+        let is_in_lost_group =
+            |alias: &String| api.demux.is_lost(api.demux.group_of(&PresentityKey::restored(alias)));
+        let lists = if aliases().any(is_in_lost_group) {
+            self.all_lists().await?
+        } else {
+            self.stored_lists().await?
+        };
+        let mut own = Vec::new();
+        for address in aliases().filter(|alias| !lists.contains(alias.as_str())) {
             let is_free = served.roster.person(address).is_none_or(|owner| owner.address == person.address);
-            let account = self.resolve(PresentityKey::restored(address)).await?;
-            let is_foreign = !has_accounts && account.is_account && account.main.as_str() != person.address;
-            own.extend((is_free && !is_foreign && !own.contains(address)).then(|| address.clone()));
+            let account = self.link.resolve(PresentityKey::restored(address)).await?;
+            let is_foreign =
+                !api.has_accounts && account.is_account && account.main.as_str() != person.address;
+            if is_free && !is_foreign && !own.contains(address) {
+                own.push(address.clone());
+            }
         }
         Ok(own)
     }
 
     /// Refuses a further address of a person that billing gives to another account, because the request may mean either of the two.
-    pub(crate) async fn refuse_moved(&self, served: &Served, address: &PresentityKey) -> Result<(), Status> {
+    pub(crate) async fn refuse_moved(self, served: &Served, address: &PresentityKey) -> Result<(), Status> {
         let person =
             served.roster.present(address.as_str()).filter(|person| person.address != address.as_str());
-        let Some(person) = person.filter(|_| self.api().is_ok_and(|api| !api.has_accounts)) else {
+        let Some(person) = person.filter(|_| self.link.api().is_ok_and(|api| !api.has_accounts)) else {
             return Ok(());
         };
-        let account = self.resolve(address.clone()).await?;
+        let account = self.link.resolve(address.clone()).await?;
         if account.is_account && account.main.as_str() != person.address {
             return Err(refusal(BadChangeKind::Invalid.because(
                 format!(
@@ -199,7 +222,7 @@ impl ApiLink {
     /// Stores people in as few commands as possible. `progress` gets the number of stored people and the version after each command;
     /// `may_continue` is asked before each.
     pub(crate) async fn store_people(
-        &self,
+        self,
         people: Vec<PersonChange>,
         write: &Write,
         mut progress: impl FnMut(usize, u64),
@@ -219,13 +242,13 @@ impl ApiLink {
             }
             // A series outlasts the deadline of its beginning, so each command gets a deadline of its own.
             let part = Write { deadline: None, ..write.part(&stored.to_string()) };
-            progress(stored, self.change_roster(part, changes, audit).await?);
+            progress(stored, self.change(part, changes, audit).await?);
         }
         Ok(())
     }
 
-    pub(crate) async fn reach_roster(&self, version: u64) -> Result<(), Status> {
-        let mut roster = self.api()?.roster.clone();
+    pub(crate) async fn reach(self, version: u64) -> Result<(), Status> {
+        let mut roster = self.link.api()?.roster.clone();
         let has_version = |state: &Option<RosterState>| {
             state.as_ref().is_some_and(|state| state.served.roster.version() >= version)
         };

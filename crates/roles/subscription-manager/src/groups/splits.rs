@@ -22,94 +22,89 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// For the read that shows a majority of a group. It is longer than an election.
 const MAJORITY_WAIT: Duration = Duration::from_millis(1500);
 
-impl ApiLink {
-    /// Returns the groups that this manager serves itself or leads, with their counts.
-    pub(crate) async fn counts(&self) -> Result<Vec<(Group, Counts)>, Status> {
-        let demux = &self.api()?.demux;
-        let mut all = Vec::new();
-        for group in demux.served_or_led() {
-            // The counts are those of the agent here, also if another manager gets the requests. A group may leave meanwhile.
-            let Some(driver) = demux.driver(group.id()) else { continue };
-            let (reply, answer) = oneshot::channel();
-            if driver.inputs.send(Input::Api(ApiRequest::Counts, reply)).await.is_ok()
-                && let Ok(ApiReply::Counts(counts)) = answer.await
-            {
-                all.push((group, counts));
-            }
-        }
-        Ok(all)
-    }
-
-    /// Begins a split, unless the one with this new group has begun already.
-    pub(crate) async fn split(&self, request: SplitGroupRequest) -> Result<SplitInProgress, Status> {
-        let api = self.api()?;
-        let directory = api.directory.borrow().clone();
-        let begun = directory.children().find(|(child, _)| child.0 == request.child);
-        if let Some((child, parent)) = begun.filter(|(_, parent)| [0, parent.0].contains(&request.group)) {
-            return Ok(SplitInProgress { group: parent.0, child: child.0 });
-        }
-        let group = match request.group {
-            0 => self.largest_group().await?.0,
-            named => GroupId(named),
-        };
-        let groups = directory.slots.groups();
-        if !groups.contains(&group) {
-            let groups: Vec<_> = groups.iter().map(GroupId::to_string).collect();
-            return Err(Status::not_found(format!(
-                "there is no group {group}; there are {}",
-                groups.join(", ")
-            )));
-        }
-        // The agents expect the roster to stay in its group.
-        let split = directory.slots.halve(group, crate::roster_slot());
-        let split =
-            split.ok_or_else(|| Status::failed_precondition(format!("group {group} has only one slot")))?;
-        // The directory has other voters than the group, and a split that cannot end delays all others.
-        if directory.splitting.is_none()
-            && directory.holders_of(group).is_some()
-            && !self.has_majority(group).await
+/// Returns the groups that this manager serves itself or leads, with their counts.
+pub(crate) async fn counts(link: &ApiLink) -> Result<Vec<(Group, Counts)>, Status> {
+    let demux = &link.api()?.demux;
+    let mut all = Vec::new();
+    for group in demux.served_or_led() {
+        // The counts are those of the agent here, also if another manager gets the requests. A group may leave meanwhile.
+        let Some(driver) = demux.driver(group.id()) else { continue };
+        let (reply, answer) = oneshot::channel();
+        if driver.inputs.send(Input::Api(ApiRequest::Counts, reply)).await.is_ok()
+            && let Ok(ApiReply::Counts(counts)) = answer.await
         {
-            return Err(Status::failed_precondition(format!(
-                "no majority of the managers of group {group} answers"
-            )));
-        }
-        let child = split.child.0;
-        let begun = match [0, child].contains(&request.child) {
-            true => api.splits.begin(split).await,
-            false => Err(ChangeRefused::OutdatedSplit.into()),
-        };
-        match begun {
-            Ok(()) => Ok(SplitInProgress { group: group.0, child }),
-            Err(unknown @ NotSplit::NotCommitted) => Err(Status::deadline_exceeded(unknown.to_string())),
-            Err(refusal) => Err(Status::failed_precondition(refusal.to_string())),
+            all.push((group, counts));
         }
     }
+    Ok(all)
+}
 
-    async fn has_majority(&self, group: GroupId) -> bool {
-        let read = async {
-            while self.catch_up(group).await.is_err() {
-                tokio::time::sleep(MAJORITY_WAIT / 10).await;
-            }
-        };
-        tokio::time::timeout(MAJORITY_WAIT, read).await.is_ok()
+/// Begins a split, unless the one with this new group has begun already.
+pub(crate) async fn split(link: &ApiLink, request: SplitGroupRequest) -> Result<SplitInProgress, Status> {
+    let api = link.api()?;
+    let directory = api.directory.borrow().clone();
+    let begun = directory.children().find(|(child, _)| child.0 == request.child);
+    if let Some((child, parent)) = begun.filter(|(_, parent)| [0, parent.0].contains(&request.group)) {
+        return Ok(SplitInProgress { group: parent.0, child: child.0 });
     }
+    let group = match request.group {
+        0 => largest_group(link).await?.0,
+        named => GroupId(named),
+    };
+    let groups = directory.slots.groups();
+    if !groups.contains(&group) {
+        let groups: Vec<_> = groups.iter().map(GroupId::to_string).collect();
+        return Err(Status::not_found(format!("there is no group {group}; there are {}", groups.join(", "))));
+    }
+    // The agents expect the roster to stay in its group.
+    let split = directory.slots.halve(group, crate::roster_slot());
+    let split =
+        split.ok_or_else(|| Status::failed_precondition(format!("group {group} has only one slot")))?;
+    // The directory has other voters than the group, and a split that cannot end delays all others.
+    if directory.splitting.is_none()
+        && directory.holders_of(group).is_some()
+        && !has_majority(link, group).await
+    {
+        return Err(Status::failed_precondition(format!(
+            "no majority of the managers of group {group} answers"
+        )));
+    }
+    let child = split.child.0;
+    let begun = match [0, child].contains(&request.child) {
+        true => api.splits.begin(split).await,
+        false => Err(ChangeRefused::OutdatedSplit.into()),
+    };
+    match begun {
+        Ok(()) => Ok(SplitInProgress { group: group.0, child }),
+        Err(unknown @ NotSplit::NotCommitted) => Err(Status::deadline_exceeded(unknown.to_string())),
+        Err(refusal) => Err(Status::failed_precondition(refusal.to_string())),
+    }
+}
 
-    /// Returns the group with the most subscriptions of those with several slots, and their number. Among equal groups it is the one with the most slots.
-    async fn largest_group(&self) -> Result<(GroupId, usize), Status> {
-        let slots = self.api()?.demux.slots();
-        let count = async |group| match self.call(group, ApiRequest::Counts).await {
-            // No split divides the watchers of one user.
-            Ok(ApiReply::Counts(counts)) => {
-                Some((group, if counts.presentities > 1 { counts.subscriptions } else { 0 }))
-            }
-            _ => None,
-        };
-        let groups = join_all(slots.groups().into_iter().rev().map(count)).await.into_iter().flatten();
-        let groups = groups.filter(|(group, _)| slots.slots_of(*group).nth(1).is_some());
-        let largest =
-            groups.max_by_key(|(group, subscriptions)| (*subscriptions, slots.slots_of(*group).count()));
-        largest.ok_or_else(|| Status::unavailable("this manager is starting; retry in a few seconds"))
-    }
+async fn has_majority(link: &ApiLink, group: GroupId) -> bool {
+    let read = async {
+        while link.catch_up(group).await.is_err() {
+            tokio::time::sleep(MAJORITY_WAIT / 10).await;
+        }
+    };
+    tokio::time::timeout(MAJORITY_WAIT, read).await.is_ok()
+}
+
+/// Returns the group with the most subscriptions of those with several slots, and their number. Among equal groups it is the one with the most slots.
+async fn largest_group(link: &ApiLink) -> Result<(GroupId, usize), Status> {
+    let slots = link.api()?.demux.slots();
+    let count = async |group| match link.call(group, ApiRequest::Counts).await {
+        // No split divides the watchers of one user.
+        Ok(ApiReply::Counts(counts)) => {
+            Some((group, if counts.presentities > 1 { counts.subscriptions } else { 0 }))
+        }
+        _ => None,
+    };
+    let groups = join_all(slots.groups().into_iter().rev().map(count)).await.into_iter().flatten();
+    let groups = groups.filter(|(group, _)| slots.slots_of(*group).nth(1).is_some());
+    let largest =
+        groups.max_by_key(|(group, subscriptions)| (*subscriptions, slots.slots_of(*group).count()));
+    largest.ok_or_else(|| Status::unavailable("this manager is starting; retry in a few seconds"))
 }
 
 /// Splits the groups with more than `limit` subscriptions while this manager leads the system group. Never returns.
@@ -120,9 +115,9 @@ pub async fn split_outgrown(link: ApiLink, limit: usize) {
         // The counts must be from after the last split.
         let Directory { slots, splitting, .. } = Directory::clone(&api.directory.borrow());
         let is_current = splitting.is_none() && api.demux.slots() == slots && api.demux.serves_all();
-        let largest = link.largest_group().await.ok().filter(|(_, count)| is_current && *count > limit);
+        let largest = largest_group(&link).await.ok().filter(|(_, count)| is_current && *count > limit);
         let Some((group, subscriptions)) = largest else { continue };
-        match link.split(SplitGroupRequest { group: group.0, child: slots.next_group().0 }).await {
+        match split(&link, SplitGroupRequest { group: group.0, child: slots.next_group().0 }).await {
             Ok(_) => {
                 info!(%group, subscriptions, "A group has outgrown `limits.group_subscriptions`, and is split")
             }

@@ -24,6 +24,7 @@ use tracing::info;
 
 use crate::groups::api_link::{ApiLink, OnceJoined};
 use crate::groups::restore::RECORD_GAPS;
+use crate::groups::splits;
 use crate::health::backups::BackupHealth;
 use crate::health::vitals::Vitals;
 use crate::routing::input::Input;
@@ -134,7 +135,7 @@ impl Admin for AdminService {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
         let api = self.link.api()?;
         let (mut groups, slots) = (vec![codec::group(&api.system, Counts::default())], api.demux.slots());
-        for (group, counts) in self.link.counts().await? {
+        for (group, counts) in splits::counts(&self.link).await? {
             let slots = slots.slots_of(group.id()).count() as u32;
             groups.push(GroupStatus { slots, ..codec::group(&group, counts) });
         }
@@ -215,7 +216,7 @@ impl Admin for AdminService {
         &self,
         request: Request<SplitGroupRequest>,
     ) -> Result<Response<SplitInProgress>, Status> {
-        self.link.split(request.into_inner()).await.map(Response::new)
+        splits::split(&self.link, request.into_inner()).await.map(Response::new)
     }
 
     async fn confirm_time(

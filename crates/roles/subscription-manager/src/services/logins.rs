@@ -41,14 +41,14 @@ pub struct LoginsService {
 #[tonic::async_trait]
 impl Logins for LoginsService {
     async fn check_password(&self, request: Request<v1::CheckPasswordRequest>) -> Answer<Holder> {
-        let served = self.link.served().await?;
+        let served = self.link.catalogue().newest().await?;
         let person = proven(&served, request.into_inner()).await?;
         self.admitted(&served, &person).await.map(Response::new)
     }
 
     async fn set_password(&self, request: Request<v1::SetPasswordRequest>) -> Answer<Holder> {
         let write = write_of(&request);
-        let served = self.link.served().await?;
+        let served = self.link.catalogue().newest().await?;
         let v1::SetPasswordRequest { invitation, present, password } = request.into_inner();
         let person = match present.filter(|_| invitation.is_empty()) {
             Some(present) => proven(&served, present).await?,
@@ -64,7 +64,7 @@ impl Logins for LoginsService {
     }
 
     async fn begin_login(&self, request: Request<v1::BeginLoginRequest>) -> Answer<v1::LoginBegun> {
-        let (api, served) = (self.link.api()?, self.link.served().await?);
+        let (api, served) = (self.link.api()?, self.link.catalogue().newest().await?);
         let v1::BeginLoginRequest { of, redirect_uri, invitation, asks_again } = request.into_inner();
         let of = match invitation.is_empty() {
             true => of,
@@ -83,7 +83,7 @@ impl Logins for LoginsService {
     async fn finish_login(&self, request: Request<v1::FinishLoginRequest>) -> Answer<Holder> {
         let write = write_of(&request);
         let api = self.link.api()?;
-        let served = self.link.served().await?;
+        let served = self.link.catalogue().newest().await?;
         let (answer, now) = (request.into_inner(), api.roster_time());
         let state = unseal(&self.state_key, &answer.sealed);
         let state = state.and_then(|plain| LoginState::decode(&*plain).ok()).filter(|state| now < state.ends);
@@ -141,7 +141,7 @@ impl LoginsService {
         };
         let used = (!invitation.is_empty()).then_some(Kind::RemovePass(invitation));
         let changes = used.into_iter().chain([Kind::SetPerson(person)]);
-        match self.link.change_roster(write, changes.map(people::change).collect(), vec![entry]).await {
+        match self.link.catalogue().change(write, changes.map(people::change).collect(), vec![entry]).await {
             // After ABORTED the HTTP role would ask the next manager, with a code that is used up.
             Err(refusal) if refusal.code() == Code::Aborted => {
                 let reason = "the account or its invitation was changed at the same time";

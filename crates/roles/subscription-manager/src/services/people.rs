@@ -56,7 +56,7 @@ impl People for PeopleService {
         let address = served.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
         if let Ok(typed) = placement::PresentityKey::read(&format!("{}@{}", name.trim(), address.domain())) {
             // While billing does not answer, the directory decides.
-            match self.link.refuse_moved(&served, &typed).await {
+            match self.link.catalogue().refuse_moved(&served, &typed).await {
                 Err(status) if status.code() != tonic::Code::Unavailable => return Err(status),
                 _ => {}
             }
@@ -133,20 +133,27 @@ impl People for PeopleService {
     }
 
     async fn find_lists(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundLists> {
-        let lists = self.link.all_lists().await?;
+        let lists = self.link.catalogue().all_lists().await?;
         let covered = lists.iter().filter(|list| people::covers(request.get_ref(), list.domain()));
         Ok(Response::new(v1::FoundLists { addresses: covered.map(ToString::to_string).collect() }))
     }
 
     async fn reach(&self, request: Request<RosterChanged>) -> Answer<RosterChanged> {
-        self.link.reach_roster(request.get_ref().version).await.map(|()| Response::new(request.into_inner()))
+        self.link
+            .catalogue()
+            .reach(request.get_ref().version)
+            .await
+            .map(|()| Response::new(request.into_inner()))
     }
 
     async fn note(&self, request: Request<AuditEntry>) -> Answer<RosterChanged> {
         let state = self.link.api()?.roster()?;
         let version = match state.is_audited {
             true => {
-                self.link.change_roster(write_of(&request), Vec::new(), vec![request.into_inner()]).await?
+                self.link
+                    .catalogue()
+                    .change(write_of(&request), Vec::new(), vec![request.into_inner()])
+                    .await?
             }
             false => state.served.roster.version(),
         };

@@ -109,7 +109,7 @@ impl Presence for PresenceService {
             Err(error) if is_list && api.demux.is_of_lost_group(&error) => {
                 let owner =
                     addresses::owner(&presentity, &api.domains()?).map_err(Status::invalid_argument)?;
-                let is_stored = self.link.all_lists().await?.contains(&owner);
+                let is_stored = self.link.catalogue().all_lists().await?.contains(&owner);
                 (!is_stored).then(|| (Default::default(), owner)).ok_or(error)?
             }
             stored => stored?,

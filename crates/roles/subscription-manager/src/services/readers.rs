@@ -95,7 +95,10 @@ impl ReadersService {
         let owner = self.link.resolve(PresentityKey::restored(&session.address)).await?;
         if owner.is_account && !owner.is_denied {
             let removal = v1::roster_change::Kind::RemovePass(session.key.clone());
-            self.link.change_roster(Write::internal(), vec![people::change(removal)], Vec::new()).await?;
+            self.link
+                .catalogue()
+                .change(Write::internal(), vec![people::change(removal)], Vec::new())
+                .await?;
         }
         Ok(())
     }
@@ -170,7 +173,7 @@ impl Readers for ReadersService {
         let (mut served, now) = (api.roster()?.served, api.roster_time());
         if request.is_stored && served.roster.pass(&request.id, now).is_none() {
             // The session may just have begun at another manager.
-            served = self.link.served().await?;
+            served = self.link.catalogue().newest().await?;
             served.roster.pass(&request.id, now).ok_or_else(has_ended)?;
         }
         let (account, holder) = match (request.proof.is_empty(), request.is_stored) {

@@ -58,6 +58,6 @@ where
         }
         result => return result,
     }
-    let newest = link.served().await?.roster.version();
+    let newest = link.catalogue().newest().await?.roster.version();
     store(at(newest)).await
 }

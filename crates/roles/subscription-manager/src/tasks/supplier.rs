@@ -87,7 +87,7 @@ async fn supply(
     is_complete: bool,
 ) -> Result<Vec<String>, Status> {
     let api = link.api()?;
-    let served = if is_complete { link.served().await? } else { api.roster()?.served };
+    let served = if is_complete { link.catalogue().newest().await? } else { api.roster()?.served };
     let compared = served.clone();
     let compare = move || {
         let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
@@ -105,10 +105,10 @@ async fn supply(
     let mut supply =
         allocator::spawn_large(compare).await.map_err(|error| Status::internal(error.to_string()))?;
     let needs_lists = is_complete || supply.changes.iter().any(|(person, _)| person.erasure > 0);
-    let lists = if needs_lists { link.stored_lists().await? } else { Default::default() };
+    let lists = if needs_lists { link.catalogue().stored_lists().await? } else { Default::default() };
     supply.spare_lists(|address| lists.contains(address));
     for (person, _) in supply.changes.iter_mut().filter(|(person, _)| person.erasure > 0) {
-        person.addresses = link.addresses_to_erase(&served, person).await?;
+        person.addresses = link.catalogue().addresses_to_erase(&served, person).await?;
     }
     api.check_room(&served, supply.changes.iter().filter(|(person, _)| person.revision == 0).count())?;
     // An address that one account has lost may have gone to another, which the next list then enters.
@@ -134,7 +134,7 @@ async fn supply(
     supply.problems.splice(..0, supply.doubts);
     let actor = Actor { who: "accounts".to_owned(), door: "accounts".to_owned(), ..Actor::default() };
     let write = Write { actor: Some(actor.into()), ..Write::internal() };
-    link.store_people(supply.changes, &write, |_, _| {}, || true).await.map(|()| supply.problems)
+    link.catalogue().store_people(supply.changes, &write, |_, _| {}, || true).await.map(|()| supply.problems)
 }
 
 fn has_level(api: &Api) -> bool {

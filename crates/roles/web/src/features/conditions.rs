@@ -42,6 +42,14 @@ pub fn etag(revision: Option<String>) -> impl IntoResponseParts {
     revision.map(|revision| [(header::ETAG, Precondition::entity_tag(revision))])
 }
 
+impl Conditional {
+    /// Returns the condition that nothing is stored yet.
+    pub fn if_new() -> Conditional {
+        let headers = [(header::IF_NONE_MATCH, header::HeaderValue::from_static("*"))];
+        Conditional(Precondition::read(&headers.into_iter().collect()))
+    }
+}
+
 impl<S: Sync> FromRequestParts<S> for Conditional {
     type Rejection = Infallible;
 

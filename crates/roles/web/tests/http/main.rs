@@ -4,6 +4,7 @@ mod api;
 mod backup;
 mod call_state;
 mod client;
+mod conditions;
 mod connections;
 mod connectors;
 mod directory;

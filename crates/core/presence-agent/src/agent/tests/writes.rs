@@ -122,7 +122,7 @@ fn change(username: &str, password: &str) -> SetSource {
         source: text("portal"),
         state: Some(state),
         credentials: Some(credentials),
-        write: Write::default(),
+        write: Write::internal(),
     }
 }
 

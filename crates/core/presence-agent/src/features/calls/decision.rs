@@ -340,7 +340,7 @@ mod tests {
                 source,
                 state,
                 credentials: None,
-                write: Default::default(),
+                write: crate::api::Write::internal(),
             }),
             now(),
         );
@@ -352,7 +352,7 @@ mod tests {
                 fact,
                 document,
                 replaces: Position(0),
-                write: Default::default(),
+                write: crate::api::Write::internal(),
             }),
             proto::v1::DocumentPlace::Group,
         );

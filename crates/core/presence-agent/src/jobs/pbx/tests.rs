@@ -96,7 +96,7 @@ fn a_user_with_call_rules_is_subscribed_to_without_a_watcher() {
         fact: facts::Fact::CallRules,
         document,
         replaces: Position(0),
-        write: Default::default(),
+        write: crate::api::Write::internal(),
     };
 
     office.input(Input::Api(ApiTicket(1), ApiRequest::SetDocument(rules)));

@@ -37,7 +37,7 @@ pub async fn import(
     let turn = turn.map_err(|_| {
         Status::resource_exhausted("this manager is busy with other imports; retry in a minute")
     })?;
-    let (served, mut warnings) = (link.served().await?, Vec::new());
+    let (served, mut warnings) = (link.catalogue().newest().await?, Vec::new());
     // Every planned record names its revision in this catalogue. If that was read before the deadline, the import replaces no later write.
     if time_left(&write, api).is_some_and(|left| left.is_zero()) {
         return Err(failure(ApiReply::Refused(CommandRefusal::Late)));
@@ -78,7 +78,7 @@ pub async fn import(
     warnings.extend_from_slice(&plan.warnings);
     let added = || plan.changes.iter().filter(|(person, _)| person.revision == 0);
     api.check_room(&served, added().count())?;
-    let lists = link.stored_lists().await?;
+    let lists = link.catalogue().stored_lists().await?;
     plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&served, &lists, person))?;
     match added()
         .filter(|(person, _)| {
@@ -115,12 +115,14 @@ pub async fn import(
                     && checked_at.replace(Instant::now()).is_none_or(|at| at.elapsed() < MAX_SILENCE)
             };
             let store = async {
-                link.store_people(plan.changes, &write, &mut progress, &mut is_awaited).await?;
+                link.catalogue().store_people(plan.changes, &write, &mut progress, &mut is_awaited).await?;
                 if plan.moves.is_empty() {
                     return Ok(());
                 }
-                let moves = link.served().await?.roster.with_addresses(plan.moves);
-                link.store_people(moves, &write, |_, version| progress(all, version), is_awaited).await
+                let moves = link.catalogue().newest().await?.roster.with_addresses(plan.moves);
+                link.catalogue()
+                    .store_people(moves, &write, |_, version| progress(all, version), is_awaited)
+                    .await
             };
             if let Err(status) = store.await {
                 let done = done.min(all - moved);

@@ -28,10 +28,10 @@ pub async fn add(
     if typed.kind() == PassKind::Invitation
         || typed.kind() == PassKind::Token && typed.role() == v1::Role::User
     {
-        let served = link.served().await?;
+        let served = link.catalogue().newest().await?;
         let named = if typed.kind() == PassKind::Token { &mut typed.scope } else { &mut typed.address };
         if let Ok(address) = api.editor(&served, &rights).address(named) {
-            link.refuse_moved(&served, &address).await?;
+            link.catalogue().refuse_moved(&served, &address).await?;
             // Only billing may know a further address.
             if served.roster.person(address.as_str()).is_none() {
                 *named = link.resolve(address).await?.main.uri();
@@ -55,7 +55,7 @@ pub async fn add(
         let is_audited = pass.kind() != PassKind::Session || api.roster()?.is_audited;
         Ok(Some(ChangeRoster::one(write, Kind::AddPass(pass), is_audited.then_some(entry))))
     };
-    let version = link.edit_roster(plan).await?;
+    let version = link.catalogue().edit(plan).await?;
     Ok(v1::PassAdded { version, pass: api.known_roster().roster.pass(&typed.key, 0).cloned() })
 }
 
@@ -64,7 +64,8 @@ pub async fn remove(
     write: &Write,
     request: v1::RemovePassRequest,
 ) -> Result<v1::PassRemoved, Status> {
-    let (among, id, served) = (request.among.unwrap_or_default(), request.id.trim(), link.served().await?);
+    let (among, id, served) =
+        (request.among.unwrap_or_default(), request.id.trim(), link.catalogue().newest().await?);
     let mut passes = find(link.api()?, &served, &among)?;
     let is_token = among.kind() == PassKind::Token;
     passes.retain(|pass| people::pass_id(pass) == id || is_token && pass.name == id);
@@ -87,7 +88,8 @@ pub async fn remove(
         entry(&write.audit_entry(), &served, &pass, ["token revoked", "invitation revoked", "session ended"]);
     let is_audited = among.kind() != PassKind::Session || link.api()?.roster()?.is_audited;
     let version = link
-        .change_roster(
+        .catalogue()
+        .change(
             write.clone(),
             vec![people::change(Kind::RemovePass(pass.key.clone()))],
             is_audited.then_some(entry).into_iter().collect(),

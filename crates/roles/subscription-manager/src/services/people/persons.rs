@@ -104,7 +104,7 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
     let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
     let served = api.roster()?.served;
     let address = api.editor(&served, &rights).address(&request.address).map_err(refusal)?;
-    link.refuse_moved(&served, &address).await?;
+    link.catalogue().refuse_moved(&served, &address).await?;
     let (main, group) = match served.roster.person(address.as_str()) {
         // The address of a person without an account may be a further address of another account by now.
         Some(person) if person.address == address.as_str() => (address.clone(), api.demux.group_of(&address)),
@@ -140,7 +140,7 @@ pub async fn set(
     let api = link.api()?;
     let rights = request.rights.unwrap_or_default();
     let mut fields = request.fields.ok_or_else(|| Status::invalid_argument("the request lacks `fields`"))?;
-    let before = link.served().await?;
+    let before = link.catalogue().newest().await?;
     let typed = api.editor(&before, &rights).address(&fields.address).map_err(refusal)?;
     let address = match before.roster.person(typed.as_str()) {
         Some(person) if !request.is_new => PresentityKey::restored(&person.address),
@@ -154,7 +154,7 @@ pub async fn set(
         )));
     }
     fields.address = address.uri();
-    let lists = link.stored_lists().await?;
+    let lists = link.catalogue().stored_lists().await?;
     let edit = PersonEdit {
         fields: &fields,
         is_new: request.is_new,
@@ -171,7 +171,7 @@ pub async fn set(
         }
         Ok(planned)
     };
-    let mut version = link.edit_roster(plan).await?;
+    let mut version = link.catalogue().edit(plan).await?;
     if fields.resets_login {
         let ended = end_logins(link, write.part("logins"), &address).await;
         // The person is stored, so the answer must not say that nothing was changed.
@@ -206,7 +206,7 @@ pub async fn set(
 /// Ends the invitation and the sessions of a person, also those that began with the SIP password, and the invitations that the
 /// person made. Returns the version.
 async fn end_logins(link: &ApiLink, write: Write, address: &PresentityKey) -> Result<u64, Status> {
-    let roster = link.served().await?.roster;
+    let roster = link.catalogue().newest().await?.roster;
     let now = link.api()?.roster_time();
     let open = roster.passes(now).filter(|pass| {
         let is_own = pass.address == address.as_str();
@@ -218,7 +218,7 @@ async fn end_logins(link: &ApiLink, write: Write, address: &PresentityKey) -> Re
     });
     match open.map(|pass| people::change(Kind::RemovePass(pass.key.clone()))).collect::<Vec<_>>() {
         none if none.is_empty() => Ok(roster.version()),
-        removals => link.change_roster(write, removals, Vec::new()).await,
+        removals => link.catalogue().change(write, removals, Vec::new()).await,
     }
 }
 
@@ -229,13 +229,13 @@ pub async fn erase(
     request: v1::GetPersonRequest,
 ) -> Result<v1::PersonErased, Status> {
     let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
-    let before = link.served().await?;
+    let before = link.catalogue().newest().await?;
     let editor = api.editor(&before, &rights);
     let typed = editor.address(&request.address).map_err(refusal)?;
     let known = before.roster.person(typed.as_str()).map(|person| PresentityKey::restored(&person.address));
     let owner = link.resolve(typed.clone()).await?;
     let main = editor.address(known.as_ref().unwrap_or(&owner.main).as_str()).map_err(refusal)?;
-    let lists = link.stored_lists().await?;
+    let lists = link.catalogue().stored_lists().await?;
     if lists.contains(&typed) {
         return Err(refusal(BadChangeKind::Conflict.because(
             format!("{typed} is the address of a list, which the erasure would remove"),
@@ -250,8 +250,10 @@ pub async fn erase(
         )));
     }
     editor.check_role(&before.roster.person(main.as_str()).unwrap_or_default()).map_err(refusal)?;
-    let own =
-        link.addresses_to_erase(&before, &before.roster.person(main.as_str()).unwrap_or_default()).await?;
+    let own = link
+        .catalogue()
+        .addresses_to_erase(&before, &before.roster.person(main.as_str()).unwrap_or_default())
+        .await?;
     let plan = |served: &Served| {
         check_condition(write, &served.roster, &main).map_err(refusal)?;
         let unlisted = || Person { id: new_id(), address: main.to_string(), ..Person::default() };
@@ -273,7 +275,7 @@ pub async fn erase(
             .as_ref()
             .map(|change| ChangeRoster::one(write, Kind::SetPerson(change.0.clone()), Some(entry(change)))))
     };
-    let version = link.edit_roster(plan).await?;
+    let version = link.catalogue().edit(plan).await?;
     Ok(v1::PersonErased {
         version,
         address: main.to_string(),

@@ -18,7 +18,7 @@ pub async fn set(
 ) -> Result<u64, Status> {
     let link = &service.link;
     let api = link.api()?;
-    let served = link.served().await?;
+    let served = link.catalogue().newest().await?;
     for domain in served.released_by(&served.change_tenant(request).map_err(refusal)?) {
         check_empty(link, &domain).await?;
     }
@@ -35,7 +35,7 @@ pub async fn set(
         let entry = of_tenant(&write.audit_entry(), served, request, &change);
         Ok(Some(ChangeRoster::one(write, change, Some(entry))))
     };
-    link.edit_roster(plan).await
+    link.catalogue().edit(plan).await
 }
 
 /// Refuses to release a domain for which anything is stored, because its next tenant would get that.

@@ -112,17 +112,11 @@ impl Editor for ListsEditor {
         }
         let sent = Ok(serde_json::json!(json::List { entries, ..json::List::default() }).to_string().into());
         let query = Query::try_from_uri(&Uri::from_static("/?warning=true"));
-        let warning = policy::set_list(
-            visit.api(),
-            caller,
-            Conditional::default(),
-            Presentity(list.clone()),
-            query,
-            sent,
-        )
-        .await?
-        .0
-        .warning;
+        let condition = if edited.is_empty() { Conditional::if_new() } else { Conditional::default() };
+        let warning = policy::set_list(visit.api(), caller, condition, Presentity(list.clone()), query, sent)
+            .await?
+            .0
+            .warning;
         visit.pages.service.streams.lists.forget(&list);
         Ok(Outcome::saved(&warning, PATH, &[domain, ("list", list.as_str())]))
     }

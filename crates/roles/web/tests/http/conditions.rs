@@ -1,0 +1,157 @@
+//! The conditions of writes, and writes that a later write or an erasure overtakes on their way to the manager.
+
+use http_client::Method;
+use serde_json::{Value, json};
+use tonic::Code;
+
+use crate::manager::Setup;
+use crate::server::{Api, TOKEN, until};
+
+const BOB: &str = "/v1/people/bob@vedette.test";
+const LIST: &str = "/v1/lists/team@vedette.test";
+
+#[tokio::test]
+async fn a_document_is_changed_only_with_its_present_etag() {
+    let (_manager, api) = Api::with_manager().await;
+    let rule = |handling| json!({"watchers": ["alice"], "handling": handling});
+    let forward = |target| json!({"forward": {"default": {"always": target}}});
+    let calendar = |name| json!({"url": format!("https://calendars.test/{name}.ics")});
+    for (read, part, [first, second]) in [
+        (LIST, "", ["alice", "bob"].map(list)),
+        ("/v1/rules/bob@vedette.test", "/alice", ["allow", "block"].map(rule)),
+        ("/v1/call-rules/bob@vedette.test", "", ["201", "202"].map(forward)),
+        ("/v1/calendars/bob@vedette.test", "", ["work", "home"].map(calendar)),
+    ] {
+        let path = &format!("{read}{part}");
+        assert_eq!(send(&api, Method::PUT, path, ("if-match", "*"), &first).await.0, 412, "{path}");
+        let (status, made) = send(&api, Method::PUT, path, ("if-none-match", "*"), &first).await;
+        assert_eq!((status, &made), (200, &etag(&api, read).await), "{path}");
+        assert_eq!(send(&api, Method::PUT, path, ("if-none-match", "*"), &second).await.0, 412, "{path}");
+
+        let (status, changed) = send(&api, Method::PUT, path, ("if-match", &made), &second).await;
+
+        assert_eq!(status, 200, "{path}");
+        for method in [Method::PUT, Method::DELETE] {
+            assert_eq!(send(&api, method, path, ("if-match", &made), &first).await.0, 412, "{path}");
+        }
+        assert_eq!(etag(&api, read).await, changed, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_condition_that_was_true_at_the_door_is_decided_at_the_write() {
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("bob", "Bob").await;
+    api.operate(Method::PUT, LIST, list("carol")).await;
+    for (rpc, path, [method, later_method], [body, later_body]) in [
+        ("Presence/SetDocument", LIST, [Method::PUT, Method::PUT], ["alice", "bob"].map(list)),
+        ("People/SetPerson", BOB, [Method::PATCH, Method::PATCH], ["Rob", "Bobby"].map(name)),
+        ("People/ErasePerson", BOB, [Method::DELETE, Method::PATCH], [Value::Null, name("Robert")]),
+    ] {
+        let read = etag(&api, path).await;
+        let held = manager.link.hold(rpc);
+        let overtake = async {
+            held.arrived().await;
+            let later = send(&api, later_method, path, ("if-match", &read), &later_body).await;
+            held.release().await;
+            later
+        };
+
+        let ((status, _), later) =
+            tokio::join!(send(&api, method, path, ("if-match", &read), &body), overtake);
+
+        assert_eq!(status, 412, "{rpc}");
+        assert_eq!(later, (200, etag(&api, path).await), "{rpc}");
+    }
+}
+
+#[tokio::test]
+async fn a_condition_about_a_person_is_refused_while_a_manager_might_ignore_it() {
+    let (_manager, api) = Api::with_setup(Setup::at_level(3)).await;
+    api.add_person("bob", "Bob").await;
+    let read = etag(&api, BOB).await;
+
+    assert_eq!(send(&api, Method::PATCH, BOB, ("if-match", &read), &name("Rob")).await.0, 409);
+}
+
+#[tokio::test]
+async fn a_change_of_a_person_that_arrives_after_its_504_is_not_stored_also_at_level_3() {
+    let (manager, api) = Api::with_setup(Setup::at_level(3)).await;
+    api.add_person("bob", "Bob").await;
+    let before = etag(&api, BOB).await;
+    let held = manager.link.hold("People/SetPerson");
+    let (status, _) = api.ask(Method::PATCH, BOB, TOKEN, &json!({"role": "administrator"})).await;
+
+    let late = held.release().await;
+
+    assert_eq!((status.as_u16(), late), (504, Code::Unavailable));
+    assert_eq!(etag(&api, BOB).await, before);
+}
+
+#[tokio::test]
+async fn a_write_that_an_erasure_overtakes_leaves_nothing_of_the_person() {
+    let (manager, api) = Api::with_manager().await;
+    for (rpc, method, path, body, refusal) in [
+        ("People/SetPerson", Method::PATCH, BOB, name("Rob"), Code::NotFound),
+        (
+            "Presence/SetDocument",
+            Method::PUT,
+            "/v1/call-rules/bob@vedette.test",
+            json!({"forward": {"default": {"always": "201"}}}),
+            Code::Unavailable,
+        ),
+        (
+            "Presence/Publish",
+            Method::PUT,
+            "/v1/presence/bob@vedette.test/sources/desk",
+            json!({"status": "away"}),
+            Code::Unavailable,
+        ),
+    ] {
+        until("the manager serves", async || api.get("/readyz").await.status() == 200).await;
+        api.add_person("bob", "Bob").await;
+        let own = json!({"name": "own", "role": "user", "scope": "bob@vedette.test"});
+        let own = api.operate(Method::POST, "/v1/tokens", own).await;
+        let token = if path == BOB { TOKEN } else { own["token"].as_str().unwrap() };
+        let held = manager.link.hold(rpc);
+        let erase = async {
+            held.arrived().await;
+            assert_eq!(api.operate(Method::DELETE, BOB, Value::Null).await["finished"], true);
+            held.release().await
+        };
+
+        let (_, code) = tokio::join!(api.ask(method, path, token, &body), erase);
+
+        assert_eq!(code, refusal, "{rpc}");
+        assert_eq!(api.ask(Method::GET, BOB, TOKEN, &Value::Null).await.0, 404, "{rpc}");
+        assert_eq!(manager.document("bob", "call-rules").await, "", "{rpc}");
+        assert_eq!(manager.sources("bob").await, [], "{rpc}");
+    }
+}
+
+fn list(entry: &str) -> Value {
+    json!({"entries": [entry]})
+}
+
+fn name(name: &str) -> Value {
+    json!({"name": name})
+}
+
+async fn etag(api: &Api, path: &str) -> String {
+    let response = api.http.get(api.url(path)).bearer_auth(TOKEN).send().await.unwrap();
+    response.headers()["etag"].to_str().unwrap().to_owned()
+}
+
+/// Sends a write of the operator. Returns the status, and the ETag if there is one.
+async fn send(
+    api: &Api,
+    method: Method,
+    path: &str,
+    (header, value): (&str, &str),
+    body: &Value,
+) -> (u16, String) {
+    let request = api.http.request(method, api.url(path)).bearer_auth(TOKEN).header(header, value);
+    let response = request.json(body).send().await.unwrap();
+    let etag = response.headers().get("etag").map_or("", |etag| etag.to_str().unwrap());
+    (response.status().as_u16(), etag.to_owned())
+}
