@@ -57,7 +57,7 @@ pub enum ApiRequest {
     LogIn(LogIn),
     /// The present owner of an address.
     Resolve(PresentityKey),
-    /// What a subscription of this user to `presence` would be granted.
+    /// What a subscription of this user to `presence` would be granted: `Admit` and `Show` in one request, as managers of level 3 send it.
     View {
         watcher: PresentityKey,
         presentity: PresentityKey,

@@ -9,8 +9,11 @@ use proto::v1;
 
 use super::splits::MOVED;
 use super::{Agent, context};
-use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause, Counts, PresentityState, WatcherState};
+use crate::api::{
+    ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, Counts, PresentityState, WatcherState,
+};
 use crate::auth::AuthorisationRequest;
+use crate::context::pending::AfterAdmission;
 use crate::context::pending::AuthorisationPurpose;
 use crate::features::calls::decision;
 use crate::gate::Reader;
@@ -52,7 +55,9 @@ impl Agent {
                 );
             }
             ApiRequest::ChangeRoster(change) => return catalogue::change_roster(cx, ticket, change),
-            ApiRequest::Admit(reader, address) => return boards::admit(cx, ticket, &reader, &address),
+            ApiRequest::Admit(reader, address) => {
+                return boards::admit(cx, ticket, reader, &address, AfterAdmission::Return);
+            }
             ApiRequest::Glance(reader, watches) => ApiReply::Glanced(boards::glance(cx, &reader, &watches)),
             ApiRequest::Show(reader, watch) => boards::show(cx, &reader, &watch),
             ApiRequest::Belongings(key) => reads::belongings(cx, &key),
@@ -72,7 +77,13 @@ impl Agent {
             }
             ApiRequest::Resolve(address) => return reads::resolve(cx, ticket, address),
             ApiRequest::View { watcher, presentity } => {
-                return reads::view(cx, ticket, &watcher, &presentity);
+                return boards::admit(
+                    cx,
+                    ticket,
+                    BoardReader::User(watcher),
+                    &presentity,
+                    AfterAdmission::Show,
+                );
             }
             ApiRequest::Decide { called, caller } => {
                 return reads::decide_call(cx, &mut self.decisions, ticket, called, caller);

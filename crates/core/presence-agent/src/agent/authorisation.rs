@@ -77,11 +77,8 @@ impl Agent {
             AuthorisationPurpose::Resolve { ticket, address } => {
                 reads::answer_resolve(cx, ticket, &address, authorisation)
             }
-            AuthorisationPurpose::View(ticket) => {
-                reads::answer_view(cx, &mut self.addresses, ticket, question, authorisation)
-            }
-            AuthorisationPurpose::Admit { ticket, has_watcher } => {
-                boards::answer_admit(cx, ticket, has_watcher, question, authorisation)
+            AuthorisationPurpose::Admit { ticket, reader, then } => {
+                boards::answer_admit(cx, ticket, &reader, then, question, authorisation)
             }
             AuthorisationPurpose::Explain { ticket, .. }
                 if authorisation.decision == Decision::Unavailable =>

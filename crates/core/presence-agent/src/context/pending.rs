@@ -11,7 +11,7 @@ use presence::repeat::{RepeatKey, RequestId};
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use crate::api::{ApiTicket, LogIn, ProgramCredentials, SetSource};
+use crate::api::{ApiTicket, BoardReader, LogIn, ProgramCredentials, SetSource};
 use crate::auth::{AuthorisationRequest, Priority};
 use crate::exchange::CallNumber;
 use crate::requests::intent::{ClientRequest, Intent};
@@ -100,12 +100,11 @@ pub(crate) enum AuthorisationPurpose {
         ticket: ApiTicket,
         address: PresentityKey,
     },
-    /// What a user sees of a presentity, for an API client.
-    View(ApiTicket),
-    /// A watch of a board. Without a watcher billing is asked about the address alone.
+    /// A watch of a board. Unless the reader is a user, billing is asked about the address alone.
     Admit {
         ticket: ApiTicket,
-        has_watcher: bool,
+        reader: BoardReader,
+        then: AfterAdmission,
     },
     /// Why the user sees that.
     Explain {
@@ -128,6 +127,15 @@ pub(crate) enum AuthorisationPurpose {
         epoch: u32,
         source: String,
     },
+}
+
+/// What the reply to an admitted watch has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum AfterAdmission {
+    /// The admission, with which a board reads again and again.
+    Return,
+    /// One view.
+    Show,
 }
 
 /// A command of a job that waits for the log.

@@ -15,7 +15,7 @@ use super::reads::state;
 use crate::api::{Admission, ApiReply, ApiTicket, BoardReader, Cause, Glance};
 use crate::auth::{Authorisation, AuthorisationRequest, Decision};
 use crate::context::Context;
-use crate::context::pending::AuthorisationPurpose;
+use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::features::addresses;
 use crate::gate::Reader;
 use crate::shard::{HistoryEntry, Presentity, SourceEventKind, WatcherStatus};
@@ -31,11 +31,17 @@ struct View<'a> {
     is_in_scope: bool,
 }
 
-pub(crate) fn admit(cx: &mut Context<'_>, ticket: ApiTicket, reader: &BoardReader, address: &PresentityKey) {
+pub(crate) fn admit(
+    cx: &mut Context<'_>,
+    ticket: ApiTicket,
+    reader: BoardReader,
+    address: &PresentityKey,
+    then: AfterAdmission,
+) {
     if !cx.admit_api(ticket) {
         return;
     }
-    let question = match reader {
+    let question = match &reader {
         BoardReader::User(user) => AuthorisationRequest::of_subscription(
             user.as_str(),
             package::PRESENCE,
@@ -44,17 +50,18 @@ pub(crate) fn admit(cx: &mut Context<'_>, ticket: ApiTicket, reader: &BoardReade
         ),
         _ => AuthorisationRequest::of_address(address),
     };
-    let has_watcher = matches!(reader, BoardReader::User(_));
-    cx.outbox.authorise(AuthorisationPurpose::Admit { ticket, has_watcher }, question);
+    cx.outbox.authorise(AuthorisationPurpose::Admit { ticket, reader, then }, question);
 }
 
 pub(crate) fn answer_admit(
     cx: &mut Context<'_>,
     ticket: ApiTicket,
-    has_watcher: bool,
+    reader: &BoardReader,
+    then: AfterAdmission,
     question: &AuthorisationRequest,
     answer: &Authorisation,
 ) {
+    let has_watcher = matches!(reader, BoardReader::User(_));
     let billing = match answer.decision {
         _ if has_watcher => cx.gate.billing_state(answer),
         Decision::Unavailable => None,
@@ -63,8 +70,20 @@ pub(crate) fn answer_admit(
     };
     let main = addresses::resolve(cx, &PresentityKey::restored(&question.subject.presentity), answer);
     let addresses = if has_watcher { answer.addresses.clone() } else { Vec::new() };
-    let admitted = |billing| ApiReply::Admitted(Admission { main, billing, addresses });
-    cx.outbox.reply(ticket, billing.map_or(ApiReply::Unavailable(Cause::Billing), admitted));
+    let Some(billing) = billing else {
+        return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
+    };
+    let watch = Admission { main, billing, addresses };
+    let reply = match then {
+        AfterAdmission::Return => ApiReply::Admitted(watch),
+        // The caller has resolved the address, and has chosen this group by it.
+        AfterAdmission::Show => show(
+            cx,
+            reader,
+            &Admission { main: PresentityKey::restored(&question.subject.presentity), ..watch },
+        ),
+    };
+    cx.outbox.reply(ticket, reply);
 }
 
 pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Admission]) -> Vec<Glance> {

@@ -12,15 +12,14 @@ use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use crate::api::{ApiReply, ApiTicket, Cause, Explanation, LiveSource, Owner, PresentityState};
+use crate::api::{ApiReply, ApiTicket, Explanation, LiveSource, Owner, PresentityState};
 use crate::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
 use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, Waiting};
-use crate::features::addresses::{self, Addresses};
+use crate::features::addresses;
 use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
 use crate::gate::{Reader, Reason};
 use crate::notifier::Notifier;
-use crate::shard::WatcherStatus;
 
 /// Replies with the present owner of an address.
 pub(crate) fn resolve(cx: &mut Context<'_>, ticket: ApiTicket, address: PresentityKey) {
@@ -41,51 +40,6 @@ pub(crate) fn answer_resolve(
     let is_blocked = is_denied && !answer.is_unknown;
     let is_account = answer.names_account(cx.config.open);
     cx.outbox.reply(ticket, ApiReply::Resolved(Owner { main, addresses, is_account, is_denied, is_blocked }));
-}
-
-/// Replies with what a subscription of this user to `presence` would be granted. Both are main addresses.
-pub(crate) fn view(
-    cx: &mut Context<'_>,
-    ticket: ApiTicket,
-    watcher: &PresentityKey,
-    presentity: &PresentityKey,
-) {
-    if !cx.admit_api(ticket) {
-        return;
-    }
-    if !cx.gate.may_reach(watcher.as_str(), presentity.domain()) {
-        return cx.outbox.reply(ticket, ApiReply::Viewed(WatcherStatus::Rejected, None));
-    }
-    let question = AuthorisationRequest::of_subscription(
-        watcher.as_str(),
-        package::PRESENCE,
-        presentity.as_str(),
-        presentity.domain(),
-    );
-    cx.outbox.authorise(AuthorisationPurpose::View(ticket), question);
-}
-
-pub(crate) fn answer_view(
-    cx: &mut Context<'_>,
-    addresses: &mut Addresses,
-    ticket: ApiTicket,
-    question: &AuthorisationRequest,
-    answer: &Authorisation,
-) {
-    let Subject { account, presentity, .. } = &question.subject;
-    let reply = match cx.gate.admit(account, presentity, package::presence(), answer) {
-        None => ApiReply::Unavailable(Cause::Billing),
-        Some(WatcherStatus::Active) => {
-            let shown = cx.gate.show_with(account, &answer.addresses, presentity, package::presence());
-            ApiReply::Viewed(
-                WatcherStatus::Active,
-                Some(Box::new(state(PresentityKey::restored(presentity), &shown))),
-            )
-        }
-        Some(withheld) => ApiReply::Viewed(withheld, None),
-    };
-    addresses.note_watcher(cx, question, answer);
-    cx.outbox.reply(ticket, reply);
 }
 
 /// Replies with what happens to a call of a user, given by its main address. `caller`: the URI or number that a trusted peer

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::{BadChange, BadChangeKind, Editor, PersonChange, RosterRefusal, Served};
+use people::{BadChangeKind, Editor, PersonChange, RosterRefusal, Served};
 use placement::{GroupId, PresentityKey};
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence_agent::api::{ApiReply, ApiRequest, Cause, ChangeRoster, RosterState, Write};
 use presence_agent::shard::CommandRefusal;
 use prost::Message as _;
-use proto::RefusalCause;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, ConnectorRights, Person, RosterChange};
 use ring::rand::{SecureRandom, SystemRandom};

@@ -63,7 +63,7 @@ impl ApiGate {
         // A request that timed out would count as a wrong password.
         let done = timeout_at(writes::answer_by(), change).await.unwrap_or_else(silent);
         match &done {
-            Err(refused) if matches!(refused.code(), Code::Unauthenticated | Code::PermissionDenied) => {
+            Err(status) if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) => {
                 refused("password");
             }
             _ => self.throttle.refund_attempt(peer.ip(), account),

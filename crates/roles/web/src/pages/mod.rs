@@ -114,7 +114,7 @@ async fn in_time(request: Request, next: Next) -> Response {
     if UNTIMED.contains(&request.uri().path()) {
         return next.run(request).await;
     }
-    let response = tokio::time::timeout(api::REQUEST_TIME, next.run(request)).await;
+    let response = tokio::time::timeout(crate::server::REQUEST_TIME, next.run(request)).await;
     response.unwrap_or_else(|_| Refusal::Api(ApiError::timed_out()).into_response())
 }
 
