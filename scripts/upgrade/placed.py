@@ -32,7 +32,10 @@ API_USERS = [f"program{number}" for number in range(10)]
 SLOTS = 1024
 UNMOVED_SLOTS = "vedette_manager_catalogue_unmoved_slots"
 # The counters of a manager that must stay 0.
-FAULTS = ["vedette_manager_replicas_diverged_total"]
+FAULTS = [
+    "vedette_manager_replicas_diverged_total",
+    *(f'vedette_manager_router_dropped_total{{reason="{reason}"' for reason in ("unknown", "invalid", "too_large", "unsendable")),
+]
 # In seconds, for the splits and moves of a new cluster.
 PLACEMENT_TIMEOUT = 300
 
