@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs many seeds of both simulations. For each slice it prints the seeds per second and every seed that violated an invariant. Fails at
+# Runs many seeds of the simulation. For each slice it prints the seeds per second and every seed that violated an invariant. Fails at
 # the end if there was one.
 set -eu
 case ${1:-0}${2:-0} in
@@ -7,15 +7,12 @@ case ${1:-0}${2:-0} in
 esac
 cd "$(dirname "$0")/.."
 seeds=${1:-100000} from=${2:-0} slice=5000 failed=0
-cargo test -q -p vedette-sim --test sim --test sim-features --no-run
+cargo test -q -p vedette-sim --test sim --no-run
 end=$((from + seeds))
 while [ "$from" -lt "$end" ]; do
     count=$((end - from < slice ? end - from : slice))
-    for target in sim sim-features; do
-        out=$(SIM_FROM=$from SIM_SEEDS=$count \
-            cargo test -q -p vedette-sim --test "$target" every_seed -- --nocapture 2>&1) || failed=1
-        echo "$out" | grep -E '^seed |seeds, |no seed covered|panicked' | sed "s/^/$target: /"
-    done
+    out=$(SIM_FROM=$from SIM_SEEDS=$count cargo test -q -p vedette-sim --test sim every_seed -- --nocapture 2>&1) || failed=1
+    echo "$out" | grep -E '^seed |^  Shape|seeds, |no seed covered|panicked' || echo "$out"
     from=$((from + count))
 done
 exit "$failed"

@@ -1,4 +1,4 @@
-//! The small tests that involve several crates, in one program. Message ladders, the rules of SIP and the simulations have folders of
+//! The small tests that involve several crates, in one program. Message ladders, the rules of SIP and the simulation have folders of
 //! their own; the program `survive` is in `src/bin`.
 
 mod imports;

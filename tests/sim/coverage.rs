@@ -1,77 +1,161 @@
 //! Counts the situations that runs reached: a test run that never reaches a fault shows nothing about it.
 
+use std::collections::BTreeMap;
+
+use crate::shape::Workload::{self, *};
+
 macro_rules! seen {
-    ($($name:ident => $text:literal,)*) => {
+    ($($workloads:pat => { $($name:ident => $text:literal,)* })*) => {
         /// A situation that the runs must cover.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Seen { $($name,)* }
+        pub enum Seen { $($($name,)*)* }
 
-        const NAMES: &[&str] = &[$($text,)*];
+        const NAMES: &[&str] = &[$($($text,)*)*];
+
+        /// Returns for each situation whether the runs of a workload must reach it.
+        fn required_of(workload: Workload) -> [bool; NAMES.len()] {
+            [$($(matches!((workload, Seen::$name), ($workloads, _)),)*)*]
+        }
     };
 }
 
 seen! {
-    Killed => "nodes killed",
-    Paused => "nodes paused",
-    LogCut => "log streams cut",
-    LinkCut => "links to a dispatcher cut",
-    LinkBroken => "links to a dispatcher broken",
-    Lagging => "nodes made to lag",
-    Joined => "nodes joined",
-    Left => "nodes left",
-    Drained => "nodes drained",
-    Replayed => "logs replayed at a start",
-    ClockStepped => "steps of the log time at a new leader",
-    Election => "elections",
-    LeaderDeposed => "leaders deposed",
-    StaleLeaderAppends => "entries of a leader without a majority",
-    EntriesOverwritten => "uncommitted entries overwritten",
-    CommandFailed => "commands failed",
-    CommandLost => "commands with an unknown outcome",
-    LostAndCommitted => "commands with an unknown outcome that were committed later",
-    CommittedTwice => "commands committed twice",
-    SnapshotJump => "snapshots sent instead of entries",
-    TakenOver => "subscriptions taken over",
-    Moved => "subscriptions moved by a refresh",
-    EndOfOldEpoch => "ends of an older epoch in the log",
-    Expired => "subscriptions expired",
-    ChangeExpired => "changes removed for their age",
-    RepeatInLog => "requests repeated in the log",
-    HeldBackByLease => "NOTIFYs held back by the lease",
-    NotifyAccepted => "NOTIFYs accepted",
-    NotifyRepeated => "NOTIFYs repeated",
-    NotifyTooLow => "NOTIFYs of a lower CSeq refused",
-    NotifyUnknown => "NOTIFYs of an unknown dialog refused",
-    NotifyToReusedAddress => "NOTIFYs answered from a reused address",
-    Published => "PUBLISHes accepted",
-    TagRefused => "PUBLISHes refused for their tag",
-    Registered => "REGISTERs accepted",
-    Subscribed => "SUBSCRIBEs accepted",
-    DialogRefused => "SUBSCRIBEs refused for their dialog",
-    Fetched => "fetches answered",
-    Challenged => "challenges",
-    CallReported => "reports about calls in the log",
-    RulesChanged => "changes of rules in the log",
-    ListNotified => "documents of lists accepted",
-    BillingUnavailable => "billing decisions unavailable",
-    BillingChanged => "changes of a billing decision",
-    InvalidationLost => "changes of a billing decision that a node missed",
-    AskedAgain => "authorisation requests repeated",
-    AwaitsApproval => "SUBSCRIBEs that wait for approval",
-    DecisionApplied => "subscriptions changed by a billing decision",
-    Rejected => "subscriptions rejected",
-    OverQuota => "SUBSCRIBEs over the quota",
-    Refused => "SUBSCRIBEs refused by billing",
-    RequestRepeated => "requests repeated by a phone",
-    RequestTimedOut => "requests of a phone that timed out",
-    RequestRefusedByNode => "requests refused by a node",
-    RequestRefusedByAll => "requests refused by all nodes",
-    RequestTriedElsewhere => "requests tried at another node",
-    DatagramLost => "datagrams lost",
-    DatagramDoubled => "datagrams doubled",
-    PhoneSilent => "phones silent",
-    PhoneMoved => "phones moved",
-    PhoneReconnected => "phones reconnected",
+    Presence | Features | Lamps | Directory => {
+        Killed => "nodes killed",
+        Paused => "nodes paused",
+        LogCut => "log streams cut",
+        LinkSlow => "links made slow",
+        Lagging => "nodes made to lag",
+        Upgraded => "upgrades to the highest level",
+        Split => "groups split",
+        ReplicaMoved => "replicas moved to another manager",
+        Joined => "nodes joined",
+        Left => "nodes left",
+        Drained => "nodes drained",
+        Replayed => "logs replayed at a start",
+        Election => "elections",
+        LeaderDeposed => "leaders deposed",
+        SnapshotJump => "snapshots sent instead of entries",
+        GroupMessage => "messages between groups",
+        Relayed => "messages between groups at different managers",
+        StreamBroke => "streams between managers that ended",
+    }
+    Presence | Features => {
+        StaleLeaderAppends => "entries of a leader without a majority",
+        EntriesOverwritten => "uncommitted entries overwritten",
+        CommandFailed => "commands failed",
+        CommandLost => "commands with an unknown outcome",
+        LostAndCommitted => "commands with an unknown outcome that were committed later",
+        BillingUnavailable => "billing decisions unavailable",
+        InvalidationLost => "changes of a billing decision that a node missed",
+        Rejected => "subscriptions rejected",
+        RequestTriedElsewhere => "requests tried at another node",
+        RequestRouted => "SIP requests passed to another manager",
+        GroupUnreachable => "groups of which a router reached no replica",
+        AccountChanged => "accounts blocked, made to wait or allowed",
+    }
+    Presence => {
+        LinkCut => "links to a dispatcher cut",
+        LinkBroken => "links to a dispatcher broken",
+        ClockStepped => "steps of the log time at a new leader",
+        CommittedTwice => "commands committed twice",
+        TakenOver => "subscriptions taken over",
+        Moved => "subscriptions moved by a refresh",
+        EndOfOldEpoch => "ends of an older epoch in the log",
+        Expired => "subscriptions expired",
+        ChangeExpired => "changes removed for their age",
+        RepeatInLog => "requests repeated in the log",
+        HeldBackByLease => "NOTIFYs held back by the lease",
+        NotifyAccepted => "NOTIFYs accepted",
+        NotifyRepeated => "NOTIFYs repeated",
+        NotifyTooLow => "NOTIFYs of a lower CSeq refused",
+        NotifyUnknown => "NOTIFYs of an unknown dialog refused",
+        NotifyToReusedAddress => "NOTIFYs answered from a reused address",
+        Published => "PUBLISHes accepted",
+        TagRefused => "PUBLISHes refused for their tag",
+        Registered => "REGISTERs accepted",
+        Subscribed => "SUBSCRIBEs accepted",
+        DialogRefused => "SUBSCRIBEs refused for their dialog",
+        Fetched => "fetches answered",
+        Challenged => "challenges",
+        CallReported => "reports about calls in the log",
+        RulesChanged => "changes of rules in the log",
+        ListNotified => "documents of lists accepted",
+        AskedAgain => "authorisation requests repeated",
+        AwaitsApproval => "SUBSCRIBEs that wait for approval",
+        DecisionApplied => "subscriptions changed by a billing decision",
+        OverQuota => "SUBSCRIBEs over the quota",
+        Refused => "SUBSCRIBEs refused by billing",
+        RequestRepeated => "requests repeated by a phone",
+        RequestTimedOut => "requests of a phone that timed out",
+        RequestRefusedByNode => "requests refused by a node",
+        RequestRefusedByAll => "requests refused by all nodes",
+        DatagramLost => "datagrams lost",
+        DatagramDoubled => "datagrams doubled",
+        PhoneSilent => "phones silent",
+        PhoneMoved => "phones moved",
+        PhoneReconnected => "phones reconnected",
+    }
+    Features => {
+        NumberMoved => "numbers given to another user",
+        Forwarded => "requests passed to the group of the main address",
+        StatusStored => "statuses stored",
+        CodeDialled => "feature codes acknowledged",
+        KeyPressed => "keys of phones acknowledged",
+        RulesMoved => "rules of a domain moved to the catalogue",
+        WriteFrozen => "writes of frozen rules passed to the catalogue",
+        StoredInCatalogue => "rules of a domain acknowledged by the catalogue",
+        RulesStored => "rules stored",
+        LargeStored => "documents stored by several commands",
+        ForwardStored => "forwards stored",
+        ListStored => "lists stored",
+        CalendarStored => "calendars stored",
+        Removed => "removals stored",
+        NoteInNotify => "notes in NOTIFYs of plain subscriptions",
+        NoteInList => "notes in NOTIFYs of lists",
+        NoteInFetch => "notes in NOTIFYs of fetches",
+        NoteInView => "notes in views of pages",
+        NoteInRefusal => "notes in refusals of calls and messages",
+        MeetingShown => "titles of meetings shown",
+        CalendarRead => "calendars read from a URL",
+        Pending => "NOTIFYs that wait for approval",
+        LastStateShown => "permitted watches compared with the last state",
+        LastStateHidden => "denied watches found empty at the end",
+        InnerListShown => "entries of an inner list compared with the last state",
+        MessageDelivered => "kept messages delivered",
+        MessageRepeated => "kept messages delivered again with the same identity",
+        MessageDeferred => "kept messages that an absent phone did not take",
+        Reported => "reports to a connector",
+        PassedOn => "requests passed on to the new group of a split",
+        Terminated => "NOTIFYs that end a subscription of a user",
+    }
+    Features | Directory => {
+        CommandLate => "commands refused after their deadline",
+        WriteAcknowledged => "writes acknowledged",
+        WriteRefused => "writes certainly not stored",
+        WriteUnknown => "writes with an unknown result",
+        UnknownStored => "writes with an unknown result that were stored",
+        WriteRetried => "writes of the API retried at another manager after an unknown result",
+        Erased => "people erased",
+    }
+    Directory => {
+        PersonStored => "people added or changed",
+        PlanRefused => "changes of people whose condition did not hold at the manager",
+        PlannedAgain => "changes of people that another change overtook",
+        OwnStatusCompared => "statuses compared with the person who has their address",
+        ErasureCameFirst => "writes refused because of an erasure since their admission",
+    }
+    Lamps => {
+        PbxRepeatedCSeq => "NOTIFYs with a repeated CSeq after a restart of the PBX",
+        PbxForgot => "restarts of the PBX without its dialogs",
+        PbxDatagramLost => "datagrams lost between the PBX and managers",
+        PbxGaveUp => "NOTIFYs that the PBX gave up",
+        PbxDialogRefused => "NOTIFYs of the PBX that a manager refused",
+        PbxUnsubscribed => "dialogs at the PBX that a manager ended",
+        LampPlain => "lamps of plain subscriptions compared with the PBX",
+        LampInList => "lamps in lists compared with the PBX",
+        LampOfNoAccount => "lamps of a name that is no account compared with the PBX",
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -92,13 +176,32 @@ impl Coverage {
         self.0.iter_mut().zip(other.0).for_each(|(sum, more)| *sum += more);
     }
 
-    pub fn print(&self) {
-        for (name, count) in NAMES.iter().zip(self.0) {
-            println!("{count:>12}  {name}");
+    pub fn has(&self, seen: Seen) -> bool {
+        self.0[seen as usize] > 0
+    }
+}
+
+/// Prints a table with a column for each workload.
+pub fn print(seen: &BTreeMap<Workload, Coverage>) {
+    println!(
+        "{}",
+        seen.keys().map(|workload| format!("{:>10}", format!("{workload:?}"))).collect::<String>()
+    );
+    for (row, name) in NAMES.iter().enumerate() {
+        let counts: String = seen.values().map(|coverage| format!("{:>10}", coverage.0[row])).collect();
+        println!("{counts}  {name}");
+    }
+}
+
+/// Returns the situations that the runs of a workload must reach, and have not.
+pub fn missing(seen: &BTreeMap<Workload, Coverage>) -> Vec<(Workload, &'static str)> {
+    let mut missing = Vec::new();
+    for workload in Workload::ALL {
+        for (row, is_required) in required_of(workload).into_iter().enumerate() {
+            if is_required && seen[&workload].0[row] == 0 {
+                missing.push((workload, NAMES[row]));
+            }
         }
     }
-
-    pub fn missing(&self) -> Vec<&'static str> {
-        NAMES.iter().zip(self.0).filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect()
-    }
+    missing
 }

@@ -1,246 +1,132 @@
-//! The faults of a run: drawn before it begins, then applied at their times. Each ends before `Event::FaultsEnd`.
-
-use sip::Transport;
+//! The faults of the service and its network. They are drawn before a run begins, and end within [`World::faults`]. A workload adds
+//! the faults of its phones or its PBX.
 
 use crate::coverage::Seen;
-use crate::event::{Event, Input};
-use crate::invariants::Check;
 use crate::names::DISPATCHERS;
-use crate::network::Running;
-use crate::node::Node;
-use crate::rng::Rng;
-use crate::world::{SETTLES_WITHIN, World, skew};
+use crate::network::{Host, Noise};
+use crate::world::World;
 
 #[derive(Clone, Copy, Debug)]
-pub enum Fault {
+enum Fault {
+    Noise(Noise),
     Kill(usize),
-    Start(usize),
     Pause(usize),
-    Resume(usize),
-    CutLog(usize, usize),
-    HealLog(usize, usize),
-    /// Between dispatcher and node; messages wait.
-    CutLink(usize, usize),
-    HealLink(usize, usize),
-    /// Closes the connection between dispatcher and node.
-    BreakLink(usize, usize),
-    /// The node applies committed entries late.
+    Cut(Host, Host),
+    /// Each message in this direction takes `delay` ms longer.
+    Slow {
+        from: Host,
+        to: Host,
+        delay: u64,
+    },
+    /// The connection is closed, and the messages on their way are lost.
+    Break {
+        dispatcher: usize,
+        node: usize,
+    },
+    /// The commands of a node hang on the way to their leader, also those that the node has reported as lost.
+    Stall(usize),
+    /// A replica of this node applies committed entries late.
     Lag(usize),
-    KeepUp(usize),
-    /// A phone neither sends nor receives for this time in ms.
-    Silence(usize, u64),
-    /// A phone changes its address or its connection.
-    Move(usize),
-}
-
-/// The number of components that a fault can affect.
-#[derive(Clone, Copy, Debug)]
-pub struct Sizes {
-    pub nodes: usize,
-    pub dispatchers: usize,
-    pub phones: usize,
-}
-
-/// Draws the faults of a run, with their times between `from` and `until`.
-pub fn plan(sizes: Sizes, from: u64, until: u64, rng: &mut Rng) -> Vec<(u64, Fault)> {
-    let mut plan = Vec::new();
-    for _ in 0..rng.between(1, 9) {
-        let at = rng.between(from, until);
-        let lasts = if rng.percent(70) { rng.between(300, 3_000) } else { rng.between(2_000, 9_000) };
-        draw(sizes, at, (at + lasts).min(until), rng, &mut plan);
-    }
-    for _ in 0..rng.between(0, 6) {
-        let (at, phone) = (rng.between(from, until), rng.index(sizes.phones));
-        plan.push(match rng.percent(40) {
-            true => (at, Fault::Silence(phone, rng.between(200, 6_000).min(until - at))),
-            false => (at, Fault::Move(phone)),
-        });
-    }
-    plan
-}
-
-/// Draws one fault that begins at `at` and ends at `until`.
-fn draw(sizes: Sizes, at: u64, until: u64, rng: &mut Rng, plan: &mut Vec<(u64, Fault)>) {
-    let (node, dispatcher) = (rng.index(sizes.nodes), rng.index(sizes.dispatchers));
-    let others = (0..sizes.nodes).filter(|other| *other != node);
-    match rng.between(0, 99) {
-        0..30 => plan.extend([(at, Fault::Kill(node)), (until, Fault::Start(node))]),
-        30..50 => plan.extend([(at, Fault::Pause(node)), (until, Fault::Resume(node))]),
-        50..60 => {
-            for other in others {
-                plan.extend([(at, Fault::CutLog(node, other)), (until, Fault::HealLog(node, other))]);
-            }
-        }
-        60..68 => {
-            let other = (node + 1) % sizes.nodes;
-            plan.extend([(at, Fault::CutLog(node, other)), (until, Fault::HealLog(node, other))]);
-        }
-        68..78 => {
-            for other in others {
-                plan.extend([(at, Fault::CutLog(node, other)), (until, Fault::HealLog(node, other))]);
-            }
-            for dispatcher in 0..sizes.dispatchers {
-                let link = (Fault::CutLink(dispatcher, node), Fault::HealLink(dispatcher, node));
-                plan.extend([(at, link.0), (until, link.1)]);
-            }
-        }
-        78..82 => {
-            plan.extend([(at, Fault::CutLink(dispatcher, node)), (until, Fault::HealLink(dispatcher, node))])
-        }
-        // One dispatcher loses all managers.
-        82..86 => {
-            for node in 0..sizes.nodes {
-                let link = (Fault::CutLink(dispatcher, node), Fault::HealLink(dispatcher, node));
-                plan.extend([(at, link.0), (until, link.1)]);
-            }
-        }
-        86..90 => plan.push((at, Fault::BreakLink(dispatcher, node))),
-        _ => plan.extend([(at, Fault::Lag(node)), (until, Fault::KeepUp(node))]),
-    }
+    BillingDown,
 }
 
 impl World {
-    pub(crate) fn apply_fault(&mut self, fault: Fault) -> Check {
-        self.trace(|| format!("{fault:?}"));
+    pub fn plan_faults(&mut self) {
+        if !self.shape.has_faults {
+            return;
+        }
+        let noise = Fault::Noise(Noise::draw(&mut self.rng));
+        self.at(self.faults.start, move |world| world.begin_fault(noise, world.faults.end));
+        for _ in 0..self.rng.between(2, 11) {
+            let (from, until) = self.any_span_of_faults();
+            for fault in self.draw_faults() {
+                self.at(from, move |world| world.begin_fault(fault, until));
+            }
+        }
+    }
+
+    /// Returns the beginning and the end of a fault.
+    pub fn any_span_of_faults(&mut self) -> (u64, u64) {
+        let from = self.any_time_of_faults();
+        let duration =
+            if self.rng.percent(60) { self.rng.between(300, 3_000) } else { self.rng.between(3_000, 10_000) };
+        (from, (from + duration).min(self.faults.end))
+    }
+
+    /// Returns faults that begin and end together.
+    fn draw_faults(&mut self) -> Vec<Fault> {
+        let nodes = self.managers.len();
+        let node = self.rng.index(nodes);
+        let dispatcher = self.rng.index(DISPATCHERS);
+        let manager = Host::Manager(node);
+        let neighbour = Host::Manager((node + 1) % nodes);
+        let managers = (0..nodes).map(Host::Manager);
+        let others = managers.clone().filter(|other| *other != manager);
+        let cut = |other| Fault::Cut(manager, other);
+        match self.rng.between(0, 99) {
+            0..20 => vec![Fault::Kill(node)],
+            20..34 => vec![Fault::Pause(node)],
+            34..43 => others.map(cut).collect(),
+            43..48 => vec![cut(neighbour)],
+            48..54 => others.chain((0..DISPATCHERS).map(Host::Dispatcher)).map(cut).collect(),
+            54..57 => vec![cut(Host::Dispatcher(dispatcher))],
+            57..60 => managers.map(|manager| Fault::Cut(manager, Host::Dispatcher(dispatcher))).collect(),
+            60..63 => vec![Fault::Break { dispatcher, node }],
+            63..74 => vec![Fault::Stall(node)],
+            74..82 => vec![Fault::Lag(node)],
+            82..87 => vec![Fault::BillingDown],
+            _ => {
+                let dispatcher = Host::Dispatcher(dispatcher);
+                let (one, other) = self.pick(&[
+                    (manager, neighbour),
+                    (manager, dispatcher),
+                    (manager, Host::ApiServer),
+                    (manager, Host::Billing),
+                    (dispatcher, Host::Phones),
+                ]);
+                let (from, to) = self.pick(&[(one, other), (other, one)]);
+                vec![Fault::Slow { from, to, delay: self.pick(&[150, 600, 2_000, 6_000]) }]
+            }
+        }
+    }
+
+    fn begin_fault(&mut self, fault: Fault, until: u64) {
+        self.trace(|| format!("fault until {until}: {fault:?}"));
         match fault {
-            Fault::Kill(node) => self.kill(node),
-            Fault::Start(node) => self.start(node),
+            Fault::Noise(noise) => {
+                self.network.noise = noise;
+                self.at(until, |world| world.network.noise = Noise::default());
+            }
+            Fault::Kill(node) => {
+                self.kill(node);
+                self.at(until, move |world| world.start(node));
+            }
             Fault::Pause(node) => {
-                if self.network.runs(node) {
-                    self.seen.count(Seen::Paused);
-                    self.network.set_running(node, Running::Paused);
-                }
-                Ok(())
+                self.pause(node);
+                self.at(until, move |world| world.resume(node));
             }
-            Fault::Resume(node) => self.resume(node),
-            Fault::CutLog(one, other) => {
-                self.seen.count(Seen::LogCut);
-                self.network.cut_log(one, other, true);
-                Ok(())
+            Fault::Cut(one, other) => {
+                self.seen.count(if matches!(other, Host::Manager(_)) { Seen::LogCut } else { Seen::LinkCut });
+                self.network.cut(one, other);
+                self.at(until, move |world| world.heal(one, other));
             }
-            Fault::HealLog(one, other) => {
-                self.network.cut_log(one, other, false);
-                Ok(())
+            Fault::Slow { from, to, delay } => {
+                self.seen.count(Seen::LinkSlow);
+                self.network.slow_down(from, to, delay, until);
             }
-            Fault::CutLink(dispatcher, node) => {
-                self.seen.count(Seen::LinkCut);
-                self.network.cut_link(dispatcher, node);
-                Ok(())
-            }
-            Fault::HealLink(dispatcher, node) => {
-                self.heal_link(dispatcher, node);
-                Ok(())
-            }
-            Fault::BreakLink(dispatcher, node) => {
+            Fault::Break { dispatcher, node } => {
                 self.seen.count(Seen::LinkBroken);
-                self.break_link(dispatcher, node)
+                self.disconnect_manager(dispatcher, node);
             }
+            Fault::Stall(node) => self.managers[node].stalled_until = until,
             Fault::Lag(node) => {
-                self.seen.count(Seen::Lagging);
-                self.nodes[node].lagging = true;
-                Ok(())
+                let group = self.rng.index(self.groups.len());
+                if let Some(replica) = self.managers[node].replicas.get_mut(&group) {
+                    self.seen.count(Seen::Lagging);
+                    replica.lags_until = until;
+                }
             }
-            Fault::KeepUp(node) => {
-                self.nodes[node].lagging = false;
-                Ok(())
-            }
-            Fault::Silence(phone, lasts) => {
-                self.seen.count(Seen::PhoneSilent);
-                self.phones[phone].silent_until = self.now + lasts;
-                Ok(())
-            }
-            Fault::Move(phone) => self.move_phone(phone),
+            Fault::BillingDown => self.billing.down_until = until,
         }
-    }
-
-    pub(crate) fn kill(&mut self, node: usize) -> Check {
-        if self.network.running(node) == Running::Dead {
-            return Ok(());
-        }
-        self.seen.count(Seen::Killed);
-        self.network.set_running(node, Running::Dead);
-        self.log.stop(node);
-        (0..DISPATCHERS).try_for_each(|dispatcher| self.break_link(dispatcher, node))
-    }
-
-    pub(crate) fn start(&mut self, node: usize) -> Check {
-        if self.network.running(node) != Running::Dead || !self.members.present.contains(&node) {
-            return Ok(());
-        }
-        let (incarnation, skew) = (self.nodes[node].incarnation + 1, skew(&mut self.rng));
-        self.nodes[node] = Node::start(node, incarnation, self.now, skew, self.level());
-        self.network.set_running(node, Running::Yes);
-        self.reconnect_billing(node);
-        if let Some(snapshot) = self.log.start(node) {
-            self.seen.count(Seen::Replayed);
-            let now = self.now_of(node);
-            self.nodes[node].agent.restore(snapshot.chunks.to_vec(), snapshot.index, now);
-        }
-        self.handle_agent_outputs(node)
-    }
-
-    pub(crate) fn resume(&mut self, node: usize) -> Check {
-        if self.network.running(node) != Running::Paused {
-            return Ok(());
-        }
-        self.network.set_running(node, Running::Yes);
-        let incarnation = self.nodes[node].incarnation;
-        for input in std::mem::take(&mut self.nodes[node].inbox) {
-            self.at_node(node, incarnation, input)?;
-        }
-        self.at_node(node, incarnation, Input::Timer)
-    }
-
-    pub(crate) fn heal_link(&mut self, dispatcher: usize, node: usize) {
-        for event in self.network.heal_link(dispatcher, node) {
-            self.queue.push(self.now, event);
-        }
-    }
-
-    pub(crate) fn move_phone(&mut self, phone: usize) -> Check {
-        let mover = &mut self.phones[phone];
-        if mover.transport == Transport::Udp && self.rng.percent(60) {
-            self.reused_addresses.insert(mover.address);
-        }
-        mover.dispatcher = self.rng.index(DISPATCHERS);
-        if mover.transport.reliable() {
-            self.network.phone_disconnects(mover.connection);
-            mover.connection = self.network.phone_connects(mover.dispatcher);
-        }
-        mover.moves(self.now);
-        self.after_phone(phone)
-    }
-
-    /// Ends all faults and schedules the checks of the final state.
-    pub(crate) fn end_faults(&mut self) -> Check {
-        self.trace(|| "the faults end".into());
-        self.faults_ended_at = Some(self.now);
-        self.index_at_fault_end = self.log.committed();
-        self.network.end_faults();
-        self.members.withdrawn.clear();
-        let nodes = self.nodes.len();
-        for node in 0..nodes {
-            self.start(node)?;
-            self.resume(node)?;
-            self.nodes[node].lagging = false;
-            (0..nodes).for_each(|other| self.network.cut_log(node, other, false));
-            (0..DISPATCHERS).for_each(|dispatcher| self.heal_link(dispatcher, node));
-        }
-        for phone in &mut self.phones {
-            phone.silent_until = 0;
-        }
-        self.ends_at = self.now + SETTLES_WITHIN;
-        let first = self.now + self.rng.between(5_000, 15_000);
-        self.queue.push(first, Event::Inspect);
-        Ok(())
-    }
-
-    pub(crate) fn break_link(&mut self, dispatcher: usize, node: usize) -> Check {
-        if self.network.link(dispatcher, node).is_none() {
-            return Ok(());
-        }
-        self.network.disconnect(dispatcher, node);
-        self.dispatchers[dispatcher].lost(node, &self.network, self.now);
-        self.after_dispatcher(dispatcher)
     }
 }

@@ -1,109 +1,111 @@
-//! A deterministic simulation of a cluster: dispatchers, managers, a replicated log and scripted phones in one thread.
+//! A deterministic simulation of the service, in one thread and without sockets.
 //!
-//! The proxy core and the presence agent are the product's; the log and the network are models with faults. The seed
-//! determines the whole run: `SIM_SEED=7` runs seed 7, `SIM_TRACE=1` prints its events, `SIM_SEEDS=n` runs n seeds
-//! starting at `SIM_FROM`. `scripts/sim.sh` runs large numbers of seeds.
+//! The seed determines the whole run. It chooses a [`shape`]: a cluster, and one of the [`workloads`]. The [`service`] runs the
+//! product's pure crates in models of their shells, over one [`network`]. [`faults`] disturb both, and [`invariants`] judge what is
+//! stored and sent. [`coverage`] and [`mutants`] show that the runs reach the faults, and that the invariants can fail.
+//!
+//! | variable | effect |
+//! |---|---|
+//! | `SIM_SEED=7` | runs only seed 7 |
+//! | `SIM_TRACE=1` | prints the events |
+//! | `SIM_SEEDS=n`, `SIM_FROM=m` | runs n seeds from seed m; `scripts/sim.sh` runs large numbers |
+//! | `SIM_SHAPE='Lamps,is_placed: true'` | skips a seed unless its printed shape contains each of these texts |
 
-mod billing;
-mod calls;
 mod coverage;
-mod dispatcher;
-mod event;
 mod faults;
-mod hops;
 mod invariants;
-mod log;
-mod managers;
-mod members;
 mod mutants;
 mod names;
 mod network;
-mod node;
-mod phone;
 mod regressions;
 mod rng;
-mod rules;
+mod service;
+mod shape;
+mod workloads;
 mod world;
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use coverage::Coverage;
+use shape::{Shape, Workload};
+use world::{Options, Run};
 
 /// A run makes so many small allocations that the allocator determines its speed.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Enough seeds for every line of the coverage table to be counted at least once.
-const SEEDS: u64 = 1_200;
-/// Without `SIM_SEEDS`. `.ci/full seeds` runs more than [`SEEDS`].
-const QUICK_SEEDS: u64 = 300;
+/// The seeds of `cargo test`. From this number on the runs must reach every situation of the coverage table.
+const SEEDS: u64 = 1_000;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
-    let seeds = seeds();
+    let shape = std::env::var("SIM_SHAPE").unwrap_or_default();
+    let seeds = seeds(&shape);
     let started = Instant::now();
 
-    let (seen, mut broken) = run_all(seeds.clone());
+    let runs = run_on_all_cores(&seeds);
 
-    broken.sort_unstable();
-    let count = seeds.end - seeds.start;
-    println!("{count} seeds, {:.0} a second", count as f64 / started.elapsed().as_secs_f64());
-    seen.print();
+    println!("{} seeds, {:.0} a second", runs.len(), runs.len() as f64 / started.elapsed().as_secs_f64());
+    let mut seen: BTreeMap<Workload, Coverage> = BTreeMap::new();
+    for (seed, run) in &runs {
+        seen.entry(Shape::of(*seed).workload).or_default().add(&run.seen);
+    }
+    coverage::print(&seen);
+    let broken: Vec<_> = runs.keys().filter(|seed| runs[seed].violation.is_some()).collect();
     assert!(
         broken.is_empty(),
-        "seeds {broken:?} violate an invariant; trace the first with\nSIM_SEED={} SIM_TRACE=1 cargo test -p vedette-sim --test sim \
-         every_seed -- --nocapture",
+        "seeds {broken:?} violate an invariant; trace the first with\n\
+         SIM_SEED={} SIM_TRACE=1 cargo test -p vedette-sim every_seed -- --nocapture",
         broken[0]
     );
-    assert!(count < SEEDS || seen.missing().is_empty(), "no seed covered: {:?}", seen.missing());
-}
-
-/// Runs the seeds on all cores. Returns the summed coverage and the seeds that violated an invariant.
-fn run_all(seeds: Range<u64>) -> (Coverage, Vec<u64>) {
-    let next = AtomicU64::new(seeds.start);
-    let outcome = Mutex::new((Coverage::default(), Vec::new()));
-    let work = || {
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds.end {
-                return;
-            }
-            let run = world::run(seed, false);
-            let mut outcome = outcome.lock().expect("no thread panics while it holds the lock");
-            outcome.0.add(&run.seen);
-            if let Some((violation, at)) = run.broken {
-                println!("seed {seed} after {at} ms: {}: {}", violation.rule, violation.detail);
-                outcome.1.push(seed);
-            }
-        }
-    };
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
-    outcome.into_inner().expect("no thread panics while it holds the lock")
-}
-
-#[test]
-fn a_repeated_fetch_of_a_waiting_watcher_is_recorded_once() {
-    for seed in [3_118, 5_133, 6_337] {
-        assert!(world::run(seed, false).broken.is_none(), "seed {seed}");
+    if shape.is_empty() && runs.len() as u64 >= SEEDS {
+        let missing = coverage::missing(&seen);
+        assert!(missing.is_empty(), "no seed covered: {missing:?}");
     }
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let [one, other] = [0, 1].map(|_| world::run(11, false));
+    for workload in Workload::ALL {
+        for seed in Shape::seeds(|shape| shape.workload == workload && shape.is_placed).take(1) {
+            let [one, other] = [seed, seed].map(|seed| world::run(seed, Options::default()));
 
-    assert_eq!(one.seen, other.seen);
+            assert_eq!(one.seen, other.seen, "seed {seed}");
+        }
+    }
 }
 
-fn seeds() -> Range<u64> {
+/// Returns the runs by their seeds, and prints each violation at once.
+fn run_on_all_cores(seeds: &[u64]) -> BTreeMap<u64, Run> {
+    const UNPOISONED: &str = "no thread panics while it holds a lock";
+    let seeds = Mutex::new(seeds.iter().copied());
+    let runs = Mutex::new(BTreeMap::new());
+    let next = || seeds.lock().expect(UNPOISONED).next();
+    let work = || {
+        while let Some(seed) = next() {
+            let run = world::run(seed, Options::default());
+            if let Some(violation) = &run.violation {
+                println!("seed {seed} {violation}\n  {:?}", Shape::of(seed));
+            }
+            runs.lock().expect(UNPOISONED).insert(seed, run);
+        }
+    };
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
+    runs.into_inner().expect(UNPOISONED)
+}
+
+/// Returns the seeds that the environment selects.
+fn seeds(shape: &str) -> Vec<u64> {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     if let Some(seed) = number("SIM_SEED") {
-        return seed..seed + 1;
+        return vec![seed];
     }
     let from = number("SIM_FROM").unwrap_or(0);
-    from..from + number("SIM_SEEDS").unwrap_or(QUICK_SEEDS)
+    let count = number("SIM_SEEDS").unwrap_or(SEEDS);
+    let has_shape =
+        |seed: &u64| shape.split(',').all(|part| format!("{:?}", Shape::of(*seed)).contains(part));
+    (from..from + count).filter(has_shape).collect()
 }

@@ -1,222 +1,209 @@
-//! The model of the network: loss, duplication, delay and reordering between phones and dispatchers, and the
-//! connections between dispatchers and nodes and among nodes.
+//! The network. Between two hosts there is a link that keeps the order of its messages, and can be slow or cut. Datagrams of phones
+//! are also lost, duplicated and reordered.
 
 use std::collections::BTreeMap;
 
-use presence_agent::LinkId;
 use proxy::local_addresses::Flow;
 
 use crate::coverage::{Coverage, Seen};
-use crate::event::Event;
+use crate::names::{DISPATCHERS, MAX_NODES};
 use crate::rng::Rng;
+use crate::world::{Event, World};
 
-#[derive(Debug)]
 pub struct Network {
-    /// Lost datagrams, in percent.
-    pub loss: u64,
-    /// Duplicated datagrams, in percent.
-    pub doubled: u64,
-    /// The longest delay of a datagram, in ms.
-    pub slowest: u64,
-    /// Lost heartbeats between nodes, in percent.
-    pub heartbeat_loss: u64,
+    pub running: [Running; MAX_NODES],
+    pub noise: Noise,
     pub seen: Coverage,
-    nodes: Vec<Running>,
-    /// By sending and receiving node.
-    log: Vec<Vec<Stream>>,
-    /// By dispatcher and node.
-    links: Vec<Vec<Link>>,
-    connections: BTreeMap<u64, Connection>,
-    next_connection: u64,
+    /// By sending and receiving host.
+    links: [[Link; HOSTS]; HOSTS],
+    /// The dispatcher of each open connection of a phone.
+    connections: BTreeMap<u64, usize>,
+    last_connection: u64,
+    rng: Rng,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Host {
+    Manager(usize),
+    Dispatcher(usize),
+    ApiServer,
+    Billing,
+    /// The phones that use TCP.
+    Phones,
+}
+
+const HOSTS: usize = MAX_NODES + DISPATCHERS + 3;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Running {
     Yes,
     Paused,
+    #[default]
     Dead,
 }
 
-#[derive(Clone, Debug, Default)]
-struct Stream {
-    cut: bool,
-    last: u64,
+/// The small faults that last for the whole time of faults. Shares are in percent.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Noise {
+    pub datagram_loss: u64,
+    pub datagrams_doubled: u64,
+    /// The longest additional delay of a datagram, in ms.
+    pub datagram_delay: u64,
+    pub heartbeat_loss: u64,
+    /// The messages between managers that take up to 300 ms.
+    pub late_messages: u64,
 }
 
-/// The connection between a dispatcher and a node. While it is cut, messages wait until it is healed or closed.
-#[derive(Debug, Default)]
+/// One direction between two hosts.
+#[derive(Default)]
 struct Link {
-    generation: u64,
-    up: bool,
-    cut: bool,
-    to_node: u64,
-    to_dispatcher: u64,
-    held: Vec<Event>,
+    is_cut: bool,
+    /// The additional delay of each message in ms, and the time at which the link is fast again.
+    delay: u64,
+    slow_until: u64,
+    last_arrival: u64,
+    /// The messages that wait for the end of a cut.
+    waiting: Vec<Event>,
 }
 
-/// A phone's connection to a dispatcher.
-#[derive(Debug)]
-pub struct Connection {
-    pub dispatcher: usize,
-    to_phone: u64,
-    to_dispatcher: u64,
+impl World {
+    /// Sends a message over TCP: `arrival` happens at the receiver. A cut link keeps the message until it is healed.
+    pub fn transmit(&mut self, from: Host, to: Host, arrival: impl FnOnce(&mut World) + 'static) {
+        if self.network.is_cut(from, to) {
+            return self.network.link(from, to).waiting.push(Box::new(arrival));
+        }
+        let time = self.network.arrival(from, to, self.now);
+        self.at(time, arrival);
+    }
+
+    pub fn heal(&mut self, one: Host, other: Host) {
+        for (from, to) in [(one, other), (other, one)] {
+            let link = self.network.link(from, to);
+            link.is_cut = false;
+            for arrival in std::mem::take(&mut link.waiting) {
+                self.transmit(from, to, arrival);
+            }
+        }
+    }
 }
 
 impl Network {
-    pub fn new(dispatchers: usize, nodes: usize, rng: &mut Rng) -> Network {
-        let lossless = rng.percent(20);
+    pub fn new(rng: Rng) -> Network {
         Network {
-            loss: if lossless { 0 } else { rng.between(0, 25) },
-            doubled: rng.between(0, 15),
-            slowest: if rng.percent(30) { rng.between(200, 1_500) } else { rng.between(5, 60) },
-            heartbeat_loss: rng.between(0, 25),
+            running: Default::default(),
+            noise: Noise::default(),
             seen: Coverage::default(),
-            nodes: vec![Running::Dead; nodes],
-            log: vec![vec![Stream::default(); nodes]; nodes],
-            links: (0..dispatchers).map(|_| (0..nodes).map(|_| Link::default()).collect()).collect(),
+            links: Default::default(),
             connections: BTreeMap::new(),
-            next_connection: 1,
+            last_connection: 0,
+            rng,
         }
-    }
-
-    /// Ends loss, duplication and long delays.
-    pub fn end_faults(&mut self) {
-        (self.loss, self.doubled, self.slowest, self.heartbeat_loss) = (0, 0, 20, 0);
-    }
-
-    pub fn set_running(&mut self, node: usize, running: Running) {
-        self.nodes[node] = running;
-    }
-
-    pub fn running(&self, node: usize) -> Running {
-        self.nodes[node]
     }
 
     pub fn runs(&self, node: usize) -> bool {
-        self.nodes[node] == Running::Yes
+        self.running[node] == Running::Yes
     }
 
-    // ---- between nodes ----
-
-    pub fn cut_log(&mut self, one: usize, other: usize, cut: bool) {
-        self.log[one][other].cut = cut;
-        self.log[other][one].cut = cut;
+    pub fn cut(&mut self, one: Host, other: Host) {
+        self.link(one, other).is_cut = true;
+        self.link(other, one).is_cut = true;
     }
 
-    pub fn log_is_open(&self, one: usize, other: usize) -> bool {
-        !self.log[one][other].cut
+    /// Drops the messages that wait between two hosts, because their connection is closed.
+    pub fn reset(&mut self, one: Host, other: Host) {
+        self.link(one, other).waiting.clear();
+        self.link(other, one).waiting.clear();
     }
 
-    /// Returns when a message of the log arrives; `None` if the stream is cut.
-    pub fn log_message(&mut self, from: usize, to: usize, now: u64, rng: &mut Rng) -> Option<u64> {
-        if from == to {
-            return Some(now + rng.between(0, 3));
-        }
-        let delay = if rng.percent(3) { rng.between(20, 300) } else { rng.between(1, 5) };
-        let stream = &mut self.log[from][to];
-        stream.last = stream.last.max(now + delay);
-        (!stream.cut).then_some(stream.last)
+    pub fn is_cut(&self, from: Host, to: Host) -> bool {
+        self.links[from.index()][to.index()].is_cut
     }
 
-    // ---- between dispatchers and nodes ----
-
-    pub fn link(&self, dispatcher: usize, node: usize) -> Option<LinkId> {
-        let link = &self.links[dispatcher][node];
-        link.up.then_some(LinkId(link.generation << 8 | (dispatcher as u64) << 4 | node as u64))
+    pub fn connects_managers(&self, one: usize, other: usize) -> bool {
+        !self.is_cut(Host::Manager(one), Host::Manager(other))
     }
 
-    /// Returns the dispatcher of a link, if the link is still open.
-    pub fn dispatcher_of(&self, link: LinkId) -> Option<usize> {
-        let (dispatcher, node) = ((link.0 >> 4 & 0xf) as usize, (link.0 & 0xf) as usize);
-        (self.link(dispatcher, node) == Some(link)).then_some(dispatcher)
+    pub fn slow_down(&mut self, from: Host, to: Host, delay: u64, until: u64) {
+        let link = self.link(from, to);
+        link.delay = delay;
+        link.slow_until = link.slow_until.max(until);
     }
 
-    pub fn node_of(link: LinkId) -> usize {
-        (link.0 & 0xf) as usize
+    /// Returns whether a link between this manager and another manager is slow.
+    pub fn is_slow_at(&self, node: usize, now: u64) -> bool {
+        (0..MAX_NODES)
+            .any(|other| now < self.links[node][other].slow_until.max(self.links[other][node].slow_until))
     }
 
-    pub fn is_cut(&self, dispatcher: usize, node: usize) -> bool {
-        self.links[dispatcher][node].cut
-    }
-
-    pub fn connect(&mut self, dispatcher: usize, node: usize) {
-        let link = &mut self.links[dispatcher][node];
-        link.up = true;
-        link.generation += 1;
-    }
-
-    pub fn disconnect(&mut self, dispatcher: usize, node: usize) {
-        let link = &mut self.links[dispatcher][node];
-        link.up = false;
-        link.held.clear();
-    }
-
-    pub fn cut_link(&mut self, dispatcher: usize, node: usize) {
-        self.links[dispatcher][node].cut = true;
-    }
-
-    /// Ends a cut. Returns the messages that waited for it.
-    pub fn heal_link(&mut self, dispatcher: usize, node: usize) -> Vec<Event> {
-        let link = &mut self.links[dispatcher][node];
-        link.cut = false;
-        std::mem::take(&mut link.held)
-    }
-
-    /// Returns when `event` arrives over a link; a cut link keeps the event until it is healed.
-    pub fn over_link(
-        &mut self,
-        link: LinkId,
-        towards_node: bool,
-        event: Event,
-        now: u64,
-        rng: &mut Rng,
-    ) -> Option<(u64, Event)> {
-        let dispatcher = self.dispatcher_of(link)?;
-        let link = &mut self.links[dispatcher][Network::node_of(link)];
-        if link.cut {
-            link.held.push(event);
-            return None;
-        }
-        let last = if towards_node { &mut link.to_node } else { &mut link.to_dispatcher };
-        *last = (*last).max(now + rng.between(0, 4));
-        Some((*last, event))
-    }
-
-    // ---- between phones and dispatchers ----
-
-    pub fn phone_connects(&mut self, dispatcher: usize) -> u64 {
-        let connection = self.next_connection;
-        self.next_connection += 1;
-        let open = Connection { dispatcher, to_phone: 0, to_dispatcher: 0 };
-        self.connections.insert(connection, open);
-        connection
-    }
-
-    pub fn phone_disconnects(&mut self, connection: u64) {
-        self.connections.remove(&connection);
-    }
-
-    pub fn connection(&self, connection: u64) -> Option<&Connection> {
-        self.connections.get(&connection)
+    /// Returns when a message arrives that is sent over a link now.
+    pub fn arrival(&mut self, from: Host, to: Host, now: u64) -> u64 {
+        let is_between_managers = from != to && matches!((from, to), (Host::Manager(_), Host::Manager(_)));
+        let is_late = is_between_managers && self.rng.percent(self.noise.late_messages);
+        let latency = if is_late { self.rng.between(20, 300) } else { self.rng.between(0, 4) };
+        let link = self.link(from, to);
+        let delay = link.delay.min(link.slow_until.saturating_sub(now));
+        link.last_arrival = link.last_arrival.max(now + delay + latency);
+        link.last_arrival
     }
 
     /// Returns the arrival time of each copy of a message between a phone and a dispatcher.
-    pub fn over_the_air(&mut self, flow: &Flow, towards_phone: bool, now: u64, rng: &mut Rng) -> Vec<u64> {
+    pub fn arrivals_over(&mut self, flow: &Flow, from: Host, to: Host, now: u64) -> Vec<u64> {
         if flow.transport.reliable() {
-            let delay = rng.between(1, 10);
-            let Some(connection) = self.connections.get_mut(&flow.connection) else { return Vec::new() };
-            let last = if towards_phone { &mut connection.to_phone } else { &mut connection.to_dispatcher };
-            *last = (*last).max(now + delay);
-            return vec![*last];
+            return vec![self.arrival(from, to, now)];
         }
-        if rng.percent(self.loss) {
+        if self.rng.percent(self.noise.datagram_loss) {
             self.seen.count(Seen::DatagramLost);
             return Vec::new();
         }
-        let copies = if rng.percent(self.doubled) { 2 } else { 1 };
-        if copies == 2 {
+        let mut copies = 1;
+        if self.rng.percent(self.noise.datagrams_doubled) {
             self.seen.count(Seen::DatagramDoubled);
+            copies = 2;
         }
-        (0..copies).map(|_| now + rng.between(1, self.slowest)).collect()
+        (0..copies).map(|_| now + self.rng.between(1, 10 + self.noise.datagram_delay)).collect()
+    }
+
+    /// Opens a connection of a phone, and returns its number.
+    pub fn connect_phone(&mut self, dispatcher: usize) -> u64 {
+        self.last_connection += 1;
+        self.connections.insert(self.last_connection, dispatcher);
+        self.last_connection
+    }
+
+    pub fn disconnect_phone(&mut self, connection: u64) {
+        self.connections.remove(&connection);
+    }
+
+    /// Returns whether a dispatcher can send over a flow.
+    pub fn is_open(&self, flow: &Flow, dispatcher: usize) -> bool {
+        flow.connection == 0 || self.connections.get(&flow.connection) == Some(&dispatcher)
+    }
+
+    fn link(&mut self, from: Host, to: Host) -> &mut Link {
+        &mut self.links[from.index()][to.index()]
+    }
+}
+
+impl Host {
+    fn index(self) -> usize {
+        match self {
+            Host::Manager(node) => node,
+            Host::Dispatcher(number) => MAX_NODES + number,
+            Host::ApiServer => HOSTS - 3,
+            Host::Billing => HOSTS - 2,
+            Host::Phones => HOSTS - 1,
+        }
+    }
+}
+
+impl Noise {
+    pub fn draw(rng: &mut Rng) -> Noise {
+        Noise {
+            datagram_loss: if rng.percent(20) { 0 } else { rng.between(0, 25) },
+            datagrams_doubled: rng.between(0, 15),
+            datagram_delay: if rng.percent(30) { rng.between(200, 1_500) } else { rng.between(0, 50) },
+            heartbeat_loss: rng.between(0, 25),
+            late_messages: rng.between(0, 3),
+        }
     }
 }

@@ -1,33 +1,89 @@
-//! Seeds that violated an invariant, with the fault that they found. A change of the simulation gives a seed another
-//! run, so each fault also has a test beside the code that caused it.
+//! The circumstances in which seeds have found faults of the product.
+//!
+//! Any change of the simulation or of the product gives a seed another run. So a test names the shape and the situations that led to
+//! its fault, and fails if the simulation no longer brings them together in one run. The exact order of events belongs into a test
+//! beside the code that had the fault.
 
-use crate::world;
+use crate::coverage::Seen::{self, *};
+use crate::shape::Shape;
+use crate::shape::Workload::{self, *};
+use crate::world::{self, Options};
 
-const SEEDS: &[(u64, &str)] = &[
-    (544, "a late copy of a PUBLISH restored an expired publication"),
-    (117, "a 481 from a watcher's former address ended the subscription that it had just refreshed"),
-    (500, "a late copy of the first SUBSCRIBE restarted an ended dialog with CSeqs used before"),
-    (406, "a billing decision that changed while the previous one was being committed was lost"),
-    (736, "a second copy of a PUBLISH was accepted after the newer publication had been removed"),
-    (15_366, "a copy of a request that was answered 503 was accepted"),
-    (
-        17_400,
-        "a request was answered 503 and committed later, because its first copy had been lost on the way into the log",
-    ),
-    (20_312, "the same for a SUBSCRIBE"),
-    (45_974, "a node refused one copy of a request while it was proposing another"),
-    (
-        724_157,
-        "a dispatcher took a late 503 to an earlier copy for the answer to a newer one, which was committed later",
-    ),
-    (806_025, "a node accepted another copy of a request of a phone on TCP that it had answered 503"),
-    (864_210, "a node that started after an upgrade did not recognise a repeat from before it"),
-];
+const MAX_RUNS: usize = 1_000;
 
 #[test]
-fn seeds_that_found_a_fault_keep_the_invariants() {
-    for (seed, fault) in SEEDS {
-        let broken = world::run(*seed, false).broken;
-        assert!(broken.is_none(), "seed {seed}, which found that {fault}: {broken:?}");
+fn a_late_copy_of_a_publish_restores_no_publication_that_has_expired_or_was_removed() {
+    reach(Presence, |_| true, &[RepeatInLog, DatagramDoubled, TagRefused]);
+}
+
+#[test]
+fn a_481_from_a_former_address_does_not_end_a_refreshed_subscription() {
+    reach(Presence, |_| true, &[NotifyToReusedAddress, EndOfOldEpoch]);
+}
+
+#[test]
+fn a_late_copy_of_the_first_subscribe_restarts_no_ended_dialog() {
+    reach(Presence, |_| true, &[RepeatInLog, Expired]);
+}
+
+#[test]
+fn a_decision_of_billing_is_not_lost_while_the_previous_one_is_committed() {
+    reach(Presence, |_| true, &[DecisionApplied, AskedAgain, CommittedTwice]);
+}
+
+#[test]
+fn no_copy_of_a_request_that_was_answered_503_is_committed() {
+    reach(Presence, |_| true, &[RequestRefusedByAll, RequestRefusedByNode, LostAndCommitted]);
+}
+
+#[test]
+fn a_manager_that_starts_after_an_upgrade_recognises_an_earlier_request() {
+    reach(Presence, |shape| shape.level < 2, &[Upgraded, Replayed, RepeatInLog]);
+}
+
+#[test]
+fn a_repeated_fetch_of_a_waiting_watcher_is_recorded_once() {
+    reach(Presence, |_| true, &[Fetched, AwaitsApproval, RepeatInLog]);
+}
+
+#[test]
+fn a_leader_that_lags_behind_a_split_reports_no_older_state_than_the_new_group() {
+    reach(Features, |shape| shape.splits_groups, &[Split, Lagging, Reported]);
+}
+
+#[test]
+fn a_late_answer_of_another_group_does_not_show_the_former_user_of_an_address() {
+    reach(Features, |shape| shape.groups > 1, &[NumberMoved, NoteInList, Lagging]);
+}
+
+#[test]
+fn a_rule_about_a_number_applies_in_another_group_while_billing_is_down() {
+    reach(Features, |shape| shape.groups > 1, &[RulesStored, Forwarded, BillingUnavailable, Killed]);
+}
+
+#[test]
+fn a_list_from_below_level_3_shows_the_lamp_of_a_number_whose_user_is_in_another_group() {
+    reach(Lamps, |shape| shape.groups > 1 && shape.level < 3, &[Upgraded, LampInList]);
+}
+
+#[test]
+fn a_list_asks_again_if_its_question_about_the_former_user_of_an_address_is_lost() {
+    reach(Features, |shape| shape.is_placed, &[NumberMoved, StreamBroke, NoteInList]);
+}
+
+#[test]
+fn a_group_learns_from_other_managers_that_a_number_may_be_an_alias() {
+    reach(Features, |shape| shape.is_placed, &[Killed, BillingUnavailable, Relayed]);
+}
+
+/// Runs seeds of a shape until a run has all the situations. Each run must keep the invariants.
+fn reach(workload: Workload, is_wanted: fn(Shape) -> bool, situations: &[Seen]) {
+    for seed in Shape::seeds(|shape| shape.workload == workload && is_wanted(shape)).take(MAX_RUNS) {
+        let run = world::run(seed, Options::default());
+        assert!(run.violation.is_none(), "seed {seed}: {:?}", run.violation);
+        if situations.iter().all(|situation| run.seen.has(*situation)) {
+            return;
+        }
     }
+    panic!("none of {MAX_RUNS} runs has all of {situations:?}");
 }

@@ -7,17 +7,22 @@ use presence_agent::auth::Decision;
 use presence_agent::shard::{Shard, Subscription};
 use sip::header::State;
 
-use super::{Check, History, violation};
-use crate::phone::Dialog;
+use super::{Check, History, Rule};
+use crate::workloads::presence::phone::Dialog;
 
 /// Counts the subscriptions without the shard's own counters.
 pub fn within_quota(quota: u32, shard: &Shard) -> Check {
+    if quota == 0 {
+        return Ok(());
+    }
     let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
     for (_, held) in living(shard) {
         *counts.entry(held.dialog.watcher()).or_default() += 1;
     }
-    match counts.into_iter().find(|(_, count)| quota > 0 && *count > quota) {
-        Some((account, count)) => violation("more subscriptions than allowed", format!("{account}: {count}")),
+    match counts.into_iter().find(|(_, count)| *count > quota) {
+        Some((account, count)) => {
+            Rule::BillingApplies.broken("more subscriptions than allowed", format!("{account}: {count}"))
+        }
         None => Ok(()),
     }
 }
@@ -33,7 +38,7 @@ pub fn decisions_are_applied(decision: impl Fn(&str) -> Decision, history: &Hist
         };
         if !is_applied {
             let expected = decision(watcher);
-            return violation(
+            return Rule::BillingApplies.broken(
                 "a decision of billing was not applied",
                 format!("{id} of {watcher}, decision {expected:?}"),
             );
@@ -48,8 +53,9 @@ pub fn state_is_notified(pending: bool, dialog: &Dialog) -> Check {
     match dialog.state == Some(expected) {
         true => Ok(()),
         false => {
-            let (call, state) = (&dialog.call.id, dialog.state);
-            violation(
+            let call = &dialog.call.id;
+            let state = dialog.state;
+            Rule::BillingApplies.broken(
                 "a watcher has an outdated subscription state",
                 format!("{call}: {state:?}, not {expected:?}"),
             )

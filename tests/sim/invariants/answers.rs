@@ -4,15 +4,17 @@
 use std::collections::BTreeMap;
 
 use presence::repeat::RepeatKey;
+use presence_agent::DialogTags;
 use presence_agent::shard::Level;
 use proto::v1::command::Kind;
 use sip::{Message, Name};
 
-use super::{Check, History, violation};
+use super::{Check, History, Rule};
 use crate::coverage::{Coverage, Seen};
-use crate::log::{self, Entry};
 use crate::names;
-use crate::phone::{Draft, Purpose};
+use crate::service::group::Group;
+use crate::service::log::{self, Entry};
+use crate::workloads::presence::phone::{Draft, Purpose};
 
 #[derive(Default)]
 pub struct Answers {
@@ -38,7 +40,8 @@ pub struct Request {
 
 impl Answers {
     pub fn requested(&mut self, draft: &Draft, request: &Message, now: u64) {
-        let (tags, checked) = (names::tags(), request.checked().ok());
+        let tags = DialogTags::new(&names::secret(), names::CLUSTER);
+        let checked = request.checked().ok();
         let keys =
             [Level::FIRST, Level::SECOND].map(|level| tags.request_id(request, checked.as_ref(), level).key);
         let name = (draft.call.id.clone(), draft.call.cseq);
@@ -63,15 +66,17 @@ impl Answers {
     }
 
     /// Checks a 503 that a dispatcher sends to a phone.
-    pub fn refused(&mut self, answer: &Message, history: &History) -> Check {
+    pub fn refused(&mut self, answer: &Message, groups: &[Group]) -> Check {
         let Some(request) = name(answer).and_then(|name| self.requests.get_mut(&name)) else { return Ok(()) };
         // A copy after an answer is a new request to the dispatcher.
         if request.served {
             return Ok(());
         }
         request.refused = true;
-        if request.draft.purpose.is_recorded() && history.contains(&request.keys, u64::MAX) {
-            return violation(
+        if request.draft.purpose.is_recorded()
+            && groups.iter().any(|group| group.committed.contains(&request.keys, u64::MAX))
+        {
+            return Rule::AnswerIsTrue.broken(
                 "a request answered 503 is in the log",
                 format!("{answer:?} to {:?}", request.draft.call),
             );
@@ -88,10 +93,8 @@ impl Answers {
                 continue;
             };
             if request.refused {
-                return violation(
-                    "a request answered 503 was committed later",
-                    format!("{:?}", request.draft),
-                );
+                return Rule::AnswerIsTrue
+                    .broken("a request answered 503 was committed later", format!("{:?}", request.draft));
             }
             if request.draft.purpose == Purpose::Subscribe && request.draft.to.contains(";tag=") {
                 seen.count(Seen::Moved);
@@ -107,7 +110,7 @@ impl Answers {
         let granted = matches!(answer.status(), Some(200..300));
         if granted && request.draft.purpose.is_recorded() && !history.contains(&request.keys, applied) {
             let draft = &request.draft;
-            return violation(
+            return Rule::AnswerIsTrue.broken(
                 "a request answered 2xx is not in the log",
                 format!("node {node} at {applied}: {draft:?}"),
             );
@@ -115,7 +118,7 @@ impl Answers {
         Ok(())
     }
 
-    pub fn answered(&mut self, answer: &Message, history: &History, seen: &mut Coverage) -> Check {
+    pub fn answered(&mut self, answer: &Message, groups: &[Group], seen: &mut Coverage) -> Check {
         let Some(name) = name(answer) else { return Ok(()) };
         let is_latest = self.latest.get(&name.0) == Some(&name.1);
         let Some(request) = self.requests.get_mut(&name) else { return Ok(()) };
@@ -130,17 +133,16 @@ impl Answers {
         let lasting = |status: u16| !is_traceless && ![401, 403, 480, 503].contains(&status);
         match first {
             Some(first) if first != received && is_latest && lasting(first.0) && lasting(status) => {
-                violation(
+                Rule::AnswerIsTrue.broken(
                     "a repeat got another answer",
                     format!("{first:?} and {received:?} to {:?}", request.draft),
                 )
             }
             _ if status == 481 && request.draft.to.contains(";tag=") => {
-                self.check_subscription_ended(&name, history)
+                groups.iter().try_for_each(|group| self.check_subscription_ended(&name, &group.committed))
             }
-            _ if ![200, 401, 403, 412, 480, 481, 500, 503].contains(&status) => {
-                violation("an unexpected status", format!("{answer:?} to {:?}", request.draft))
-            }
+            _ if ![200, 401, 403, 412, 480, 481, 500, 503].contains(&status) => Rule::AnswerIsTrue
+                .broken("an unexpected status", format!("{answer:?} to {:?}", request.draft)),
             _ => Ok(()),
         }
     }
@@ -149,7 +151,7 @@ impl Answers {
     pub fn gave_up(&self, draft: &Draft, faults_ended_at: u64) -> Check {
         let request = self.requests.get(&(draft.call.id.clone(), draft.call.cseq));
         match request.filter(|request| request.sent_at > faults_ended_at + 1_000) {
-            Some(_) => violation("a request without an answer", format!("{draft:?}")),
+            Some(_) => Rule::AnswerIsTrue.broken("a request without an answer", format!("{draft:?}")),
             None => Ok(()),
         }
     }
@@ -161,7 +163,7 @@ impl Answers {
         let shard = history.shard();
         match shard.subscription_of(tag) {
             Some(held) if held.ended.is_none() && shard.stamp() < held.expires_at => {
-                violation("a live dialog was answered 481", format!("{:?}", request.draft))
+                Rule::AnswerIsTrue.broken("a live dialog was answered 481", format!("{:?}", request.draft))
             }
             _ => Ok(()),
         }

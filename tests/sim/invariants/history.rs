@@ -1,11 +1,11 @@
-//! The committed commands and the state that follows from them: the shard, the owners of each subscription and the newest
+//! The committed commands of a group and the state that follows from them: the shard, the owners of each subscription and the newest
 //! documents over time. The other invariants compare against this.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use facts::Fact;
-use placement::{NodeId, PresentityKey};
+use placement::{NodeId, PresentityKey, Split};
 use presence::compositor::{Contribution, Origin, View, compose};
 use presence::package::{self, Facts};
 use presence::policy::{self, Handling, Ruleset};
@@ -17,12 +17,16 @@ use proto::v1::command::Kind;
 
 use super::answers::key_of;
 use crate::coverage::{Coverage, Seen};
-use crate::log::{self, Entry};
+use crate::service::log::{self, Entry};
 
 #[derive(Default)]
 pub struct History {
     shard: Shard,
     last: u64,
+    /// The index of the entry that raised the group to each level.
+    levels: BTreeMap<u32, u64>,
+    /// When the group recorded each version of the catalogue.
+    catalogues: BTreeMap<u64, u64>,
     /// The last stamp, and when it was committed.
     stamped: (u64, u64),
     /// The log indices of each request.
@@ -36,7 +40,14 @@ pub struct History {
     pub ends: Vec<End>,
 }
 
-#[derive(Debug)]
+/// A stored document or source.
+pub struct Stored<'a> {
+    pub name: &'a str,
+    pub document: &'a Bytes,
+    pub changed_at: Position,
+}
+
+#[derive(Clone, Debug)]
 pub struct Document {
     pub from: Position,
     pub since: u64,
@@ -63,51 +74,113 @@ pub struct Ownership {
 }
 
 impl History {
-    /// Adds a presentity, which may have no state yet.
+    /// Records the documents of a presentity, which has no state yet.
     pub fn add_presentity(&mut self, presentity: &str) {
         let key = PresentityKey::restored(presentity);
         self.documents.entry(presentity.to_owned()).or_insert_with(|| vec![nothing(&key)]);
     }
 
-    pub fn committed(&mut self, entry: &Entry, now: u64, seen: &mut Coverage) {
+    pub fn begin_entry(&mut self, entry: &Entry, now: u64, seen: &mut Coverage) {
         let (last_stamp, last_now) = std::mem::replace(&mut self.stamped, (entry.stamp, now));
         if last_stamp > 0 && entry.stamp > last_stamp + (now - last_now) + 1_000 {
             seen.count(Seen::ClockStepped);
         }
         self.last = entry.index;
         self.ends.clear();
-        for (offset, submitted) in entry.commands.iter().enumerate() {
-            let kind = log::read(&submitted.command);
-            let position = Position::new(entry.index, offset);
-            self.record(&kind, entry.index, seen);
-            let subscriptions = self.shard.subscription_count();
-            let end = self.end(&kind);
-            let expires = matches!(kind, Kind::Expire(_));
-            let changes = if expires { self.changes() } else { 0 };
-            self.shard.begin_entry(entry.term, Default::default());
-            let key = key_of(&kind);
-            let applied = self.shard.apply(kind, position, Timestamp(entry.stamp));
-            if applied.outcome == Outcome::Refused(CommandRefusal::OutdatedId)
-                && let Some(indices) = key.and_then(|key| self.requests.get_mut(&key))
-            {
-                indices.pop();
-            }
-            if let Some(end) = end {
-                if end.stale {
-                    seen.count(Seen::EndOfOldEpoch);
-                }
-                let held = self.shard.subscription(end.id);
-                self.ends.push(End { ended: held.is_none_or(|held| held.ended.is_some()), ..end });
-            }
-            if expires && self.shard.subscription_count() < subscriptions {
-                seen.count(Seen::Expired);
-            }
-            if expires && self.changes() < changes {
-                seen.count(Seen::ChangeExpired);
-            }
-            self.record_documents(now);
+        self.shard.begin_entry(entry.term, Default::default());
+    }
+
+    /// Applies one command of an entry.
+    pub fn apply(&mut self, entry: &Entry, offset: usize, now: u64, seen: &mut Coverage) {
+        let kind = log::read(&entry.commands[offset].command);
+        let position = Position::new(entry.index, offset);
+        self.record(&kind, entry.index, seen);
+        let subscriptions = self.shard.subscription_count();
+        let end = self.end(&kind);
+        let expires = matches!(kind, Kind::Expire(_));
+        let changes = if expires { self.changes() } else { 0 };
+        let key = key_of(&kind);
+        let applied = self.shard.apply(kind, position, Timestamp(entry.stamp));
+        self.catalogues.entry(self.shard.catalogue().version).or_insert(now);
+        self.levels.entry(self.shard.level().number()).or_insert(entry.index);
+        if applied.outcome == Outcome::Refused(CommandRefusal::Late) {
+            seen.count(Seen::CommandLate);
         }
-        self.record_ownerships(entry.index);
+        if matches!(applied.outcome, Outcome::Refused(CommandRefusal::OutdatedId | CommandRefusal::Moved))
+            && let Some(indices) = key.and_then(|key| self.requests.get_mut(&key))
+        {
+            indices.pop();
+        }
+        if let Some(end) = end {
+            if end.stale {
+                seen.count(Seen::EndOfOldEpoch);
+            }
+            let held = self.shard.subscription(end.id);
+            self.ends.push(End { ended: held.is_none_or(|held| held.ended.is_some()), ..end });
+        }
+        if expires && self.shard.subscription_count() < subscriptions {
+            seen.count(Seen::Expired);
+        }
+        if expires && self.changes() < changes {
+            seen.count(Seen::ChangeExpired);
+        }
+        self.record_documents(now);
+    }
+
+    /// Splits the state after an entry. Returns the history of the new group, which continues this history, and its first state.
+    pub fn split(&mut self, split: &Split, index: u64) -> (History, Vec<Bytes>) {
+        let chunks: Vec<_> = self.shard.split(split, index).chunks().collect();
+        let child = History {
+            shard: Shard::restore(chunks.clone(), index).expect("a shard has written the state"),
+            last: index,
+            levels: self.levels.clone(),
+            catalogues: self.catalogues.clone(),
+            stamped: self.stamped,
+            requests: self.requests.clone(),
+            documents: self.documents.clone(),
+            ownerships: self.ownerships.clone(),
+            boots: self.boots.clone(),
+            ends: Vec::new(),
+        };
+        (child, chunks)
+    }
+
+    /// Returns the index of the first entry at or above a level.
+    pub fn index_of_level(&self, level: u32) -> Option<u64> {
+        self.levels.range(level..).next().map(|(_, index)| *index)
+    }
+
+    /// Returns the version of the catalogue that the group had recorded before a time.
+    pub fn catalogue_before(&self, time: u64) -> u64 {
+        self.catalogues
+            .iter()
+            .rfind(|(_, recorded_at)| **recorded_at < time)
+            .map_or(0, |(version, _)| *version)
+    }
+
+    /// Returns the documents of a domain in the catalogue.
+    pub fn catalogued(&self, key: &PresentityKey) -> impl Iterator<Item = Stored<'_>> {
+        let of_key = self.shard.roster().documents().iter().filter(move |(of, ..)| *of == key);
+        of_key.map(|(_, fact, stored)| Stored {
+            name: fact.name(),
+            document: &stored.document,
+            changed_at: stored.changed_at,
+        })
+    }
+
+    pub fn has_phones(&self, key: &PresentityKey) -> bool {
+        self.shard.presentity(key).is_some_and(|state| state.is_reachable())
+    }
+
+    /// Returns the documents and sources of a presentity or a domain.
+    pub fn stored(&self, key: &PresentityKey) -> impl Iterator<Item = Stored<'_>> {
+        self.shard.presentity(key).into_iter().flat_map(|state| {
+            let documents =
+                state.documents.iter().map(|(name, stored)| (name, &stored.document, stored.changed_at));
+            let sources =
+                state.sources.iter().map(|(name, source)| (&**name, &source.document, source.documented_at));
+            documents.chain(sources).map(|(name, document, changed_at)| Stored { name, document, changed_at })
+        })
     }
 
     pub fn shard(&self) -> &Shard {
@@ -190,7 +263,7 @@ impl History {
 
     fn record_documents(&mut self, now: u64) {
         for (key, presentity) in self.shard.presentities() {
-            let documents = self.documents.entry(key.to_string()).or_insert_with(|| vec![nothing(key)]);
+            let Some(documents) = self.documents.get_mut(key.as_str()) else { continue };
             let from = presentity.position;
             if documents.last().is_some_and(|last| last.from < from) {
                 documents.push(Document { from, since: now, body: composed(key, presentity) });
@@ -206,11 +279,12 @@ impl History {
         }
     }
 
-    fn record_ownerships(&mut self, index: u64) {
+    pub fn record_ownerships(&mut self, index: u64) {
         for (_, held) in self.shard.subscriptions() {
             let tag = held.dialog.local_tag();
             let shown = !held.is_pending() && held.ended != Some(Ended::Rejected);
-            let (owner, epoch) = (held.owner, held.epoch);
+            let owner = held.owner;
+            let epoch = held.epoch;
             let now = Ownership { from: index, owner, epoch, shown };
             match self.ownerships.get_mut(tag) {
                 None => drop(self.ownerships.insert(tag.to_owned(), vec![now])),
@@ -234,12 +308,14 @@ fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
     let scopes: Vec<_> =
         presentity.publications.iter().map(|(_, held)| format!("{:?}", held.made_by.key)).collect();
     let published = presentity.publications.iter().zip(&scopes).map(|((_, held), scope)| {
-        let (newest, document) = (held.documented_at.0, &*held.document);
+        let newest = held.documented_at.0;
+        let document = &*held.document;
         (package::PRESENCE, Contribution { scope, newest, document, ..Contribution::default() })
     });
     // The only sources are calls that dispatchers observe.
     let calls = presentity.sources.iter().map(|(scope, held)| {
-        let (newest, document) = (held.documented_at.0, &*held.document);
+        let newest = held.documented_at.0;
+        let document = &*held.document;
         ("dialog", Contribution { scope, newest, document, origin: Origin::Observed })
     });
     let contributions = published.chain(calls).collect();

@@ -1,103 +1,199 @@
-//! The invariants, checked after every step. The first violation ends a run.
+//! The invariants. They judge what the managers store and send by the history of the run, without the product's rules.
 
-pub mod accounts;
+mod accounts;
 mod answers;
+mod catalogue;
+mod directory;
+mod effects;
+mod final_state;
 mod history;
+mod lamps;
 mod notifies;
-pub mod owners;
+mod owners;
+mod presence;
 mod publications;
 mod replicas;
+mod rights;
+mod service;
 mod watchers;
+mod writes;
 
-use sip::Message;
+use std::collections::BTreeMap;
+use std::fmt;
 
-use crate::coverage::Coverage;
-use crate::log::Entry;
-use crate::phone::{Draft, ReceivedNotify};
-
-pub use answers::Answers;
+use answers::Answers;
+use catalogue::CatalogueVersions;
+use directory::Records;
+use effects::Effects;
 pub use history::History;
-pub use notifies::{Notifies, Sender};
-pub use owners::Owners;
-pub use publications::Publications;
-pub use replicas::{Replicas, hash};
-pub use watchers::Watchers;
+use lamps::Lamps;
+use notifies::Notifies;
+use owners::Owners;
+use placement::Split;
+use publications::Publications;
+use replicas::Replicas;
+use watchers::Watchers;
+use writes::Writes;
+pub use writes::{Answer, Register, Value};
 
-/// An invariant that does not hold.
-#[derive(Clone, Debug)]
-pub struct Violation {
-    pub rule: &'static str,
-    pub detail: String,
+use crate::names::group_number;
+use crate::world::World;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rule {
+    /// No assertion of the product fails.
+    AssertionsHold,
+    /// A 2xx means that the change is in the log, a 503 that it is not. Every request gets a response, and a repeat the same.
+    AnswerIsTrue,
+    /// The publications and the answers to PUBLISH follow from the log by RFC 3903.
+    PublicationsFollowLog,
+    /// A subscription has one owner in each epoch. Only that owner notifies or ends it, and uses no CSeq twice.
+    OneOwner,
+    /// Subscriptions and their NOTIFYs follow the decisions and the quota of billing.
+    BillingApplies,
+    /// Subscriptions are taken over and return, replicas catch up, and changes of the topology are completed.
+    Recovery,
+    /// No workload is large enough to reach a limit of an agent, unless something leaks.
+    BelowLimits,
+    /// A note reaches only a reader whom billing and the rules permitted lately, and a forward only the keys of its user.
+    OnlyPermittedReaders,
+    /// Seconds after the last change no subscription shows a note that its watcher may not see.
+    RightsEnd,
+    /// A change of the rules in the catalogue is acknowledged after the groups that are not lost have recorded it.
+    RightsArePrompt,
+    /// Seconds after the last change every permitted watcher and the connector have the last state.
+    LastState,
+    /// An acknowledged write is stored, and stays until another write replaces it.
+    AcknowledgedIsStored,
+    /// A write that was answered "not stored" is never stored.
+    RefusedIsNotStored,
+    /// From level 3 a write with an unknown result does not replace a write that began after that answer and was acknowledged.
+    NoLateWrite,
+    /// A change of a person never adds the person, and an addition replaces no person.
+    ConditionHolds,
+    /// A request takes effect once, however many copies reach the log.
+    OnceOnly,
+    /// Every delivery of a kept message has the same Call-ID, From tag and CSeq, and goes to its recipient.
+    MessageOnce,
+    /// An acknowledged message is delivered, or kept while its recipient cannot take it.
+    MessageNotLost,
+    /// NOTIFYs of subscriptions, kept messages and reports are sent only with the lease.
+    OnlyWithLease,
+    /// Watchers, recipients, the connector and the sources from a PBX get no older state or message after a newer one.
+    InOrder,
+    /// An erasure ends, and then no group has state of the person or a list with the person.
+    ErasedIsGone,
+    /// Replicas hold the same state, and can read it.
+    ReplicasAgree,
+    /// Seconds after the faults have ended every lamp shows the state at the PBX, or the observed calls.
+    LampIsTrue,
+    /// New requests to a PBX are sent only with the lease; retransmissions need none.
+    RequestsWithLease,
+    /// The lamps of a PBX that cannot be reached are dark within a minute.
+    LostIsDark,
+    /// After a NOTIFY in each dialog the PBX has at most one dialog for each name and package.
+    OneDialogEach,
+    /// After the last watcher no source from the PBX stays, and no dialog at the PBX.
+    NothingUnwatched,
 }
-
-pub type Check = Result<(), Violation>;
 
 #[derive(Default)]
 pub struct Invariants {
-    pub history: History,
     pub answers: Answers,
-    pub publications: Publications,
-    pub owners: Owners,
-    pub notifies: Notifies,
-    pub watchers: Watchers,
-    pub replicas: Replicas,
-    pub seen: Coverage,
+    notifies: Notifies,
+    watchers: Watchers,
+    groups: BTreeMap<usize, GroupChecks>,
+    /// Since when the inspections have found a replica that is not ready.
+    unrecovered_since: Option<u64>,
+    pub writes: Writes,
+    effects: Effects,
+    lamps: Lamps,
+    versions: CatalogueVersions,
+    records: Records,
+    /// The first violation.
+    pub violation: Option<Violation>,
+    /// The run is over.
+    pub is_settled: bool,
 }
 
-pub fn violation(rule: &'static str, detail: impl Into<String>) -> Check {
-    Err(Violation { rule, detail: detail.into() })
+/// The invariants that follow the log of one group.
+#[derive(Clone, Default)]
+struct GroupChecks {
+    publications: Publications,
+    owners: Owners,
+    replicas: Replicas,
+    /// The last entry that was committed before the faults ended.
+    index_at_fault_end: u64,
+}
+
+/// The result of a check, for [`World::record`].
+pub type Check = Result<(), (Rule, String)>;
+
+#[derive(Debug)]
+pub struct Violation {
+    rule: Rule,
+    at: u64,
+    detail: String,
+}
+
+/// The values that something had, each with the time in ms at which it began.
+#[derive(Clone, Default)]
+pub struct Timeline<T>(Vec<(u64, T)>);
+
+impl Rule {
+    pub fn broken(self, what: &str, detail: impl fmt::Display) -> Check {
+        Err((self, format!("{what}: {detail}")))
+    }
 }
 
 impl Invariants {
-    /// Checks a committed entry and adds it to the history.
-    pub fn committed(&mut self, entry: &Entry, now: u64) -> Check {
-        if entry.commands.is_empty() {
-            self.history.ends.clear();
-            return Ok(());
+    pub fn follow_split(&mut self, split: &Split) {
+        let checks = self.of_group(group_number(split.parent)).clone();
+        self.groups.insert(group_number(split.child), checks);
+        self.writes.follow_split(split);
+    }
+
+    fn of_group(&mut self, group: usize) -> &mut GroupChecks {
+        self.groups.entry(group).or_default()
+    }
+}
+
+impl World {
+    pub fn record(&mut self, result: Check) {
+        if let Err((rule, detail)) = result {
+            self.violated(rule, detail);
         }
-        self.history.committed(entry, now, &mut self.seen);
-        self.answers.committed(entry, &self.history, &mut self.seen)?;
-        self.publications.committed(entry, &self.history)?;
-        self.owners.committed(entry.index, &self.history)?;
-        self.replicas.reference(entry.index, self.history.shard());
-        Ok(())
     }
 
-    pub fn requested(&mut self, draft: &Draft, request: &Message, now: u64) {
-        self.answers.requested(draft, request, now);
-        self.history.add_presentity(&draft.presentity);
-        self.watchers.requested(draft);
-    }
-
-    /// Checks a node's answer to a request; the node has applied the log up to `applied`.
-    pub fn responded(&mut self, node: usize, answer: &Message, applied: u64) -> Check {
-        let Some(request) = self.answers.request_of(answer) else { return Ok(()) };
-        let (keys, draft) = (request.keys, request.draft.clone());
-        self.answers.responded(node, answer, applied, &self.history)?;
-        if draft.purpose.method() == "PUBLISH" {
-            self.publications.responded(answer, &keys, applied)?;
+    pub fn violated(&mut self, rule: Rule, detail: String) {
+        if self.options.only.is_none_or(|only| only == rule) {
+            self.invariants.violation.get_or_insert(Violation { rule, at: self.now, detail });
         }
-        Ok(())
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "after {} ms: {:?}: {}", self.at, self.rule, self.detail)
+    }
+}
+
+impl<T: Copy> Timeline<T> {
+    pub fn new(first: T) -> Timeline<T> {
+        Timeline(vec![(0, first)])
     }
 
-    /// Checks an answer that a phone received.
-    pub fn answered(&mut self, answer: &Message) -> Check {
-        self.answers.answered(answer, &self.history, &mut self.seen)?;
-        if let Some(request) = self.answers.request_of(answer) {
-            self.watchers.answered(&request.draft, answer, &self.history);
-        }
-        Ok(())
+    pub fn push(&mut self, at: u64, value: T) {
+        self.0.push((at, value));
     }
 
-    pub fn notify_sent(&mut self, sender: &Sender, notify: &Message) -> Check {
-        self.notifies.check_sent(sender, notify, &self.history)
+    pub fn last(&self) -> T {
+        self.0[self.0.len() - 1].1
     }
 
-    pub fn received(&mut self, received: &ReceivedNotify) -> Check {
-        self.watchers.received(received, &self.history)
-    }
-
-    pub fn applied(&mut self, node: usize, index: u64, shard: impl FnOnce() -> u64) -> Check {
-        self.replicas.applied(node, index, shard)
+    /// Returns the values at this time and later.
+    pub fn since(&self, time: u64) -> impl Iterator<Item = T> {
+        let first = self.0.iter().rposition(|(at, _)| *at < time).unwrap_or(0);
+        self.0[first..].iter().map(|(_, value)| *value)
     }
 }

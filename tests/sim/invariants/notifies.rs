@@ -7,7 +7,7 @@ use placement::NodeId;
 use sip::Message;
 use sip::header::State;
 
-use super::{Check, History, violation};
+use super::{Check, History, Rule};
 
 #[derive(Default)]
 pub struct Notifies {
@@ -31,43 +31,30 @@ const CSEQ_BITS: u32 = 12;
 impl Notifies {
     pub fn check_sent(&mut self, sender: &Sender, notify: &Message, history: &History) -> Check {
         let (Ok(from), Ok(cseq), Ok(via)) = (notify.from(), notify.cseq(), notify.via()) else {
-            return violation("a malformed NOTIFY", format!("{notify:?}"));
+            return Rule::OneOwner.broken("a malformed NOTIFY", format!("{notify:?}"));
         };
-        let (id, number) = (from.tag().unwrap_or_default(), cseq.number);
+        let id = from.tag().unwrap_or_default();
+        let number = cseq.number;
         let branch = via.branch.unwrap_or_default();
-        // A fetch has no owner and no epoch. The log has a record of it only if its watcher waits for approval.
-        let state = notify.subscription_state().ok().flatten().map(|state| state.state);
-        if !history.is_recorded(id) || (number, state) == (1, Some(State::Terminated)) {
+        if !history.is_recorded(id) || is_of_fetch(notify) {
             return Ok(());
         }
         let what = || format!("node {} at {}: {id} CSeq {number}", sender.node, sender.applied);
         if !sender.has_lease {
-            return violation("a NOTIFY without a lease", what());
+            return Rule::OnlyWithLease.broken("a NOTIFY without a lease", what());
         }
         let used = self.sent.entry((id.to_owned(), number)).or_insert_with(|| branch.to_owned());
         if used != branch {
-            return violation("a CSeq used twice", what());
+            return Rule::OneOwner.broken("a CSeq used twice", what());
         }
         self.check_owner(sender, id, number, history)?;
-        self.check_document(sender, id, notify, history)?;
-        if state == Some(State::Terminated) {
+
+        if is_terminating(notify) {
             self.ended.entry(id.to_owned()).or_insert(number);
         } else if self.ended.get(id).is_some_and(|end| *end < number) {
-            return violation("a NOTIFY after the end", what());
+            return Rule::OneOwner.broken("a NOTIFY after the end", what());
         }
         Ok(())
-    }
-
-    /// Checks that a pending or rejected watcher gets no document, and every other watcher gets one.
-    fn check_document(&self, sender: &Sender, id: &str, notify: &Message, history: &History) -> Check {
-        let ownership = history.ownership(id, sender.applied).filter(|_| sender.applied <= history.last());
-        match ownership {
-            Some(ownership) if ownership.shown == notify.body().is_empty() => violation(
-                "a NOTIFY with or without a document against the subscription state",
-                format!("{id} {ownership:?}: {notify:?}"),
-            ),
-            _ => Ok(()),
-        }
     }
 
     fn check_owner(&self, sender: &Sender, id: &str, number: u32, history: &History) -> Check {
@@ -87,6 +74,29 @@ impl Notifies {
             "node {} start {} at {}: {id} CSeq {number}, but {ownership:?}",
             sender.node, sender.incarnation, sender.applied
         );
-        violation("a NOTIFY from a node that does not own the subscription", detail)
+        Rule::OneOwner.broken("a NOTIFY from a node that does not own the subscription", detail)
     }
+}
+
+/// Checks that a pending or rejected watcher gets no document, and every other watcher gets a document.
+pub fn check_document(notify: &Message, applied: u64, history: &History) -> Check {
+    let id = notify.from().ok().and_then(|from| from.tag()).unwrap_or_default();
+    let ownership =
+        history.ownership(id, applied).filter(|_| applied <= history.last() && !is_of_fetch(notify));
+    match ownership {
+        Some(ownership) if ownership.shown == notify.body().is_empty() => Rule::BillingApplies.broken(
+            "a NOTIFY with or without a document against the subscription state",
+            format!("{id} {ownership:?}: {notify:?}"),
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// A fetch has no owner and no epoch. The log has a record of it only if its watcher waits for approval.
+fn is_of_fetch(notify: &Message) -> bool {
+    notify.cseq().is_ok_and(|cseq| cseq.number == 1) && is_terminating(notify)
+}
+
+fn is_terminating(notify: &Message) -> bool {
+    notify.subscription_state().ok().flatten().is_some_and(|state| state.state == State::Terminated)
 }

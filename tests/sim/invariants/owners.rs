@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use placement::{NodeId, rendezvous};
 use presence_agent::shard::{Shard, Subscription};
 
-use super::{Check, History, violation};
-use crate::members::PLACES;
+use super::{Check, History, Rule};
 use crate::names;
+use crate::names::MAX_NODES;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Owners {
     by_epoch: BTreeMap<(String, u32), NodeId>,
     /// Since when the leader cannot reach each node.
@@ -24,14 +24,15 @@ const TAKEN_OVER_WITHIN: u64 = 2_000;
 impl Owners {
     pub fn committed(&mut self, index: u64, history: &History) -> Check {
         if let Some(end) = history.ends.iter().find(|end| end.stale && end.ended) {
-            return violation("a former owner ended a subscription", format!("{end:?} at {index}"));
+            return Rule::OneOwner
+                .broken("a former owner ended a subscription", format!("{end:?} at {index}"));
         }
         for (id, ownership) in history.new_ownerships(index) {
             let owner = *self.by_epoch.entry((id.clone(), ownership.epoch)).or_insert(ownership.owner);
             if owner != ownership.owner {
                 let detail =
                     format!("{id} in epoch {} at {index}: {owner} and {}", ownership.epoch, ownership.owner);
-                return violation("two owners in one epoch", detail);
+                return Rule::OneOwner.broken("two owners in one epoch", detail);
             }
         }
         Ok(())
@@ -50,7 +51,7 @@ impl Owners {
             self.owning_since.clear();
             return Ok(());
         };
-        for node in 0..PLACES {
+        for node in 0..MAX_NODES {
             if node == leader || is_reachable(leader, node) {
                 self.silent_since.remove(&node);
                 self.owning_since.remove(&node);
@@ -67,7 +68,7 @@ impl Owners {
             if now - silent.max(since).max(owning) > TAKEN_OVER_WITHIN {
                 let detail =
                     format!("{id} is still owned by {owner}, silent since {silent}, leader since {since}");
-                return violation("a subscription was not taken over", detail);
+                return Rule::Recovery.broken("a subscription was not taken over", detail);
             }
         }
         Ok(())
@@ -84,7 +85,7 @@ pub fn are_spread(shard: &Shard, upto: u64, eligible_owners: &BTreeSet<usize>) -
         let ranked = rendezvous::order(held.dialog.call_id().as_bytes(), ranks.keys().copied());
         if held.owner != ranks[&ranked[0]] {
             let detail = format!("{id} is owned by {}, not by {}", held.owner, ranks[&ranked[0]]);
-            return violation("a subscription is not with its preferred manager", detail);
+            return Rule::Recovery.broken("a subscription is not with its preferred manager", detail);
         }
     }
     Ok(())

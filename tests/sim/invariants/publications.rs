@@ -11,10 +11,10 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::{Message, Name};
 
-use super::{Check, History, violation};
-use crate::log::{self, Entry};
+use super::{Check, History, Rule};
+use crate::service::log::{self, Entry};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Publications {
     live: BTreeMap<String, Live>,
     /// The outcome of each request, at each of its log indices.
@@ -45,11 +45,12 @@ enum Outcome {
 }
 
 impl Publications {
-    pub fn committed(&mut self, entry: &Entry, history: &History) -> Check {
+    /// `is_own`: whether a presentity is in this group. The parent of a split refuses the commands for the others.
+    pub fn committed(&mut self, entry: &Entry, history: &History, is_own: impl Fn(&str) -> bool) -> Check {
         let mut touched = Vec::new();
         for (offset, submitted) in entry.commands.iter().enumerate() {
             match log::read(&submitted.command) {
-                Kind::Publish(publish) => {
+                Kind::Publish(publish) if is_own(&publish.presentity) => {
                     touched.push(publish.presentity.clone());
                     self.publish(publish, Position::new(entry.index, offset), entry.stamp);
                 }
@@ -73,7 +74,7 @@ impl Publications {
         if true_ones.any(|(_, outcome)| *outcome == answered || *outcome == Outcome::Late) {
             return Ok(());
         }
-        violation(
+        Rule::PublicationsFollowLog.broken(
             "an answer that does not follow from the log",
             format!("{answered:?}, but {outcomes:?}, applied {applied}"),
         )
@@ -159,7 +160,7 @@ impl Publications {
         if expected == held {
             return Ok(());
         }
-        violation(
+        Rule::PublicationsFollowLog.broken(
             "the publications do not follow from the log",
             format!("{presentity}: expected {expected:?}, held {held:?}"),
         )

@@ -5,9 +5,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use presence_agent::shard::{Shard, ShardSnapshot};
 
-use super::{Check, violation};
+use super::{Check, Rule};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Replicas {
     pictures: BTreeMap<u64, u64>,
 }
@@ -25,7 +25,7 @@ impl Replicas {
     pub fn applied(&self, node: usize, index: u64, snapshot: impl FnOnce() -> u64) -> Check {
         match self.pictures.get(&index) {
             Some(reference) if *reference != snapshot() => {
-                violation("replicas differ", format!("node {node} at {index}"))
+                Rule::ReplicasAgree.broken("replicas differ", format!("node {node} at {index}"))
             }
             _ => Ok(()),
         }

@@ -9,8 +9,8 @@ use presence::position::Position;
 use sip::{Message, Name};
 
 use super::history::Document;
-use super::{Check, History, Publications, violation};
-use crate::phone::{Dialog, Draft, ReceivedNotify};
+use super::{Check, History, Publications, Rule};
+use crate::workloads::presence::phone::{Dialog, Draft, ReceivedNotify};
 
 #[derive(Default)]
 pub struct Watchers {
@@ -53,9 +53,10 @@ impl Watchers {
         let floor = self.floors.get(&received.call_id).copied().unwrap_or_default();
         let view = self.views.entry(received.id.clone()).or_default();
         if view.ended || received.cseq <= view.cseq {
-            return violation("a NOTIFY out of order was accepted", format!("{received:?}"));
+            return Rule::InOrder.broken("a NOTIFY out of order was accepted", format!("{received:?}"));
         }
-        (view.cseq, view.ended) = (received.cseq, received.terminated);
+        view.cseq = received.cseq;
+        view.ended = received.terminated;
         // `Notifies` checks whether the body had to be empty.
         if received.body.is_empty() {
             return Ok(());
@@ -74,7 +75,7 @@ impl Watchers {
                 let known: Vec<_> =
                     documents.iter().map(|document| (document.from, &document.body)).collect();
                 let held = view.held;
-                violation(
+                Rule::InOrder.broken(
                     "a watcher received an outdated document",
                     format!("{received:?}; held {held}, floor {floor}, of {known:?}"),
                 )
@@ -92,16 +93,14 @@ impl Watchers {
         now: u64,
     ) -> Check {
         let who = || format!("{} of {presentity}", dialog.call.id);
-        let tag = dialog.remote_tag.as_deref().unwrap_or_default();
-        let held = history.shard().subscription_of(tag);
-        if held.is_none_or(|held| held.ended.is_some()) {
-            return violation("a subscription is missing in the log", who());
-        }
-        let Some(body) = &dialog.body else { return violation("a subscription without a NOTIFY", who()) };
+
+        let Some(body) = &dialog.body else {
+            return Rule::LastState.broken("a subscription without a NOTIFY", who());
+        };
         let newest = history.documents(presentity).last();
         if newest.is_some_and(|newest| newest.since + 3_000 < now && newest.body != *body) {
             let newest = newest.map(|newest| (&newest.body, newest.since));
-            return violation(
+            return Rule::LastState.broken(
                 "a watcher does not have the newest document",
                 format!("{}: {body:?}, newest {newest:?}", who()),
             );
@@ -113,10 +112,11 @@ impl Watchers {
             return Ok(());
         }
         match publications.in_force(presentity).find(|document| !contains_note(body, document)) {
-            Some(missing) if newest.is_none_or(|newest| newest.since + 3_000 < now) => violation(
-                "a publication is missing in a watcher's document",
-                format!("{}: {body:?} lacks {missing:?}", who()),
-            ),
+            Some(missing) if newest.is_none_or(|newest| newest.since + 3_000 < now) => Rule::LastState
+                .broken(
+                    "a publication is missing in a watcher's document",
+                    format!("{}: {body:?} lacks {missing:?}", who()),
+                ),
             _ => Ok(()),
         }
     }

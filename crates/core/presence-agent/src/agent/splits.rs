@@ -10,7 +10,7 @@ use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest};
 use crate::auth::AuthorisationRequest;
 use crate::context::Output;
-use crate::context::pending::AuthorisationPurpose;
+use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::driver::Input;
 use crate::exchange::ToRouter;
 use crate::shard::{CommandRefusal, ShardSnapshot};
@@ -118,7 +118,7 @@ impl Agent {
         question: &AuthorisationRequest,
         now: Now,
     ) -> Option<AuthorisationPurpose> {
-        use AuthorisationPurpose::{Explain, Program, Report, Request, View};
+        use AuthorisationPurpose::{Admit, Explain, Program, Report, Request};
         let cx = &mut context!(self, now);
         match purpose {
             Request { client, intent } | Report { client, intent } if cx.has_moved_intent(&intent) => {
@@ -127,7 +127,7 @@ impl Agent {
             Program { ticket, change, .. } if cx.has_moved_key(&change.presentity) => {
                 cx.outbox.reply(ticket, MOVED)
             }
-            View(ticket) | Explain { ticket, .. }
+            Admit { ticket, then: AfterAdmission::Show, .. } | Explain { ticket, .. }
                 if self.shard.has_moved(Slot::of_text(&question.subject.presentity)) =>
             {
                 cx.outbox.reply(ticket, MOVED)

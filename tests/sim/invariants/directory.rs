@@ -1,0 +1,81 @@
+//! The people in the committed catalogue: only an addition makes a person, and no status outlasts the erasure of its person.
+
+use people::Roster;
+use proto::v1::Person;
+
+use super::{Register, Rule, Value};
+use crate::coverage::Seen;
+use crate::names::{Marker, PEOPLE, PORTAL, person};
+use crate::world::World;
+
+/// The record of each address after the last command.
+#[derive(Default)]
+pub(super) struct Records([Option<Person>; PEOPLE]);
+
+/// The time in ms after the last action within which all erasures end.
+const ERASED_WITHIN: u64 = 10_000;
+
+impl World {
+    /// Returns the committed catalogue.
+    pub fn catalogue(&self) -> &Roster {
+        self.groups[self.topology.group_of(&people::roster_key())].committed.shard().roster()
+    }
+
+    /// `since`: the time of the last action.
+    pub fn inspect_directory(&mut self, since: u64) {
+        let result = self.check_recovered().and_then(|()| match self.catalogue().leaving().next() {
+            Some((address, _)) => Rule::ErasedIsGone.broken("an erasure has not ended", address),
+            None => Ok(()),
+        });
+        if result.is_err() && self.now < since + ERASED_WITHIN {
+            return self.after(500, move |world| world.inspect_directory(since));
+        }
+        self.record(result);
+        self.invariants.is_settled = true;
+    }
+
+    /// Checks what the last command of any group has changed about the people.
+    pub(super) fn observe_people(&mut self) {
+        for number in 0..PEOPLE {
+            let record = self.catalogue().person(person(number).as_str());
+            self.check_status(number, record.as_ref());
+            let before = std::mem::replace(&mut self.invariants.records.0[number], record.clone());
+            match record {
+                None if before.is_some() => self.seen.count(Seen::Erased),
+                Some(record) if record.erasure == 0 => self.check_record(number, before, &record),
+                _ => {}
+            }
+        }
+    }
+
+    fn check_record(&mut self, number: usize, before: Option<Person>, record: &Person) {
+        let before = before.filter(|before| before.erasure == 0);
+        if before.as_ref().is_some_and(|before| before.name == record.name) {
+            return;
+        }
+        let marker = Marker::all_in(record.name.as_bytes())[0];
+        let is_addition = matches!(self.invariants.writes.all[marker.0].value, Value::NewPerson);
+        if is_addition != before.is_none() {
+            let register = Register::Person(number);
+            self.violated(
+                Rule::ConditionHolds,
+                format!("{marker} is stored in {register:?} over {before:?}"),
+            );
+        }
+        self.took_effect(marker);
+    }
+
+    fn check_status(&mut self, number: usize, record: Option<&Person>) {
+        let address = person(number);
+        let status = self.groups[self.topology.group_of(&address)]
+            .committed
+            .stored(&address)
+            .find(|stored| stored.name == PORTAL);
+        let Some(status) = status else { return };
+        let document = String::from_utf8_lossy(status.document);
+        self.seen.count(Seen::OwnStatusCompared);
+        if record.is_none_or(|record| !document.contains(&record.id.to_string())) {
+            self.violated(Rule::ErasedIsGone, format!("{address} has the status of an erased person"));
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! The checks of every workload, and the points at which the service calls the checks of single workloads.
+
+use sip::{Message, Method};
+
+use super::notifies::Sender;
+use super::{Check, Rule, accounts, replicas};
+use crate::names::{self, node_id};
+use crate::service::log::Entry;
+use crate::service::replica::Place;
+use crate::shape::Workload;
+use crate::world::World;
+
+impl World {
+    /// Adds an entry to the history of its group, and checks what each command has changed.
+    pub fn check_committed(&mut self, group: usize, entry: &Entry) {
+        self.groups[group].committed.begin_entry(entry, self.now, &mut self.seen);
+        if entry.commands.is_empty() {
+            return;
+        }
+        for offset in 0..entry.commands.len() {
+            self.groups[group].committed.apply(entry, offset, self.now, &mut self.seen);
+            match self.shape.workload {
+                Workload::Presence => {}
+                Workload::Directory => self.observe_people(),
+                Workload::Features => {
+                    self.observe_catalogue();
+                    self.observe_stored(group);
+                    self.observe_leavers();
+                }
+                Workload::Lamps => self.observe_pbx_sources(group),
+            }
+        }
+        let history = &mut self.groups[group].committed;
+        history.record_ownerships(entry.index);
+        let checks = self.invariants.of_group(group);
+        checks.replicas.reference(entry.index, history.shard());
+        let result = checks.owners.committed(entry.index, history);
+        let result = result.and(accounts::within_quota(self.billing.quota, history.shard()));
+        self.record(result);
+        if self.shape.workload == Workload::Presence {
+            let result = self.check_presence_entry(group, entry);
+            self.record(result);
+        }
+    }
+
+    /// Compares a replica that has just applied an entry with the committed state.
+    pub fn check_applied(&mut self, Place { node, group }: Place, index: u64) {
+        let agent = &self.managers[node].replicas[&group].agent;
+        let result = self
+            .invariants
+            .of_group(group)
+            .replicas
+            .applied(node, index, || replicas::hash(agent.snapshot()));
+        self.record(result);
+    }
+
+    /// Checks a request or response at the moment at which an agent sends it.
+    pub fn check_sent(&mut self, place: Place, message: &Message, has_lease: bool) {
+        self.trace(|| format!("{place:?} sends {}", names::summary(message)));
+        let group = &self.groups[place.group];
+        let applied = group.log.applied(place.node);
+        if message.is_request() && message.method() == Method::Notify {
+            let incarnation = self.managers[place.node].incarnation;
+            let sender = Sender { node: node_id(place.node), incarnation, applied, has_lease };
+            let result = self.invariants.notifies.check_sent(&sender, message, &group.committed);
+            self.record(result);
+        }
+        if self.shape.workload == Workload::Presence {
+            let result = self.check_presence_message(place, message, applied);
+            self.record(result);
+        } else if is_for_pbx(message) {
+            self.check_sent_to_pbx(place, message, has_lease);
+        } else {
+            self.check_sent_to_user(place, message, has_lease);
+        }
+    }
+
+    /// Checks that a leader which can commit promptly takes over the subscriptions of the managers that it does not reach.
+    pub fn check_takeovers(&mut self, number: usize) {
+        let group = &self.groups[number];
+        let is_prompt = |leader: usize| {
+            let replica = self.managers[leader].replicas.get(&number);
+            replica.is_some_and(|replica| replica.lags_until <= self.now)
+                && !self.network.is_slow_at(leader, self.now)
+        };
+        let leader = group.log.established(&self.network).filter(|(leader, _)| is_prompt(*leader));
+        let is_reachable = |one: usize, other: usize| {
+            self.network.runs(other)
+                && group.log.is_member(other)
+                && self.network.connects_managers(one, other)
+        };
+        let result =
+            self.invariants.of_group(number).owners.watched(leader, is_reachable, &group.committed, self.now);
+        self.record(result);
+    }
+
+    /// Checks that every replica serves and has caught up, and that the changes of the topology are completed.
+    pub fn check_recovered(&self) -> Check {
+        for (number, group) in self.groups.iter().enumerate() {
+            for node in group.log.members() {
+                let replica = self.managers[node].replicas.get(&number);
+                let is_serving = replica.is_some_and(|replica| replica.agent.is_serving());
+                if !is_serving || group.log.applied(node) < group.log.committed() {
+                    return Rule::Recovery
+                        .broken("a replica does not recover", format!("group {number} at node {node}"));
+                }
+            }
+        }
+        let unmoved = self.catalogue().documents().unmoved_slots();
+        if self.topology.level >= 4 && unmoved > 0 {
+            return Rule::Recovery
+                .broken("the move to the catalogue has not ended", format!("{unmoved} slots"));
+        }
+        match self.topology.changes.front() {
+            Some(change) => {
+                Rule::Recovery.broken("a change of the topology is not completed", format!("{change:?}"))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+fn is_for_pbx(message: &Message) -> bool {
+    if message.is_request() {
+        matches!(message.method(), Method::Subscribe | Method::Options)
+    } else {
+        message.method() == Method::Notify
+    }
+}

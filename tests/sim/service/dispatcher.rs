@@ -1,0 +1,383 @@
+//! A dispatcher: the product's proxy, and the model of its sockets and of its connections to the managers.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use placement::Directory;
+use placement::directory::Holders;
+use presence_agent::LinkId;
+use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
+use proxy::managers::{ManagerId, Placement, Pong};
+use proxy::upstream::servers::{Server, ServerList, Service};
+use proxy::{Note, Path, Proxy, Settings, Target, Timings, Unsent};
+use router::SipRoute;
+use sip::remote::RemoteServer;
+use sip::{Instant, Message, RequestWriter, Transport};
+
+use super::replica::Place;
+use super::topology::Topology;
+use crate::coverage::{Coverage, Seen};
+use crate::names::{self, DISPATCHERS, MAX_NODES, group_number, node_id, node_number, parse};
+use crate::network::{Host, Network, Running};
+use crate::shape::{Shape, Workload};
+use crate::world::World;
+
+pub struct Dispatcher {
+    proxy: Proxy,
+    /// The open connection to each manager.
+    pub links: [Option<LinkId>; MAX_NODES],
+    /// As it has last read the topology.
+    topology: Arc<Directory>,
+    ping: Message,
+    /// The time-out among the events.
+    timer_at: u64,
+}
+
+/// Collects what the proxy sends during one call.
+struct Sockets<'a> {
+    dispatcher: usize,
+    links: &'a [Option<LinkId>],
+    network: &'a Network,
+    seen: &'a mut Coverage,
+    sent: Vec<(Receiver, Bytes)>,
+}
+
+#[derive(Debug)]
+enum Receiver {
+    Manager(usize),
+    Dispatcher(usize),
+    Phone(Flow),
+    Upstream,
+    Pbx,
+}
+
+/// A connection without an answer for this long is closed.
+const LINK_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Dispatcher {
+    pub fn new(number: usize, shape: Shape, topology: &Topology) -> Dispatcher {
+        let listeners = [(names::LISTENER, ListenerProtocol::UdpAndTcp)];
+        let local = LocalAddresses::new(names::inner(number), &listeners, &[names::DOMAIN.to_owned()]);
+        // Without an upstream the managers get all messages and calls.
+        let has_upstream = shape.workload == Workload::Presence;
+        let settings = Settings { has_upstream, observe_calls: has_upstream, ..settings() };
+        let mut proxy = Proxy::new(settings, Arc::new(local), &names::secret(), 0);
+        if has_upstream {
+            let servers = vec![Server::only(vec![names::UPSTREAM])];
+            proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
+        }
+        let mut dispatcher = Dispatcher {
+            proxy,
+            links: Default::default(),
+            topology: Arc::default(),
+            ping: ping(number),
+            timer_at: u64::MAX,
+        };
+        dispatcher.follow(topology);
+        dispatcher
+    }
+
+    fn follow(&mut self, topology: &Topology) {
+        if Arc::ptr_eq(&self.topology, &topology.published) {
+            return;
+        }
+        self.topology = topology.published.clone();
+        let Directory { level, members, slots, holders, .. } = &*self.topology;
+        self.proxy.set_level(*level);
+        self.proxy
+            .set_managers(members.iter().map(|(node, member)| (member.name.as_str(), ManagerId(node.0))));
+        let ranks =
+            |replicas: &Holders| replicas.voters.iter().map(|node| names::rank(node_number(*node))).collect();
+        let holders = holders.iter().map(|(group, replicas)| (*group, ranks(replicas))).collect();
+        self.proxy
+            .set_placement(self.topology.is_placed().then(|| Placement { slots: slots.clone(), holders }));
+    }
+}
+
+impl World {
+    /// Sends a message of a phone to a dispatcher.
+    pub fn phone_sends(&mut self, dispatcher: usize, flow: Flow, bytes: &Bytes) {
+        for time in self.network.arrivals_over(&flow, Host::Phones, Host::Dispatcher(dispatcher), self.now) {
+            let bytes = bytes.clone();
+            self.at(time, move |world| world.dispatcher_receives(dispatcher, flow, bytes));
+        }
+    }
+
+    /// Handles a message at the public listener.
+    pub fn dispatcher_receives(&mut self, dispatcher: usize, flow: Flow, bytes: Bytes) {
+        let message = parse(bytes);
+        if message.is_request() {
+            self.invariants.answers.arrived(&message);
+        }
+        self.with_proxy(dispatcher, |proxy, now, sockets| {
+            proxy.handle_phone_message(&message, &flow, now, sockets)
+        });
+    }
+
+    /// Sends a message of a manager over a connection, unless that is closed.
+    pub fn send_to_dispatcher(&mut self, node: usize, link: LinkId, message: Message) {
+        let has_link = move |dispatcher: &Dispatcher| dispatcher.links[node] == Some(link);
+        let Some(dispatcher) = self.dispatchers.iter().position(has_link) else { return };
+        self.transmit(Host::Manager(node), Host::Dispatcher(dispatcher), move |world| {
+            if has_link(&world.dispatchers[dispatcher]) {
+                world.handle_manager_message(dispatcher, node, &message);
+            }
+        });
+    }
+
+    pub fn disconnect_manager(&mut self, dispatcher: usize, node: usize) {
+        if self.dispatchers[dispatcher].links[node].take().is_some() {
+            self.trace(|| format!("dispatcher {dispatcher} loses node {node}"));
+            self.network.reset(Host::Dispatcher(dispatcher), Host::Manager(node));
+            self.with_proxy(dispatcher, |proxy, now, sockets| {
+                proxy.manager_disconnected(manager_id(node), now, sockets)
+            });
+        }
+    }
+
+    /// Lets the dispatchers ping all managers, and reconnect.
+    pub fn ping(&mut self) {
+        self.after(250, World::ping);
+        for dispatcher in 0..DISPATCHERS {
+            for node in 0..self.managers.len() {
+                self.ping_manager(dispatcher, node);
+            }
+            // The dispatchers read the topology at different times.
+            if self.rng.percent(50) {
+                self.dispatchers[dispatcher].follow(&self.topology);
+            }
+            self.with_proxy(dispatcher, Proxy::handle_timeout);
+        }
+    }
+
+    fn ping_manager(&mut self, dispatcher: usize, node: usize) {
+        let is_cut = self.network.is_cut(Host::Dispatcher(dispatcher), Host::Manager(node));
+        let Dispatcher { proxy, links, topology, .. } = &mut self.dispatchers[dispatcher];
+        if links[node].is_none() {
+            if is_cut
+                || self.network.running[node] == Running::Dead
+                || !topology.members.contains_key(&node_id(node))
+            {
+                return;
+            }
+            links[node] = Some(LinkId(self.now * DISPATCHERS as u64 + dispatcher as u64));
+            proxy.manager_connected(manager_id(node));
+        } else if proxy.last_answer(manager_id(node)).is_some_and(|at| Instant(self.now) - at >= LINK_TIMEOUT)
+        {
+            return self.disconnect_manager(dispatcher, node);
+        }
+        if is_cut || !self.network.runs(node) {
+            return;
+        }
+        let manager = &self.managers[node];
+        let serves = |group| {
+            let agent = manager.replicas.get(&group).map(|replica| &replica.agent);
+            agent.is_some_and(|agent| agent.is_serving()) && !self.is_withdrawn(Place { node, group })
+        };
+        let route = manager.destination(&self.dispatchers[dispatcher].ping);
+        let mut leaders = self.groups.iter().map(|group| group.log.established(&self.network));
+        let pong = if !matches!(route, Some(SipRoute::Agent(group)) if serves(group_number(group))) {
+            Pong::Declines
+        } else if leaders.all(|leader| leader.is_some_and(|(leader, _)| leader == node)) {
+            Pong::Leads
+        } else {
+            Pong::Serves
+        };
+        self.with_proxy(dispatcher, |proxy, now, sockets| {
+            proxy.manager_answered(manager_id(node), pong, now, sockets)
+        });
+    }
+
+    fn handle_manager_message(&mut self, dispatcher: usize, node: usize, message: &Message) {
+        if message.status() == Some(503) {
+            self.seen.count(Seen::RequestRefusedByNode);
+        }
+        self.phones.count_refusal(message);
+        self.with_proxy(dispatcher, |proxy, now, sockets| {
+            let manager = names::manager(node);
+            if !message.is_request() {
+                proxy.handle_manager_response(message, Some(manager_id(node)), now, sockets);
+            } else if let Err(refusal) = proxy.handle_manager_request(message, manager.ip(), now, sockets)
+                && let Some(response) = refusal.response(message)
+            {
+                sockets.respond_to_manager(manager, response);
+            }
+        });
+    }
+
+    /// Calls a proxy, and sends its messages.
+    fn with_proxy(
+        &mut self,
+        dispatcher: usize,
+        call: impl FnOnce(&mut Proxy, Instant, &mut dyn proxy::Network),
+    ) {
+        let Dispatcher { proxy, links, .. } = &mut self.dispatchers[dispatcher];
+        let mut sockets =
+            Sockets { dispatcher, links, network: &self.network, seen: &mut self.seen, sent: Vec::new() };
+        call(proxy, Instant(self.now), &mut sockets);
+        for (receiver, bytes) in sockets.sent {
+            self.dispatcher_sends(dispatcher, receiver, parse(bytes));
+        }
+        self.set_dispatcher_timer(dispatcher);
+    }
+
+    fn set_dispatcher_timer(&mut self, dispatcher: usize) {
+        let Dispatcher { proxy, timer_at, .. } = &mut self.dispatchers[dispatcher];
+        if let Some(Instant(due)) = proxy.poll_timeout()
+            && std::mem::replace(timer_at, due) != due
+        {
+            self.at(due, move |world| {
+                if world.dispatchers[dispatcher].timer_at == due {
+                    world.with_proxy(dispatcher, Proxy::handle_timeout);
+                }
+            });
+        }
+    }
+
+    fn dispatcher_sends(&mut self, dispatcher: usize, receiver: Receiver, message: Message) {
+        self.trace(|| format!("dispatcher {dispatcher} sends {} to {receiver:?}", names::summary(&message)));
+        let from = Host::Dispatcher(dispatcher);
+        match receiver {
+            Receiver::Manager(node) => {
+                let Some(link) = self.dispatchers[dispatcher].links[node] else { return };
+                self.phones.count_copy(&message);
+                self.transmit_to_manager(from, node, move |world| {
+                    world.manager_receives(node, link, message)
+                });
+            }
+            Receiver::Dispatcher(other) => self.transmit(from, Host::Dispatcher(other), move |world| {
+                world.with_proxy(other, |proxy, now, sockets| {
+                    let handled =
+                        proxy.handle_manager_request(&message, names::inner(dispatcher).ip(), now, sockets);
+                    handled.expect("a proxy refuses no envelope");
+                });
+            }),
+            Receiver::Phone(flow) => {
+                self.check_refusal(&message);
+                if !self.network.is_open(&flow, dispatcher) {
+                    return;
+                }
+                for time in self.network.arrivals_over(&flow, from, Host::Phones, self.now) {
+                    let message = message.clone();
+                    self.at(time, move |world| world.phone_receives(flow, message));
+                }
+            }
+            Receiver::Upstream => self.upstream_receives(dispatcher, &message),
+            Receiver::Pbx => self.send_to_pbx(dispatcher, message),
+        }
+    }
+}
+
+impl proxy::Network for Sockets<'_> {
+    fn request_phone(&mut self, to: &Flow, request: Bytes) -> Result<(), Unsent> {
+        if !self.network.is_open(to, self.dispatcher) {
+            return Err(Unsent::Gone);
+        }
+        self.sent.push((Receiver::Phone(*to), request));
+        Ok(())
+    }
+
+    fn request_phone_over_tcp(&mut self, _: SocketAddr, _: Bytes) -> Result<(), Unsent> {
+        Err(Unsent::Gone)
+    }
+
+    fn respond(&mut self, to: &Flow, response: Bytes) {
+        let receiver = if to.remote == names::PBX { Receiver::Pbx } else { Receiver::Phone(*to) };
+        self.sent.push((receiver, response));
+    }
+
+    fn request_manager(&mut self, to: ManagerId, request: Bytes) -> Result<(), Unsent> {
+        let node = to.0 as usize - 1;
+        self.links[node].ok_or(Unsent::Gone)?;
+        self.sent.push((Receiver::Manager(node), request));
+        Ok(())
+    }
+
+    fn respond_to_manager(&mut self, to: SocketAddr, response: Bytes) {
+        if let Some(node) = (0..MAX_NODES).find(|node| names::manager(*node) == to) {
+            self.sent.push((Receiver::Manager(node), response));
+        }
+    }
+
+    fn request_server(&mut self, _: usize, _: Target, request: Bytes) -> Result<(), Unsent> {
+        self.sent.push((Receiver::Upstream, request));
+        Ok(())
+    }
+
+    fn request_remote(&mut self, _: usize, _: &RemoteServer, request: Bytes) -> Result<(), Unsent> {
+        self.sent.push((Receiver::Pbx, request));
+        Ok(())
+    }
+
+    fn send_to_dispatcher(&mut self, to: SocketAddr, envelope: Bytes) -> Result<(), Unsent> {
+        let other = (0..DISPATCHERS).find(|number| names::inner(*number) == to).ok_or(Unsent::Gone)?;
+        self.sent.push((Receiver::Dispatcher(other), envelope));
+        Ok(())
+    }
+
+    fn check_port(&mut self, _: SocketAddr, _: &[u8]) -> Option<bool> {
+        Some(false)
+    }
+
+    fn keep_open(&mut self, _: &Flow) {}
+
+    fn note(&mut self, note: Note<'_>) {
+        match note {
+            Note::Retried => self.seen.count(Seen::RequestTriedElsewhere),
+            // The proxy answers 503 only after all managers did.
+            Note::Responded { status: 503, .. } => self.seen.count(Seen::RequestRefusedByAll),
+            _ => {}
+        }
+    }
+}
+
+fn settings() -> Settings {
+    let second = Duration::from_secs(1);
+    Settings {
+        // The phones register at the managers, and desk phones at another domain.
+        upstream_registers: false,
+        upstream_path: Path::Never,
+        direct_calls: Some(true),
+        feature_code: names::FEATURE_CODE.into(),
+        trusted_peers: vec![names::TRUSTED.ip().into()],
+        keep_alive: Duration::ZERO,
+        limits: proxy::Limits {
+            window: 1_000,
+            window_bytes: 1 << 20,
+            answered: 1_000,
+            relayed: 1_000,
+            relayed_bytes: 1 << 20,
+            relayed_per_source: 1_000,
+            relayed_ways: 1_000,
+            observed_calls: 1_000,
+            observed_phones: 1_000,
+            ..proxy::Limits::default()
+        },
+        timings: Timings {
+            retry_after: second,
+            ringing: 180 * second,
+            upstream_probe: second,
+            upstream_idle: 30 * second,
+            upstream_silence: 4 * second,
+            upstream_hold: Duration::ZERO,
+            ..Timings::default()
+        },
+        ..Settings::default()
+    }
+}
+
+fn manager_id(node: usize) -> ManagerId {
+    ManagerId(node as u64 + 1)
+}
+
+fn ping(dispatcher: usize) -> Message {
+    let request = RequestWriter::new("OPTIONS", "sip:manager")
+        .header("Via", format_args!("SIP/2.0/TCP {};branch=z9hG4bKping", names::inner(dispatcher)))
+        .header("From", "<sip:dispatcher>;tag=ping")
+        .header("To", "<sip:manager>")
+        .header("Call-ID", "ping")
+        .header("CSeq", "1 OPTIONS");
+    parse(request.finish())
+}

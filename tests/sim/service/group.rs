@@ -1,0 +1,127 @@
+//! A group: its log, the outputs of that log, and the state after its committed entries.
+
+use std::collections::BTreeSet;
+
+use placement::NodeId;
+use presence_agent::Ticket;
+
+use super::log::{self, Entry, Log, ProposalTimeouts};
+use super::replica::Place;
+use crate::coverage::Seen;
+use crate::invariants::{History, Rule};
+use crate::names::{Marker, node_id};
+use crate::network::Host;
+use crate::rng::Rng;
+use crate::shape::Shape;
+use crate::world::{Options, World};
+
+pub struct Group {
+    pub log: Log,
+    pub committed: History,
+    /// The commands that were reported as lost, and those that were committed.
+    lost: BTreeSet<CommandName>,
+    submitted: BTreeSet<CommandName>,
+}
+
+/// Origin, incarnation and ticket.
+type CommandName = (NodeId, u64, u64);
+
+impl Group {
+    pub fn new(shape: Shape, voters: &BTreeSet<usize>, options: Options, rng: &mut Rng) -> Group {
+        let settings = log::Settings {
+            timeouts: ProposalTimeouts {
+                leaderless: rng.between(1_000, 3_000),
+                propose_again: rng.between(300, 4_000),
+                give_up: rng.between(1_500, 12_000),
+            },
+            snapshot_every: rng.between(4, 50),
+            kept: rng.between(0, 10),
+            commits_early: options.commits_early,
+        };
+        Group::with(Log::new(shape.nodes(), voters, settings, Rng::new(rng.next())), History::default())
+    }
+
+    pub fn with(log: Log, committed: History) -> Group {
+        Group { log, committed, lost: BTreeSet::new(), submitted: BTreeSet::new() }
+    }
+}
+
+impl World {
+    /// Returns whether every replica has applied the rise to a level.
+    pub fn has_level(&self, level: u32) -> bool {
+        self.groups.iter().enumerate().all(|(number, group)| {
+            let mut nodes =
+                (0..self.managers.len()).filter(|node| self.managers[*node].replicas.contains_key(&number));
+            group
+                .committed
+                .index_of_level(level)
+                .is_some_and(|index| nodes.all(|node| index <= group.log.applied(node)))
+        })
+    }
+
+    /// Performs the outputs of a log.
+    pub fn perform_log(&mut self, group: usize) {
+        for output in self.groups[group].log.take_outputs() {
+            match output {
+                log::Output::Send { from, to, message } => self.send_log_message(group, from, to, message),
+                log::Output::Apply { node } => self.apply_later(Place { node, group }),
+                log::Output::Failed { node, ticket } => {
+                    self.seen.count(Seen::CommandFailed);
+                    self.at_manager(node, 0, move |world| {
+                        world.call(Place { node, group }, |agent, now| {
+                            agent.handle_failed(Ticket(ticket), now)
+                        });
+                    });
+                }
+                log::Output::Lost { node, ticket } => {
+                    self.seen.count(Seen::CommandLost);
+                    self.trace(|| format!("{:?} has lost ticket {ticket}", Place { node, group }));
+                    self.groups[group].lost.insert((node_id(node), self.managers[node].incarnation, ticket));
+                    self.at_manager(node, 0, move |world| {
+                        world
+                            .call(Place { node, group }, |agent, now| agent.handle_lost(Ticket(ticket), now));
+                    });
+                }
+                log::Output::Committed(entry) => self.commit(group, &entry),
+                log::Output::Vanished(entry) => {
+                    self.violated(Rule::ReplicasAgree, format!("the committed {entry:?} was overwritten"));
+                }
+            }
+        }
+    }
+
+    /// A cut link loses the message, because the call of the log times out.
+    fn send_log_message(&mut self, group: usize, from: usize, to: usize, message: log::Message) {
+        if !self.network.connects_managers(from, to) {
+            return;
+        }
+        let mut arrival = self.network.arrival(Host::Manager(from), Host::Manager(to), self.now);
+        if matches!(message, log::Message::Batch { .. }) && from != to {
+            arrival = arrival.max(self.managers[from].stalled_until);
+        }
+        self.at_manager(to, arrival - self.now, move |world| {
+            let wall = world.managers[to].wall(world.now);
+            world.groups[group].log.receive(to, message, world.now, wall);
+            world.perform_log(group);
+        });
+    }
+
+    fn commit(&mut self, group: usize, entry: &Entry) {
+        for submitted in &entry.commands {
+            let name = (submitted.origin, submitted.incarnation, submitted.ticket);
+            if !self.groups[group].submitted.insert(name) {
+                self.seen.count(Seen::CommittedTwice);
+            }
+            if self.groups[group].lost.contains(&name) {
+                self.seen.count(Seen::LostAndCommitted);
+            }
+            self.trace(|| {
+                let markers = Marker::all_in(&submitted.command);
+                let command = format!("{:?}", log::read(&submitted.command));
+                format!("group {group} commits {} {name:?} {markers:?} {command:.700}", entry.index)
+            });
+        }
+        self.check_committed(group, entry);
+        self.commit_split(group, entry);
+    }
+}

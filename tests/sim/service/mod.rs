@@ -1,0 +1,13 @@
+//! The service: the product's pure crates, each in a model of its shell, and models of `cluster` and of billing.
+
+pub mod api;
+pub mod billing;
+pub mod dispatcher;
+pub mod group;
+pub mod log;
+pub mod manager;
+pub mod operations;
+pub mod replica;
+pub mod router;
+pub mod splits;
+pub mod topology;

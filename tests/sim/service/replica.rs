@@ -1,0 +1,398 @@
+//! The agent of one group at one manager, and the model of its driver: passes inputs, entries and time-outs to the agent, and
+//! performs its outputs.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use placement::{GroupId, SlotTable};
+use presence::time::Timestamp;
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
+use presence_agent::config::{AgentLimits, Expires, Settings};
+use presence_agent::driver::{Input, Shell};
+use presence_agent::exchange::{FromRouter, RoutedCall, ToRouter};
+use presence_agent::{Agent, Config, Leading, LogEntry, MetricEvent, Now, Output, Silence, Ticket};
+use router::{AgentStatus, Router};
+use sip::Instant;
+
+use super::log::{Entry, Snapshot, Step};
+use crate::coverage::Seen;
+use crate::invariants::Rule;
+use crate::names::{self, DISPATCHERS, group_id, node_id, parse};
+use crate::shape::Workload;
+use crate::world::World;
+
+pub struct Replica {
+    pub agent: Agent,
+    /// Until then committed entries are applied slowly.
+    pub lags_until: u64,
+    /// The agent has received an answer of billing with an alias.
+    pub knows_aliases: bool,
+    /// As the router knows it.
+    status: Option<AgentStatus>,
+    /// The slots of the routes that the agent was last given.
+    slots: SlotTable,
+    /// The earliest time-out among the events.
+    timer_at: u64,
+    /// An event will apply the next entry.
+    is_applying: bool,
+}
+
+/// Names a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Place {
+    pub node: usize,
+    pub group: usize,
+}
+
+/// The shell of one call into an agent, which collects the outputs.
+struct Outputs<'a> {
+    outputs: Vec<Output>,
+    routed: Vec<ToRouter>,
+    now: Now,
+    group: GroupId,
+    router: &'a Router,
+}
+
+impl World {
+    /// Starts an agent with what the disk of its replica holds.
+    pub fn open_replica(&mut self, place: Place) {
+        self.trace(|| format!("{place:?} opens"));
+        let is_added =
+            self.with_router(place.node, |router, now| router.add_agent(group_id(place.group), now));
+        assert!(is_added, "the routes have the group, and no agent of it");
+        let snapshot = self.groups[place.group].log.start(place.node);
+        let agent = self.new_agent(place);
+        let manager = &mut self.managers[place.node];
+        let replica = Replica {
+            agent,
+            lags_until: 0,
+            knows_aliases: false,
+            status: None,
+            slots: manager.router.routes().slots.clone(),
+            timer_at: u64::MAX,
+            is_applying: false,
+        };
+        manager.replicas.insert(place.group, replica);
+        let waiting = manager.unopened.remove(&place.group).unwrap_or_default();
+        if let Some(snapshot) = snapshot {
+            self.seen.count(Seen::Replayed);
+            self.restore(place, &snapshot);
+        }
+        self.handle_timeout(place);
+        if self.shape.workload == Workload::Lamps {
+            self.configure_pbx(place);
+        }
+        for input in waiting {
+            self.handle_input(place, input);
+        }
+        self.apply_later(place);
+    }
+
+    /// Ends a replica that has moved to another manager.
+    pub fn remove_replica(&mut self, place: Place) {
+        self.trace(|| format!("{place:?} is removed"));
+        self.managers[place.node].replicas.remove(&place.group);
+        self.groups[place.group].log.stop(place.node);
+        self.with_router(place.node, |router, now| router.remove_agent(group_id(place.group), now));
+    }
+
+    pub fn replica(&mut self, place: Place) -> Option<&mut Replica> {
+        self.managers[place.node].replicas.get_mut(&place.group)
+    }
+
+    /// Passes an input to an agent after a delay in ms.
+    pub fn send(&mut self, place: Place, delay: u64, input: Input) {
+        self.at_manager(place.node, delay, move |world| world.handle_input(place, input));
+    }
+
+    pub fn handle_input(&mut self, place: Place, mut input: Input) {
+        let manager = &mut self.managers[place.node];
+        if manager.router.routes().agent(group_id(place.group)).is_some_and(|agent| !agent.has_started) {
+            return manager.unopened.entry(place.group).or_default().push(input);
+        }
+        // A driver converts a deadline from the time of the system group, here that of the run, to the log time of its group.
+        if let Some(deadline) = deadline_of(&mut input) {
+            deadline.0 = deadline.0 + self.clocks(place).log.0 - self.now;
+        }
+        self.call(place, |agent, now| agent.handle(input, now));
+    }
+
+    /// Calls an agent, if the manager has that replica, and performs the outputs.
+    pub fn call(&mut self, place: Place, call: impl FnOnce(&mut Agent, Now)) {
+        let now = self.clocks(place);
+        let manager = &mut self.managers[place.node];
+        if let Some(replica) = manager.replicas.get_mut(&place.group) {
+            let slots = &manager.router.routes().slots;
+            if replica.slots != *slots {
+                replica.slots = slots.clone();
+                replica.agent.set_slots(slots, now);
+            }
+            call(&mut replica.agent, now);
+            self.drive(place, now);
+        }
+    }
+
+    /// Lets the agent apply its next committed entry soon.
+    pub fn apply_later(&mut self, place: Place) {
+        let Some(replica) = self.replica(place).filter(|replica| !replica.is_applying) else { return };
+        replica.is_applying = true;
+        let lags = replica.lags_until > self.now;
+        let delay = if lags { self.rng.between(100, 1_500) } else { self.rng.between(0, 3) };
+        self.at_manager(place.node, delay, move |world| world.apply_next(place));
+    }
+
+    /// Returns the clocks of a replica. The monotonic clock starts with the process.
+    pub fn clocks(&self, place: Place) -> Now {
+        let log = &self.groups[place.group].log;
+        let manager = &self.managers[place.node];
+        let wall = manager.wall(self.now);
+        let lease = log.lease(place.node).min(self.lease_cap(place));
+        Now {
+            monotonic: Instant(self.now - manager.started_at),
+            log: Timestamp(log.log_time(place.node, self.now, wall)),
+            unix: wall / 1_000,
+            lease: Instant(lease.saturating_sub(manager.started_at)),
+        }
+    }
+
+    fn new_agent(&self, place: Place) -> Agent {
+        let manager = &self.managers[place.node];
+        let mut config = Config {
+            cluster: names::CLUSTER,
+            level: manager.topology.level,
+            node: node_id(place.node),
+            rank: names::rank(place.node),
+            group: group_id(place.group),
+            incarnation: manager.incarnation,
+            open: false,
+
+            initial_slots: manager.router.routes().slots.clone(),
+            sent_by: names::manager(place.node).to_string(),
+            settings: Settings {
+                feature_code: names::FEATURE_CODE.into(),
+                trust_asserted_identity: true,
+                confirm_unlisted_watchers: Some(false),
+                ..Settings::for_tests()
+            },
+            ..Config::for_tests(names::SECRET)
+        };
+        if self.shape.workload == Workload::Presence {
+            // Publications, subscriptions and the history expire within a run.
+            let short = Expires { min: 1, default: 60, max: 600 };
+            config.settings =
+                Settings { subscribe: short, publish: short, register: short, ..config.settings };
+            config.limits = AgentLimits { history_seconds: 1, ..config.limits };
+        }
+        let now = self.clocks(place);
+        let mut agent = Agent::new(config, now);
+        agent.handle_dispatchers(manager.dispatchers.clone(), now);
+        agent.set_withdrawn(self.is_withdrawn(place));
+        if manager.router.routes().agent(group_id(place.group)).is_some_and(|agent| agent.is_opening) {
+            agent.await_opening(now);
+        }
+        agent
+    }
+
+    fn apply_next(&mut self, place: Place) {
+        let Some(replica) = self.replica(place) else { return };
+        replica.is_applying = false;
+        match self.groups[place.group].log.step(place.node) {
+            Some(Step::Restore(snapshot)) => {
+                self.seen.count(Seen::SnapshotJump);
+                self.restore(place, &snapshot);
+            }
+            Some(Step::Entry(entry)) => self.apply(place, &entry),
+            None => {}
+        }
+        if self.groups[place.group].log.has_more(place.node) {
+            self.apply_later(place);
+        }
+    }
+
+    fn restore(&mut self, place: Place, snapshot: &Snapshot) {
+        self.trace(|| format!("{place:?} restores {}", snapshot.index));
+        self.call(place, |agent, now| agent.restore(snapshot.chunks.to_vec(), snapshot.index, now));
+    }
+
+    fn apply(&mut self, place: Place, entry: &Entry) {
+        let Place { node, group } = place;
+        self.trace(|| format!("{place:?} applies {}", entry.index));
+        let own = (node_id(node), self.managers[node].incarnation);
+        let commands = entry.commands.iter().map(|submitted| {
+            let is_own = (submitted.origin, submitted.incarnation) == own;
+            (is_own.then_some(Ticket(submitted.ticket)), submitted.command.clone())
+        });
+        let for_agent = LogEntry {
+            index: entry.index,
+            term: entry.term,
+            stamp: Timestamp(entry.stamp),
+            calendar: Default::default(),
+            commands: commands.collect(),
+        };
+        self.call(place, |agent, now| agent.handle_entry(for_agent, now));
+        self.check_applied(place, entry.index);
+        self.apply_split(place, entry.index);
+        if self.groups[group].log.wants_snapshot(node) {
+            let chunks = self.managers[node].replicas[&group].agent.snapshot().chunks().collect();
+            self.groups[group].log.keep_snapshot(node, entry.stamp, chunks);
+        }
+    }
+
+    fn handle_timeout(&mut self, place: Place) {
+        let log = &self.groups[place.group].log;
+        let Some(silences) = log.silences(place.node, self.now) else {
+            return self.call(place, |agent, now| agent.handle_timeout(now, None));
+        };
+        let silence = |(node, lasted): (usize, u64)| Silence {
+            node: node_id(node),
+            incarnation: if self.topology.has_incarnations { self.managers[node].incarnation } else { 0 },
+            lasted: Duration::from_millis(lasted),
+            rank: names::rank(node),
+        };
+        let silences: Vec<_> = silences.into_iter().map(silence).collect();
+        let withdrawn: Vec<_> =
+            self.managers[place.node].topology.withdrawn_from(group_id(place.group)).collect();
+        let leading = Leading { term: log.term(place.node), silences: &silences, withdrawn: &withdrawn };
+        self.call(place, |agent, now| agent.handle_timeout(now, Some(leading)));
+    }
+
+    /// Performs the outputs of an agent.
+    pub fn drive(&mut self, place: Place, now: Now) {
+        let manager = &mut self.managers[place.node];
+
+        let Some(replica) = manager.replicas.get_mut(&place.group) else { return };
+        let group = group_id(place.group);
+        let mut shell =
+            Outputs { outputs: Vec::new(), routed: Vec::new(), now, group, router: &manager.router };
+        replica.agent.drive(&mut shell);
+        let Outputs { outputs, routed, .. } = shell;
+        let status = AgentStatus::of(&mut replica.agent, manager.router.routes());
+        let has_new_status = replica.status.replace(status) != Some(status);
+        let has_lease = now.monotonic < now.lease;
+        if !has_lease && !self.seen.has(Seen::HeldBackByLease) && replica.agent.counts().dirty > 0 {
+            self.seen.count(Seen::HeldBackByLease);
+        }
+        for output in outputs {
+            self.perform(place, output, has_lease);
+        }
+        for message in routed {
+            if let ToRouter::Request(_, request) = &message {
+                self.seen.count(if request.main.is_some() { Seen::Forwarded } else { Seen::PassedOn });
+            }
+            self.with_router(place.node, |router, now| router.handle_agent(group, message, now));
+        }
+        if has_new_status {
+            self.trace(|| format!("{place:?} has {status:?}"));
+            self.with_router(place.node, |router, now| router.set_status(group, status, now));
+        }
+        self.set_timer(place);
+        self.perform_log(place.group);
+    }
+
+    fn perform(&mut self, place: Place, output: Output, has_lease: bool) {
+        let Place { node, group } = place;
+        match output {
+            Output::Respond { link, bytes } => {
+                let response = parse(bytes);
+                self.check_sent(place, &response, has_lease);
+                if router::is_routed(link) {
+                    self.with_router(node, |router, _| router.respond(link, response.bytes().clone()));
+                } else {
+                    self.send_to_dispatcher(node, link, response);
+                }
+            }
+            Output::Send { next_hop, bytes } => {
+                let request = parse(bytes);
+                self.check_sent(place, &request, has_lease);
+                let dispatcher = (0..DISPATCHERS).find(|number| names::inner(*number) == next_hop);
+                if let Some(link) = dispatcher.and_then(|number| self.dispatchers[number].links[node]) {
+                    self.send_to_dispatcher(node, link, request);
+                }
+            }
+            Output::Authorise { ticket, question, .. } => self.ask_billing(place, ticket, question),
+            Output::Propose { ticket, command } => {
+                let origin = (node_id(node), self.managers[node].incarnation);
+                self.groups[group].log.propose(node, ticket.0, command, origin, self.now);
+            }
+            Output::Reply { ticket, reply } => self.handle_reply(node, ticket, reply),
+            Output::Job(output) if self.shape.workload != Workload::Presence => {
+                self.perform_job(place, output, has_lease)
+            }
+            Output::Roster(state) => self.managers[node].catalogue = state.served,
+            Output::SlotsMoved(slots) => self.with_router(node, |router, now| router.set_slots(&slots, now)),
+            Output::Metric(MetricEvent::Pending) => self.seen.count(Seen::AwaitsApproval),
+            Output::Metric(MetricEvent::QuotaUsedUp) => self.seen.count(Seen::OverQuota),
+            Output::Metric(MetricEvent::Rejected) => self.seen.count(Seen::Rejected),
+            Output::Metric(MetricEvent::AskedAgain) => self.seen.count(Seen::AskedAgain),
+            Output::Metric(MetricEvent::Full(bound)) => {
+                self.violated(Rule::BelowLimits, format!("{place:?} reaches {bound:?}"));
+            }
+            Output::Diverged { .. } | Output::Stop(_) | Output::Unreadable(..) => {
+                self.violated(Rule::ReplicasAgree, format!("{place:?}: {output:?}"));
+            }
+            _ => {}
+        }
+    }
+
+    fn set_timer(&mut self, place: Place) {
+        let manager = &mut self.managers[place.node];
+        let Some(replica) = manager.replicas.get_mut(&place.group) else { return };
+        let due = replica.agent.poll_timeout().0.saturating_add(manager.started_at).max(self.now + 1);
+        if due >= replica.timer_at {
+            return;
+        }
+        replica.timer_at = due;
+        self.at_manager(place.node, due - self.now, move |world| {
+            if let Some(replica) = world.replica(place).filter(|replica| replica.timer_at == due) {
+                replica.timer_at = u64::MAX;
+                world.handle_timeout(place);
+            }
+        });
+    }
+}
+
+impl Shell for Outputs<'_> {
+    fn now(&self, _: u64) -> Now {
+        self.now
+    }
+
+    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+        self.outputs.push(Output::Propose { ticket, command });
+        true
+    }
+
+    fn authorise(
+        &mut self,
+        ticket: Ticket,
+        question: AuthorisationRequest,
+        source: String,
+        priority: Priority,
+    ) -> Option<Authorisation> {
+        self.outputs.push(Output::Authorise { ticket, question, source, priority });
+        None
+    }
+
+    fn perform(&mut self, _: &mut Agent, output: Output) {
+        self.outputs.push(output);
+    }
+
+    fn is_lost(&self, group: GroupId) -> bool {
+        self.router.routes().is_lost(group)
+    }
+
+    fn route(&mut self, message: ToRouter) {
+        self.routed.push(message);
+    }
+
+    fn subscriptions_elsewhere(&self, scope: GroupId, account: u64) -> u32 {
+        self.router.subscriptions_elsewhere(self.group, scope, account)
+    }
+}
+
+fn deadline_of(input: &mut Input) -> Option<&mut Timestamp> {
+    match input {
+        Input::Api(_, request) => request.deadline_mut(),
+        Input::Router(FromRouter::Call(_, RoutedCall::Api(request))) => request.deadline_mut(),
+        _ => None,
+    }
+}

@@ -1,0 +1,84 @@
+//! What a seed chooses before its run begins: the workload and the cluster.
+
+use presence_agent::shard::Level;
+
+use crate::names::{COPIES, MAX_NODES};
+use crate::rng::Rng;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Shape {
+    pub workload: Workload,
+    /// The groups at the start.
+    pub groups: usize,
+    /// The level at the start, as the topology records it. A cluster below the highest level is upgraded during the run.
+    pub level: u32,
+    /// The managers hold different groups, and replicas move between them.
+    pub is_placed: bool,
+    pub splits_groups: bool,
+    /// Managers join, are drained and leave.
+    pub changes_members: bool,
+    pub has_faults: bool,
+}
+
+/// Each workload is a module of [`crate::workloads`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Workload {
+    Presence,
+    Features,
+    Lamps,
+    Directory,
+}
+
+impl Workload {
+    pub const ALL: [Workload; 4] =
+        [Workload::Presence, Workload::Features, Workload::Lamps, Workload::Directory];
+}
+
+impl Shape {
+    pub fn of(seed: u64) -> Shape {
+        // Not the numbers that the run draws.
+        let mut rng = Rng::new(!seed);
+        // A workload with long runs gets fewer seeds.
+        let workload = match rng.between(0, 99) {
+            0..70 => Workload::Presence,
+            70..80 => Workload::Directory,
+            80..95 => Workload::Features,
+            _ => Workload::Lamps,
+        };
+        let is_placed = rng.percent(20);
+        let level = match rng.between(0, 9) {
+            0..2 if !is_placed && workload == Workload::Presence => Level::FIRST.recorded(),
+            0..3 if !is_placed && workload != Workload::Directory => 2,
+            3..5 => 3,
+            _ => Level::HIGHEST.recorded(),
+        };
+        Shape {
+            workload,
+            groups: if is_placed || rng.percent(35) { 3 } else { 1 },
+            level,
+            is_placed,
+            splits_groups: rng.percent(25),
+            changes_members: rng.percent(33),
+            has_faults: workload == Workload::Presence || rng.percent(85),
+        }
+    }
+
+    /// Returns the seeds that choose a wanted shape, in ascending order.
+    pub fn seeds(is_wanted: impl Fn(Shape) -> bool) -> impl Iterator<Item = u64> {
+        (0..).filter(move |seed| is_wanted(Shape::of(*seed)))
+    }
+
+    /// Returns the number of managers at the start.
+    pub fn founders(self) -> usize {
+        match (self.is_placed, self.changes_members) {
+            (false, _) => COPIES,
+            (true, true) => COPIES + 1,
+            (true, false) => MAX_NODES,
+        }
+    }
+
+    /// Returns the number of founders and of managers that may join.
+    pub fn nodes(self) -> usize {
+        if self.changes_members { MAX_NODES } else { self.founders() }
+    }
+}

@@ -1,0 +1,44 @@
+//! What phones, programs and a PBX do with the service. Each workload plans its actions and the inspection of its final state.
+
+mod directory;
+pub mod features;
+mod jobs;
+pub mod lamps;
+pub mod leavers;
+pub mod phones;
+pub mod presence;
+mod transactions;
+
+use proxy::local_addresses::Flow;
+use sip::Message;
+
+use crate::shape::Workload;
+use crate::world::{ACTIONS, World};
+
+impl World {
+    pub fn plan_workload(&mut self) {
+        match self.shape.workload {
+            Workload::Presence => self.plan_presence(),
+            Workload::Directory => self.plan_directory(),
+            Workload::Features => {
+                self.plan_phones();
+                self.plan_leavers();
+                self.at(ACTIONS.start, World::act);
+                self.at(ACTIONS.end, World::inspect_features);
+            }
+            Workload::Lamps => {
+                self.plan_phones();
+                self.plan_pbx();
+                self.at(ACTIONS.start, World::act_beside_pbx);
+                self.at(ACTIONS.end, World::inspect_lamps);
+            }
+        }
+    }
+
+    pub fn phone_receives(&mut self, flow: Flow, message: Message) {
+        match self.phones.flows.iter().position(|of_user| *of_user == flow) {
+            Some(user) => self.user_receives(user, &message),
+            None => self.scripted_phone_receives(flow, message),
+        }
+    }
+}

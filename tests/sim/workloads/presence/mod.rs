@@ -1,0 +1,170 @@
+//! Scripted phones that publish, register and subscribe, over UDP and TCP and with digests. They fall silent and change their
+//! addresses, and billing changes its decisions about them. Some runs add lists, observed calls or rules.
+
+mod calls;
+pub mod phone;
+mod rules;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use placement::PresentityKey;
+use presence_agent::auth::Decision;
+use proxy::local_addresses::Flow;
+use sip::{Message, ResponseWriter, Transport};
+
+use self::calls::Calls;
+use self::phone::{Phone, Report, Script};
+use crate::coverage::Seen;
+use crate::invariants::Timeline;
+use crate::names::{Address, DISPATCHERS, DOMAIN};
+use crate::world::World;
+
+#[derive(Default)]
+pub struct Presence {
+    pub phones: Vec<Phone>,
+    pub calls: Calls,
+    /// Former addresses of phones that other devices use.
+    reused_addresses: BTreeSet<SocketAddr>,
+}
+
+impl World {
+    pub fn plan_presence(&mut self) {
+        // Level 1 has neither lists nor observed calls.
+        let has_lists = self.shape.level >= 2 && self.rng.percent(10);
+        if self.shape.level >= 2 && self.rng.percent(15) {
+            self.plan_calls();
+        }
+        let has_rules = self.rng.percent(10);
+        if has_rules {
+            self.plan_rules();
+        }
+        if self.rng.percent(25) {
+            self.billing.quota = self.rng.between(1, 4) as u32;
+        }
+        let people = [Address::Main(0), Address::Main(1)];
+        for person in people {
+            let group = self.topology.group_of(&person.key());
+            self.groups[group].committed.add_presentity(person.key().as_str());
+            self.add_phone(person.name(), Script::publisher(person.key().as_str()));
+        }
+        if self.rng.percent(50) {
+            self.add_phone(people[0].name(), Script::registrant(people[0].key().as_str()));
+        }
+        for number in 0..self.rng.between(2, 5) as usize {
+            let presentity = self.pick(&people).key();
+            self.add_phone(
+                &format!("watcher{number}"),
+                Script::watcher(presentity.as_str(), number, has_lists),
+            );
+            // With rules, the presentity itself approves the watchers that wait.
+            let undecided = if has_rules { Decision::Allow } else { Decision::Pending };
+            self.plan_account(&format!("watcher{number}@{DOMAIN}"), undecided);
+        }
+        self.plan_phone_faults();
+        self.invariants.answers.is_upgraded = self.shape.level < 2;
+        self.at(self.faults.end, World::await_final_presence);
+    }
+
+    pub fn scripted_phone_receives(&mut self, flow: Flow, message: Message) {
+        if let Some(phone) = self.presence.phones.iter_mut().find(|phone| phone.flow() == flow) {
+            if phone.silent_until <= self.now {
+                phone.receive(message, self.now, &mut self.rng);
+                let number = phone.id;
+                self.perform_phone(number);
+            }
+        } else if message.is_request() && self.presence.reused_addresses.contains(&flow.remote) {
+            self.seen.count(Seen::NotifyToReusedAddress);
+            let dispatcher = self.rng.index(DISPATCHERS);
+            let response = ResponseWriter::new(&message, 481).finish();
+            self.after(2, move |world| world.dispatcher_receives(dispatcher, flow, response));
+        }
+    }
+
+    fn add_phone(&mut self, user: &str, script: Script) {
+        let number = self.presence.phones.len();
+        let transport = if self.rng.percent(25) { Transport::Tcp } else { Transport::Udp };
+        let mut phone = Phone::new(number, user.into(), transport, script, self.rng.between(1_000, 3_000));
+        phone.dispatcher = self.rng.index(DISPATCHERS);
+        if transport.reliable() {
+            phone.connection = self.network.connect_phone(phone.dispatcher);
+        }
+        self.presence.phones.push(phone);
+        self.perform_phone(number);
+    }
+
+    fn plan_account(&mut self, account: &str, undecided: Decision) {
+        let first = if self.rng.percent(15) { undecided } else { Decision::Allow };
+        self.billing.decisions.insert(account.into(), Timeline::new(first));
+        for _ in 0..self.rng.between(0, 3) {
+            let decision = match self.rng.between(0, 9) {
+                0..5 => Decision::Allow,
+                5..7 => undecided,
+                _ => Decision::Deny,
+            };
+            let account = PresentityKey::restored(account);
+            let time = self.any_time_of_faults();
+            self.at(time, move |world| world.change_account(account, decision));
+        }
+    }
+
+    fn plan_phone_faults(&mut self) {
+        for _ in 0..self.rng.between(0, 6) {
+            let (from, until) = self.any_span_of_faults();
+            let number = self.rng.index(self.presence.phones.len());
+            if self.rng.percent(40) {
+                self.seen.count(Seen::PhoneSilent);
+                self.at(from, move |world| world.presence.phones[number].silent_until = until);
+            } else {
+                self.at(from, move |world| world.move_phone(number));
+            }
+        }
+    }
+
+    /// Changes the address or the connection of a phone.
+    fn move_phone(&mut self, number: usize) {
+        self.trace(|| format!("phone {number} moves"));
+        let phone = &mut self.presence.phones[number];
+        phone.dispatcher = self.rng.index(DISPATCHERS);
+        if phone.transport.reliable() {
+            self.network.disconnect_phone(phone.connection);
+            phone.connection = self.network.connect_phone(phone.dispatcher);
+        } else if self.rng.percent(60) {
+            self.presence.reused_addresses.insert(phone.address);
+        }
+        phone.moves(self.now);
+        self.perform_phone(number);
+    }
+
+    /// Checks what a phone has done, sends its messages, and sets its timer.
+    fn perform_phone(&mut self, number: usize) {
+        let flow = self.presence.phones[number].flow();
+        let is_udp = flow.transport == Transport::Udp;
+        for report in self.presence.phones[number].take_reports() {
+            self.trace(|| format!("phone {number}: {report:?}"));
+            if is_udp && matches!(report, Report::Sent { .. }) && self.rng.percent(10) {
+                self.presence.phones[number].dispatcher = self.rng.index(DISPATCHERS);
+            }
+            let result = self.check_phone(number, &report);
+            self.record(result);
+        }
+        for bytes in self.presence.phones[number].take_outgoing() {
+            let phone = &self.presence.phones[number];
+            // The dispatchers share their address, so another dispatcher may receive the response to a NOTIFY.
+            let goes_astray = is_udp && bytes.starts_with(b"SIP/2.0") && self.rng.percent(20);
+            let dispatcher = if goes_astray { self.rng.index(DISPATCHERS) } else { phone.dispatcher };
+            if phone.silent_until <= self.now {
+                self.phone_sends(dispatcher, flow, &bytes);
+            }
+        }
+        let phone = &mut self.presence.phones[number];
+        let due = phone.next_timer();
+        if std::mem::replace(&mut phone.timer_at, due) != due && due < u64::MAX {
+            self.at(due, move |world| {
+                let faults_ended = world.now >= world.faults.end;
+                world.presence.phones[number].handle_timeout(world.now, faults_ended, &mut world.rng);
+                world.perform_phone(number);
+            });
+        }
+    }
+}
