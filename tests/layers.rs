@@ -210,6 +210,17 @@ fn a_crate_imports_only_the_layers_below_it() {
 }
 
 #[test]
+fn no_build_of_the_server_can_contain_a_mutant() {
+    let manifest = |folder| std::fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap();
+
+    assert!(!manifest("crates/support/mutants").contains("[features]"), "only its twin has the feature");
+    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/roles/vedette", "."]) {
+        let names_twin = |line: &str| line.contains("path") && line.contains("twins/");
+        assert!(!manifest(folder).lines().any(names_twin), "{folder} depends on a twin of the simulation");
+    }
+}
+
+#[test]
 fn the_top_level_modules_of_a_crate_import_each_other_in_no_circle() {
     let mut in_circles = Vec::new();
     for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/roles/vedette"]) {
