@@ -217,7 +217,7 @@ impl From<v1::AuditEntry> for Actor {
     }
 }
 
-/// All changes take effect, or none does.
+/// All changes take effect, or none does. An empty request only waits until the reachable groups have recorded the earlier changes.
 #[derive(Clone, Debug)]
 pub struct ChangeRoster {
     pub changes: Vec<v1::RosterChange>,

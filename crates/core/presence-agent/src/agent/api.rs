@@ -54,6 +54,10 @@ impl Agent {
                     v1::DocumentPlace::Catalogue,
                 );
             }
+            ApiRequest::ChangeRoster(change) if change.changes.is_empty() && change.audit.is_empty() => {
+                let reply = ApiReply::RosterAt(cx.shard.roster().version());
+                return self.catalogue.replies.hold(cx, ticket, reply);
+            }
             ApiRequest::ChangeRoster(change) => return catalogue::change_roster(cx, ticket, change),
             ApiRequest::Admit(reader, address) => {
                 return boards::admit(cx, ticket, reader, &address, AfterAdmission::Return);

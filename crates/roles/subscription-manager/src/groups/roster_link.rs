@@ -145,7 +145,8 @@ impl CatalogueLink<'_> {
         for _ in 0..ATTEMPTS {
             let served = self.newest().await?;
             let Some(ChangeRoster { changes, audit, write }) = plan(&served)? else {
-                return Ok(served.roster.version());
+                // This may be the repeat of a write that is stored, and that some groups have not recorded yet.
+                return self.change(Write::internal(), Vec::new(), Vec::new()).await;
             };
             match self.change(write, changes, audit).await {
                 Err(status) if status.code() == Code::Aborted => {}

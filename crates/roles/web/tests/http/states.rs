@@ -4,6 +4,7 @@ use http_client::{Method, StatusCode};
 use proto::v1::states_client::StatesClient;
 use proto::v1::{StatesRequest, Visibility};
 use serde_json::{Value, json};
+use tonic::transport::Channel;
 
 use crate::client::Response;
 use crate::manager::Setup;
@@ -138,8 +139,11 @@ async fn rights_that_end_end_in_the_streams_of_http_and_grpc() {
     let mut events = send(&api, &token, "/v1/states/events?of=bob").await;
     let mut request = tonic::Request::new(StatesRequest { of: vec!["bob".into()] });
     request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
-    let mut messages =
-        StatesClient::connect(api.url("")).await.unwrap().watch_states(request).await.unwrap().into_inner();
+    let mut messages = StatesClient::new(Channel::from_shared(api.url("")).unwrap().connect_lazy())
+        .watch_states(request)
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!(event(&mut events).await["states"][0]["status"], "away");
     assert_eq!(messages.message().await.unwrap().unwrap().states[0].notes, ["Lunch"]);
 

@@ -98,6 +98,8 @@ fn a_narrowing_write_succeeds_only_after_the_reachable_groups_have_recorded_it()
         matches!(set_eve(&mut managers, v1::Person::default()), ApiReply::RosterAt(_)),
         "it narrows nothing"
     );
+    let unchanged = ChangeRoster { changes: Vec::new(), audit: Vec::new(), write: Write::internal() };
+    assert_eq!(managers.ask(HOME, ApiRequest::ChangeRoster(unchanged)), ApiReply::Unknown);
     managers.lab.lost = Some(USERS);
     assert!(matches!(managers.ask(HOME, write()), ApiReply::Done(_)));
 

@@ -354,7 +354,7 @@ mod tests {
                 replaces: Position(0),
                 write: crate::api::Write::internal(),
             }),
-            proto::v1::DocumentPlace::Group,
+            now(),
         );
         manager.perform();
         assert!(matches!(manager.replied, Some(ApiReply::Done(_))));

@@ -11,6 +11,7 @@ use placement::GroupId;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
+use tracing::debug;
 
 use crate::context::Context;
 use crate::context::pending::Waiting;
@@ -58,6 +59,7 @@ impl DocumentMover {
         if outcome == Some(Outcome::Done) {
             self.propose_next(cx);
         } else {
+            debug!(?outcome, "A step of the move to the catalogue failed; the next offer repeats it");
             self.commands.clear();
             self.offers.clear();
         }

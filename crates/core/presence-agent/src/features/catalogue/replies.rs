@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use placement::GroupId;
 use sip::Instant;
+use tracing::debug;
 
 use crate::api::{ApiReply, ApiTicket};
 use crate::context::{Context, Outbox, Output};
@@ -32,7 +33,7 @@ struct HeldReply {
 const RECORD_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl HeldReplies {
-    /// Takes the reply to a write that was just applied.
+    /// Takes the reply to a write that this replica has applied.
     pub fn hold(&mut self, cx: &mut Context<'_>, ticket: ApiTicket, reply: ApiReply) {
         if self.replies.len() >= cx.config.limits.pending {
             cx.outbox.note_full(Bound::Pending);
@@ -75,7 +76,8 @@ impl HeldReplies {
     /// Answers the writes that have waited too long. They are stored but may not apply everywhere, so neither a success nor a refusal is true.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         let late = self.replies.partition_point(|reply| reply.until <= cx.now.monotonic);
-        for HeldReply { ticket, .. } in self.replies.drain(..late) {
+        for HeldReply { ticket, version, .. } in self.replies.drain(..late) {
+            debug!(version, "A reachable group has not recorded a version of the catalogue in time");
             cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Unknown });
         }
     }

@@ -9,6 +9,7 @@ use people::RightsVersion;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
+use tracing::debug;
 
 use crate::context::Context;
 use crate::context::pending::Waiting;
@@ -53,6 +54,7 @@ impl VersionRecorder {
         let rights = cx.env.served.roster.rights();
         let removes_frozen = self.may_remove_frozen(cx);
         let command = if self.lags != cx.shard.is_lagging(node) {
+            debug!(group = %cx.config.group, lags = self.lags, "Reporting whether this manager lacks the recorded catalogue");
             Kind::ReportLag(v1::ReportLag { node: node.0, lags: self.lags })
         } else if rights > cx.shard.catalogue() || removes_frozen {
             let RightsVersion { version, rules_version } = rights;
