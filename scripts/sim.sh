@@ -7,11 +7,11 @@ case ${1:-0}${2:-0} in
 esac
 cd "$(dirname "$0")/.."
 seeds=${1:-100000} from=${2:-0} slice=5000 failed=0
-cargo test -q -p vedette-sim --test sim --no-run
+cargo test -q --profile sim -p vedette-sim --test sim --no-run
 end=$((from + seeds))
 while [ "$from" -lt "$end" ]; do
     count=$((end - from < slice ? end - from : slice))
-    out=$(SIM_FROM=$from SIM_SEEDS=$count cargo test -q -p vedette-sim --test sim every_seed -- --nocapture 2>&1) || failed=1
+    out=$(SIM_FROM=$from SIM_SEEDS=$count cargo test -q --profile sim -p vedette-sim --test sim every_seed -- --nocapture 2>&1) || failed=1
     echo "$out" | grep -E '^seed |^  Shape|seeds, |no seed covered|panicked' || echo "$out"
     from=$((from + count))
 done

@@ -36,8 +36,10 @@ use world::{Options, Run};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The seeds of `cargo test`. From this number on the runs must reach every situation of the coverage table.
-const SEEDS: u64 = 1_000;
+/// From this number on the runs must reach every situation of the coverage table. `.ci/full seeds` runs more.
+const SEEDS: u64 = 2_000;
+/// Without `SIM_SEEDS`.
+const QUICK_SEEDS: u64 = 150;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
@@ -104,7 +106,7 @@ fn seeds(shape: &str) -> Vec<u64> {
         return vec![seed];
     }
     let from = number("SIM_FROM").unwrap_or(0);
-    let count = number("SIM_SEEDS").unwrap_or(SEEDS);
+    let count = number("SIM_SEEDS").unwrap_or(QUICK_SEEDS);
     let has_shape =
         |seed: &u64| shape.split(',').all(|part| format!("{:?}", Shape::of(*seed)).contains(part));
     (from..from + count).filter(has_shape).collect()

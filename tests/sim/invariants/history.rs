@@ -130,7 +130,7 @@ impl History {
     /// Splits the state after an entry. Returns the history of the new group, which continues this history, and its first state.
     pub fn split(&mut self, split: &Split, index: u64) -> (History, Vec<Bytes>) {
         let chunks: Vec<_> = self.shard.split(split, index).chunks().collect();
-        let child = History {
+        let mut child = History {
             shard: Shard::restore(chunks.clone(), index).expect("a shard has written the state"),
             last: index,
             levels: self.levels.clone(),
@@ -142,6 +142,8 @@ impl History {
             boots: self.boots.clone(),
             ends: Vec::new(),
         };
+        // The subscriptions begin a new epoch in the new group.
+        child.record_ownerships(index);
         (child, chunks)
     }
 

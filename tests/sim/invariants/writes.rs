@@ -215,14 +215,15 @@ impl World {
         let moved = self.invariants.versions.moved.map(|(origin, _)| Register::DomainRules(origin));
         let has_catalogue = group == self.topology.group_of(&people::roster_key());
         let committed = &self.groups[group].committed;
+        let is_frozen = committed.index_of_level(4).is_some();
         for (&register, contents) in &mut self.invariants.writes.registers {
             let documents: Vec<_> = match moved {
                 Some(moved) if moved == register && has_catalogue => {
                     committed.catalogued(&contents.key).collect()
                 }
-                moved if moved != Some(register) && contents.group == group => {
-                    committed.stored(&contents.key).collect()
-                }
+                // After the move a frozen copy counts nowhere, and is removed.
+                Some(_) if is_frozen && matches!(register, Register::DomainRules(_)) => continue,
+                _ if contents.group == group => committed.stored(&contents.key).collect(),
                 _ => continue,
             };
             let stored = || documents.iter().filter(|stored| register.has(stored.name));

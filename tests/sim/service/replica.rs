@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{GroupId, SlotTable};
+use placement::GroupId;
 use presence::time::Timestamp;
 use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
 use presence_agent::config::{AgentLimits, Expires, Settings};
@@ -29,8 +29,8 @@ pub struct Replica {
     pub knows_aliases: bool,
     /// As the router knows it.
     status: Option<AgentStatus>,
-    /// The slots of the routes that the agent was last given.
-    slots: SlotTable,
+    /// The number of groups in the slots that the agent was last given. Comparing the slots at each call would be slow.
+    groups: usize,
     /// The earliest time-out among the events.
     timer_at: u64,
     /// An event will apply the next entry.
@@ -68,7 +68,7 @@ impl World {
             lags_until: 0,
             knows_aliases: false,
             status: None,
-            slots: manager.router.routes().slots.clone(),
+            groups: manager.router.routes().locations.len(),
             timer_at: u64::MAX,
             is_applying: false,
         };
@@ -122,10 +122,10 @@ impl World {
         let now = self.clocks(place);
         let manager = &mut self.managers[place.node];
         if let Some(replica) = manager.replicas.get_mut(&place.group) {
-            let slots = &manager.router.routes().slots;
-            if replica.slots != *slots {
-                replica.slots = slots.clone();
-                replica.agent.set_slots(slots, now);
+            let routes = manager.router.routes();
+            if replica.groups != routes.locations.len() {
+                replica.groups = routes.locations.len();
+                replica.agent.set_slots(&routes.slots, now);
             }
             call(&mut replica.agent, now);
             self.drive(place, now);
