@@ -1,5 +1,4 @@
-//! The allowed dependencies between the crates of the workspace, and the crates without I/O. ARCHITECTURE.md has the same
-//! table; change both together.
+//! The allowed dependencies between the crates of the workspace, and the crates without I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
