@@ -101,13 +101,16 @@ fn run_on_all_cores(seeds: &[u64]) -> BTreeMap<u64, Run> {
 
 /// Returns the seeds that the environment selects.
 fn seeds(shape: &str) -> Vec<u64> {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    if let Some(seed) = number("SIM_SEED") {
+    if let Some(seed) = variable("SIM_SEED") {
         return vec![seed];
     }
-    let from = number("SIM_FROM").unwrap_or(0);
-    let count = number("SIM_SEEDS").unwrap_or(QUICK_SEEDS);
+    let from = variable("SIM_FROM").unwrap_or(0);
+    let count = variable("SIM_SEEDS").unwrap_or(QUICK_SEEDS);
     let has_shape =
         |seed: &u64| shape.split(',').all(|part| format!("{:?}", Shape::of(*seed)).contains(part));
     (from..from + count).filter(has_shape).collect()
+}
+
+fn variable(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
 }

@@ -1,232 +1,232 @@
 //! Shows that each invariant can fail: each test disables one rule of the product and expects a violation of that invariant.
 //!
-//! The search begins at a seed that has shown the violation, which only saves time.
+//! The search begins at a seed that has shown the violation, which only saves time, or at `SIM_FROM`.
 
 use presence_agent::mutants::{self, Mutant};
 
 use crate::invariants::Rule;
 use crate::shape::Shape;
-use crate::shape::Workload::{self, *};
+use crate::shape::Workload;
 use crate::world::{self, Options};
 
-/// The violation must appear within this number of runs of the workload.
+/// The violation must appear within this number of runs with the wanted shape.
 const MAX_RUNS: usize = 1_000;
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_epoch_that_does_not_grow_with_a_new_owner_is_found() {
-    is_found(Mutant::EpochStays, Presence, Rule::OneOwner, 0);
+    is_found(Mutant::EpochStays, presence, Rule::OneOwner, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_accepted_end_of_subscription_from_an_older_epoch_is_found() {
-    is_found(Mutant::LateEndCounts, Presence, Rule::OneOwner, 0);
+    is_found(Mutant::LateEndCounts, presence, Rule::OneOwner, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn subscriptions_that_are_not_scanned_after_a_snapshot_are_found() {
-    is_found(Mutant::SnapshotUnscanned, Presence, Rule::LastState, 0);
+    is_found(Mutant::SnapshotUnscanned, presence, Rule::LastState, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_removal_without_a_tombstone_is_found() {
-    is_found(Mutant::NoTombstones, Presence, Rule::PublicationsFollowLog, 0);
+    is_found(Mutant::NoTombstones, presence, Rule::PublicationsFollowLog, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_notify_without_a_lease_is_found() {
-    is_found(Mutant::NoLease, Presence, Rule::OnlyWithLease, 0);
+    is_found(Mutant::NoLease, presence, Rule::OnlyWithLease, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_pending_watcher_that_receives_the_state_is_found() {
-    is_found(Mutant::PendingShown, Presence, Rule::BillingApplies, 0);
+    is_found(Mutant::PendingShown, presence, Rule::BillingApplies, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_missed_change_of_a_billing_decision_is_found() {
-    is_found(Mutant::ReportsIgnored, Presence, Rule::BillingApplies, 0);
+    is_found(Mutant::ReportsIgnored, presence, Rule::BillingApplies, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_gate_that_ignores_the_rules_is_found() {
-    is_found(Mutant::RulesIgnored, Features, Rule::OnlyPermittedReaders, 0);
+    is_found(Mutant::RulesIgnored, features, Rule::OnlyPermittedReaders, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_subscription_that_outlasts_its_right_is_found() {
-    is_found(Mutant::RulesIgnored, Features, Rule::RightsEnd, 0);
+    is_found(Mutant::RulesIgnored, features, Rule::RightsEnd, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_after_its_deadline_is_found() {
-    is_found(Mutant::NoDeadline, Features, Rule::NoLateWrite, 0);
+    is_found(Mutant::NoDeadline, features, Rule::NoLateWrite, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_copy_of_a_write_that_takes_effect_again_is_found() {
-    is_found(Mutant::NoTombstones, Features, Rule::OnceOnly, 0);
+    is_found(Mutant::NoTombstones, features, Rule::OnceOnly, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_unknown_result_that_is_answered_as_a_refusal_is_found() {
-    is_found(Mutant::LostIsFailed, Features, Rule::RefusedIsNotStored, 0);
+    is_found(Mutant::LostIsFailed, directory, Rule::RefusedIsNotStored, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_list_that_misses_the_changes_of_another_group_is_found() {
-    is_found(Mutant::GroupsSilent, Features, Rule::LastState, 0);
+    is_found(Mutant::GroupsSilent, features, Rule::LastState, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_with_another_identity_at_each_attempt_is_found() {
-    is_found(Mutant::MessageTagChanges, Features, Rule::MessageOnce, 0);
+    is_found(Mutant::MessageTagChanges, features, Rule::MessageOnce, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_that_is_removed_undelivered_is_found() {
-    is_found(Mutant::AbsentIsDelivered, Features, Rule::MessageNotLost, 0);
+    is_found(Mutant::AbsentIsDelivered, features, Rule::MessageNotLost, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_that_overtakes_an_earlier_one_is_found() {
-    is_found(Mutant::MessagesOvertake, Features, Rule::InOrder, 0);
+    is_found(Mutant::MessagesOvertake, features, Rule::InOrder, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_address_that_is_free_before_all_groups_have_erased_is_found() {
-    is_found(Mutant::ErasureEndsEarly, Features, Rule::ErasedIsGone, 0);
+    is_found(Mutant::ErasureEndsEarly, |shape| directory(shape) && shape.groups > 1, Rule::ErasedIsGone, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_side_effect_without_the_lease_is_found() {
-    is_found(Mutant::NoLease, Features, Rule::OnlyWithLease, 0);
+    is_found(Mutant::NoLease, features, Rule::OnlyWithLease, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_repeated_cseq_of_a_pbx_that_is_ignored_is_found() {
-    is_found(Mutant::RepeatedCSeqIgnored, Lamps, Rule::LampIsTrue, 0);
+    is_found(Mutant::RepeatedCSeqIgnored, lamps, Rule::LampIsTrue, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_late_notify_of_a_pbx_that_counts_is_found() {
-    is_found(Mutant::LateNotifyCounts, Lamps, Rule::InOrder, 0);
+    is_found(Mutant::LateNotifyCounts, lamps, Rule::InOrder, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_unnoticed_restart_of_a_pbx_is_found() {
-    is_found(Mutant::RestartUnnoticed, Lamps, Rule::LampIsTrue, 0);
+    is_found(Mutant::RestartUnnoticed, lamps, Rule::LampIsTrue, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_lit_lamp_of_a_lost_pbx_is_found() {
-    is_found(Mutant::SilenceIsNoLoss, Lamps, Rule::LostIsDark, 0);
+    is_found(Mutant::SilenceIsNoLoss, lamps, Rule::LostIsDark, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_second_dialog_at_a_pbx_is_found() {
-    is_found(Mutant::StrayDialogStays, Lamps, Rule::OneDialogEach, 0);
+    is_found(Mutant::StrayDialogStays, lamps, Rule::OneDialogEach, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_source_from_a_pbx_without_a_watcher_is_found() {
-    is_found(Mutant::PbxSourceStays, Lamps, Rule::NothingUnwatched, 0);
+    is_found(Mutant::PbxSourceStays, lamps, Rule::NothingUnwatched, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_request_to_a_pbx_without_the_lease_is_found() {
-    is_found(Mutant::NoLease, Lamps, Rule::RequestsWithLease, 0);
+    is_found(Mutant::NoLease, lamps, Rule::RequestsWithLease, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_log_that_does_not_wait_for_a_majority_is_found() {
-    expect_violation(Presence, Options { only: Some(Rule::AnswerIsTrue), commits_early: true }, 0);
+    expect_violation(presence, Options { only: Some(Rule::AnswerIsTrue), commits_early: true }, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_is_acknowledged_without_a_majority_is_found() {
-    expect_violation(Features, Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true }, 0);
+    expect_violation(features, Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true }, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_late_change_of_a_person_over_a_newer_change_is_found() {
-    is_found(Mutant::RosterDeadlineRenewed, Directory, Rule::NoLateWrite, 0);
+    is_found(Mutant::RosterDeadlineRenewed, directory, Rule::NoLateWrite, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_change_that_adds_an_erased_person_again_is_found() {
-    is_found(Mutant::ConditionAtDoor, Directory, Rule::ConditionHolds, 0);
+    is_found(Mutant::ConditionAtDoor, directory, Rule::ConditionHolds, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_status_that_is_stored_after_the_erasure_of_its_person_is_found() {
-    is_found(Mutant::ErasureUnchecked, Directory, Rule::ErasedIsGone, 0);
+    is_found(Mutant::ErasureUnchecked, directory, Rule::ErasedIsGone, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_the_move_to_the_catalogue_leaves_behind_is_found() {
-    is_found(Mutant::NoFreeze, Features, Rule::AcknowledgedIsStored, 0);
+    is_found(Mutant::NoFreeze, catalogue_moves, Rule::AcknowledgedIsStored, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_move_that_ends_before_its_copy_is_found() {
-    is_found(Mutant::MarkBeforeCopy, Features, Rule::AcknowledgedIsStored, 0);
+    is_found(Mutant::MarkBeforeCopy, catalogue_moves, Rule::AcknowledgedIsStored, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_domain_without_its_rules_during_the_move_is_found() {
-    is_found(Mutant::AbsenceIsNoRules, Features, Rule::OnlyPermittedReaders, 0);
+    is_found(Mutant::AbsenceIsNoRules, catalogue_moves, Rule::OnlyPermittedReaders, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_is_acknowledged_before_the_groups_have_recorded_it_is_found() {
-    is_found(Mutant::AnsweredBeforeRecorded, Features, Rule::RightsArePrompt, 0);
+    is_found(Mutant::AnsweredBeforeRecorded, features, Rule::RightsArePrompt, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_owner_that_notifies_by_an_old_catalogue_is_found() {
-    is_found(Mutant::OldCatalogueSends, Features, Rule::OnlyPermittedReaders, 0);
+    is_found(Mutant::OldCatalogueSends, catalogue_lags, Rule::OnlyPermittedReaders, 0);
 }
 
-fn is_found(mutant: Mutant, workload: Workload, rule: Rule, first_seed: u64) {
+fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {
     let options = Options { only: Some(rule), ..Options::default() };
 
     mutants::choose(Some(mutant));
-    let seed = expect_violation(workload, options, first_seed);
+    let seed = expect_violation(is_wanted, options, first_seed);
     mutants::choose(None);
 
     assert!(
@@ -236,10 +236,35 @@ fn is_found(mutant: Mutant, workload: Workload, rule: Rule, first_seed: u64) {
 }
 
 /// Returns the first seed with a violation.
-fn expect_violation(workload: Workload, options: Options, first_seed: u64) -> u64 {
-    let seeds = Shape::seeds(|shape| shape.workload == workload).skip_while(|seed| *seed < first_seed);
+fn expect_violation(is_wanted: fn(Shape) -> bool, options: Options, first_seed: u64) -> u64 {
+    let first_seed = crate::variable("SIM_FROM").unwrap_or(first_seed);
+    let seeds = Shape::seeds(is_wanted).skip_while(|seed| *seed < first_seed);
     let found = seeds.take(MAX_RUNS).find_map(|seed| Some((seed, world::run(seed, options).violation?)));
     let Some((seed, violation)) = found else { panic!("no violation within {MAX_RUNS} runs") };
     println!("seed {seed} {violation}");
     seed
+}
+
+fn presence(shape: Shape) -> bool {
+    shape.workload == Workload::Presence
+}
+
+fn features(shape: Shape) -> bool {
+    shape.workload == Workload::Features
+}
+
+fn lamps(shape: Shape) -> bool {
+    shape.workload == Workload::Lamps
+}
+
+fn directory(shape: Shape) -> bool {
+    shape.workload == Workload::Directory
+}
+
+fn catalogue_moves(shape: Shape) -> bool {
+    shape.stresses_catalogue && shape.level < 4
+}
+
+fn catalogue_lags(shape: Shape) -> bool {
+    shape.stresses_catalogue && shape.groups > 1 && shape.has_faults
 }

@@ -18,6 +18,8 @@ pub struct Shape {
     /// Managers join, are drained and leave.
     pub changes_members: bool,
     pub has_faults: bool,
+    /// The rules of the domain change all the time, while a replica of the catalogue lags.
+    pub stresses_catalogue: bool,
 }
 
 /// Each workload is a module of [`crate::workloads`].
@@ -60,6 +62,7 @@ impl Shape {
             splits_groups: rng.percent(25),
             changes_members: rng.percent(33),
             has_faults: workload == Workload::Presence || rng.percent(85),
+            stresses_catalogue: workload == Workload::Features && rng.percent(15),
         }
     }
 

@@ -12,6 +12,7 @@ use presence_agent::auth::Decision;
 use crate::invariants::{Register, Value};
 use crate::names::{Address, DOMAIN, Marker, USERS, User};
 use crate::service::operations::Operation;
+use crate::service::replica::Place;
 use crate::workloads::features::rules::{Handling, Identity, Rules};
 use crate::workloads::phones::Watch;
 use crate::world::{ACTIONS, FAULTS, World};
@@ -33,7 +34,10 @@ impl World {
             0..9 => self.watch(user, other),
             9..13 => self.write_list(),
             13..18 => self.register(user),
-            18..27 => self.write_rules(user),
+            18..27 => {
+                let group = self.rng.percent(35).then(|| self.any_copy_of_domain());
+                self.write_rules(user, group);
+            }
             27..42 => self.write_status(user),
             42..54 => self.dial(user),
             54..60 => self.write_forward(user),
@@ -61,6 +65,24 @@ impl World {
         }
     }
 
+    /// Writes the rules of the domain so often that some writes meet their move to the catalogue.
+    pub fn stress_catalogue(&mut self) {
+        if self.now < self.faults.end + 5_000 {
+            self.after(150, World::stress_catalogue);
+        }
+        let user = self.rng.index(USERS);
+        self.write_rules(user, Some(self.group_of_domain()));
+        self.write_status(user);
+        let lags_until = self.faults.end;
+        let place = Place { node: 0, group: self.topology.group_of(&people::roster_key()) };
+        if self.is_faulty()
+            && self.groups.len() > 1
+            && let Some(replica) = self.replica(place)
+        {
+            replica.lags_until = lags_until;
+        }
+    }
+
     fn watch(&mut self, user: User, other: Address) {
         let (target, watch) = match self.rng.between(0, 9) {
             0..4 => (other, Watch::Presence),
@@ -83,8 +105,8 @@ impl World {
         self.write_document(list.key(), marker, Fact::List, format!("{entries}{marker}@{DOMAIN}"));
     }
 
-    fn write_rules(&mut self, user: User) {
-        let group = self.rng.percent(35).then(|| self.any_copy_of_domain());
+    /// Writes the rules of a user, or those of the domain in a group.
+    fn write_rules(&mut self, user: User, group: Option<usize>) {
         let register = group.map_or(Register::Rules(user), Register::DomainRules);
         let rules = Rules((0..self.rng.between(1, 3)).map(|_| self.rule()).collect());
         let is_removal = self.chooses_removal(register);
