@@ -39,7 +39,7 @@ start_server() {
   server=$!
   local deadline=$((SECONDS + 60))
   until api=$(grep -oEm 1 'http://127\.0\.0\.1:[0-9]+' server.log) && curl --fail --silent "$api/readyz" >/dev/null; do
-    ((SECONDS < deadline)) || { cat server.log >&2 && exit 1; }
+    if ((SECONDS > deadline)) || ! kill -0 "$server" 2>/dev/null; then cat server.log >&2 && exit 1; fi
     sleep 0.2
   done
 }
