@@ -128,3 +128,74 @@ pub(crate) fn find_publication(shard: &Shard, publish: &mut PublishRequest) {
         publish.presentity = typed;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use placement::GroupId;
+
+    use super::*;
+    use crate::agent::testing::{Manager, config};
+    use crate::config::Config;
+    use crate::exchange::{FromRouter, ToRouter};
+
+    const TYPED: &str = "j\u{f6}rg@lab.test";
+    const NORMAL: &str = "j%C3%B6rg@lab.test";
+
+    #[test]
+    fn an_old_name_ends_only_when_the_other_group_has_answered_or_called_back() {
+        for calls_back in [false, true] {
+            let [mut old, mut new] = [1, 2].map(group);
+            let set = v1::SetSource {
+                presentity: TYPED.into(),
+                source: "desk".into(),
+                document: "open".into(),
+                repeat_key: vec![1; 16].into(),
+                ..Default::default()
+            };
+            old.apply(Kind::SetSource(set));
+            let mut migration = NameMigration::default();
+            let (lost, _) = next_call(&mut migration, &mut old);
+            old.with_context(|cx| migration.handle_answer(cx.outbox, lost, &Err(CallFailure::Lost)));
+            let (number, RoutedCall::ImportName { state, fingerprint, .. }) =
+                next_call(&mut migration, &mut old)
+            else {
+                panic!("no import")
+            };
+
+            new.receive(FromRouter::Call(number, RoutedCall::ImportName { state, calls_back, fingerprint }));
+            assert_eq!([sources(&mut old, TYPED), sources(&mut new, NORMAL)], [1, 1]);
+            match new.routed.remove(0) {
+                ToRouter::Call(GroupId(1), number, call) if calls_back => {
+                    old.receive(FromRouter::Call(number, call))
+                }
+                ToRouter::Answer(number, result) if !calls_back => {
+                    assert!(old.with_context(|cx| migration.handle_answer(cx.outbox, number, &result)));
+                }
+                other => panic!("{other:?}"),
+            }
+
+            assert_eq!([sources(&mut old, TYPED), sources(&mut new, NORMAL)], [0, 1]);
+        }
+    }
+
+    fn group(number: u32) -> Manager {
+        let initial_slots = config(true).initial_slots.with_moved([(Slot::of_text(NORMAL), GroupId(2))]);
+        let mut manager =
+            Manager::start(Config { initial_slots, group: GroupId(number), ..config(true) }, None);
+        let catalogue = crate::exchange::FeedUpdate::Catalogue(Box::default(), Default::default());
+        if number > 1 {
+            manager.receive(FromRouter::Feed(GroupId(1), vec![catalogue]));
+        }
+        manager
+    }
+
+    fn next_call(migration: &mut NameMigration, leader: &mut Manager) -> (CallNumber, RoutedCall) {
+        Slot::all().step_by(SLOTS).for_each(|_| leader.with_context(|cx| migration.step(cx)));
+        let Some(ToRouter::Call(GroupId(2), number, call)) = leader.routed.pop() else { panic!("no call") };
+        (number, call)
+    }
+
+    fn sources(manager: &mut Manager, name: &str) -> usize {
+        manager.sources(&PresentityKey::restored(name)).len()
+    }
+}
