@@ -45,6 +45,18 @@ impl World {
         }
     }
 
+    /// Adds slow links from the API server, on which writes overtake each other.
+    pub fn plan_slow_api(&mut self) {
+        if self.shape.has_faults {
+            for _ in 0..self.rng.between(1, 3) {
+                let (from, until) = self.any_span_of_faults();
+                let manager = Host::Manager(self.any_member());
+                let delay = self.rng.between(500, 8_000);
+                self.at(from, move |world| world.network.slow_down(Host::ApiServer, manager, delay, until));
+            }
+        }
+    }
+
     /// Returns the beginning and the end of a fault.
     pub fn any_span_of_faults(&mut self) -> (u64, u64) {
         let from = self.any_time_of_faults();

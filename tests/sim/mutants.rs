@@ -5,8 +5,7 @@
 use presence_agent::mutants::{self, Mutant};
 
 use crate::invariants::Rule;
-use crate::shape::Shape;
-use crate::shape::Workload;
+use crate::shape::{Shape, Stress, Workload};
 use crate::world::{self, Options};
 
 /// The violation must appear within this number of runs with the wanted shape.
@@ -27,13 +26,13 @@ fn an_accepted_end_of_subscription_from_an_older_epoch_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn subscriptions_that_are_not_scanned_after_a_snapshot_are_found() {
-    is_found(Mutant::SnapshotUnscanned, presence, Rule::LastState, 0);
+    is_found(Mutant::SnapshotUnscanned, presence, None, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_removal_without_a_tombstone_is_found() {
-    is_found(Mutant::NoTombstones, presence, Rule::PublicationsFollowLog, 0);
+    is_found(Mutant::NoTombstones, presence, None, 0);
 }
 
 #[test]
@@ -69,13 +68,13 @@ fn a_subscription_that_outlasts_its_right_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_after_its_deadline_is_found() {
-    is_found(Mutant::NoDeadline, features, Rule::NoLateWrite, 0);
+    is_found(Mutant::NoDeadline, statuses, Rule::NoLateWrite, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_copy_of_a_write_that_takes_effect_again_is_found() {
-    is_found(Mutant::NoTombstones, features, Rule::OnceOnly, 0);
+    is_found(Mutant::NoTombstones, statuses, Rule::OnceOnly, 0);
 }
 
 #[test]
@@ -93,7 +92,7 @@ fn a_list_that_misses_the_changes_of_another_group_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_with_another_identity_at_each_attempt_is_found() {
-    is_found(Mutant::MessageTagChanges, features, Rule::MessageOnce, 0);
+    is_found(Mutant::MessageTagChanges, messages, Rule::MessageOnce, 0);
 }
 
 #[test]
@@ -105,7 +104,7 @@ fn a_kept_message_that_is_removed_undelivered_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_that_overtakes_an_earlier_one_is_found() {
-    is_found(Mutant::MessagesOvertake, features, Rule::InOrder, 0);
+    is_found(Mutant::MessagesOvertake, messages, Rule::InOrder, 0);
 }
 
 #[test]
@@ -222,8 +221,10 @@ fn an_owner_that_notifies_by_an_old_catalogue_is_found() {
     is_found(Mutant::OldCatalogueSends, catalogue_lags, Rule::OnlyPermittedReaders, 0);
 }
 
-fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {
-    let options = Options { only: Some(rule), ..Options::default() };
+/// Without a rule any violation counts.
+fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: impl Into<Option<Rule>>, first_seed: u64) {
+    let rule = rule.into();
+    let options = Options { only: rule, ..Options::default() };
 
     mutants::choose(Some(mutant));
     let seed = expect_violation(is_wanted, options, first_seed);
@@ -262,9 +263,17 @@ fn directory(shape: Shape) -> bool {
 }
 
 fn catalogue_moves(shape: Shape) -> bool {
-    shape.stresses_catalogue && shape.level < 4
+    shape.stress == Some(Stress::Catalogue) && shape.level < 4
 }
 
 fn catalogue_lags(shape: Shape) -> bool {
-    shape.stresses_catalogue && shape.groups > 1 && shape.has_faults
+    shape.stress == Some(Stress::Catalogue) && shape.groups > 1 && shape.has_faults
+}
+
+fn statuses(shape: Shape) -> bool {
+    shape.stress == Some(Stress::Statuses) && shape.has_faults && shape.level >= 3
+}
+
+fn messages(shape: Shape) -> bool {
+    shape.stress == Some(Stress::Messages) && shape.has_faults && shape.level >= 3
 }

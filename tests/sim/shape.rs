@@ -18,8 +18,18 @@ pub struct Shape {
     /// Managers join, are drained and leave.
     pub changes_members: bool,
     pub has_faults: bool,
-    /// The rules of the domain change all the time, while a replica of the catalogue lags.
-    pub stresses_catalogue: bool,
+    pub stress: Option<Stress>,
+}
+
+/// What the users of [`Workload::Features`] do all the time, so that it meets faults which last only a moment.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Stress {
+    /// The rules of the domain change, while a replica of the catalogue lags.
+    Catalogue,
+    /// Statuses change, while links from the API server are slow.
+    Statuses,
+    /// Messages go to phones that are absent now and then.
+    Messages,
 }
 
 /// Each workload is a module of [`crate::workloads`].
@@ -62,7 +72,13 @@ impl Shape {
             splits_groups: rng.percent(25),
             changes_members: rng.percent(33),
             has_faults: workload == Workload::Presence || rng.percent(85),
-            stresses_catalogue: workload == Workload::Features && rng.percent(15),
+            stress: match rng.between(0, 99) {
+                _ if workload != Workload::Features => None,
+                0..15 => Some(Stress::Catalogue),
+                15..25 => Some(Stress::Statuses),
+                25..35 => Some(Stress::Messages),
+                _ => None,
+            },
         }
     }
 

@@ -9,20 +9,12 @@ use proto::v1::PersonFields;
 
 use crate::invariants::{Register, Value};
 use crate::names::{PEOPLE, person};
-use crate::network::Host;
 use crate::service::operations::Operation;
 use crate::world::{ACTIONS, World};
 
 impl World {
     pub fn plan_directory(&mut self) {
-        if self.shape.has_faults {
-            for _ in 0..self.rng.between(1, 3) {
-                let (from, until) = self.any_span_of_faults();
-                let manager = Host::Manager(self.any_member());
-                let delay = self.rng.between(500, 8_000);
-                self.at(from, move |world| world.network.slow_down(Host::ApiServer, manager, delay, until));
-            }
-        }
+        self.plan_slow_api();
         self.at(ACTIONS.start, World::administer);
     }
 

@@ -23,9 +23,7 @@ impl World {
             Workload::Features => {
                 self.plan_phones();
                 self.plan_leavers();
-                if self.shape.stresses_catalogue {
-                    self.at(self.faults.start, World::stress_catalogue);
-                }
+                self.plan_stress();
                 self.at(ACTIONS.start, World::act);
                 self.at(ACTIONS.end, World::inspect_features);
             }

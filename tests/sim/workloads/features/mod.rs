@@ -2,6 +2,7 @@
 //! or of billing after another.
 
 pub mod rules;
+mod stress;
 
 use facts::Fact;
 use placement::PresentityKey;
@@ -12,7 +13,6 @@ use presence_agent::auth::Decision;
 use crate::invariants::{Register, Value};
 use crate::names::{Address, DOMAIN, Marker, USERS, User};
 use crate::service::operations::Operation;
-use crate::service::replica::Place;
 use crate::workloads::features::rules::{Handling, Identity, Rules};
 use crate::workloads::phones::Watch;
 use crate::world::{ACTIONS, FAULTS, World};
@@ -62,24 +62,6 @@ impl World {
                 self.change_account(Address::Main(user).key(), decision);
             }
             _ => self.move_hotline(user),
-        }
-    }
-
-    /// Writes the rules of the domain so often that some writes meet their move to the catalogue.
-    pub fn stress_catalogue(&mut self) {
-        if self.now < self.faults.end + 5_000 {
-            self.after(150, World::stress_catalogue);
-        }
-        let user = self.rng.index(USERS);
-        self.write_rules(user, Some(self.group_of_domain()));
-        self.write_status(user);
-        let lags_until = self.faults.end;
-        let place = Place { node: 0, group: self.topology.group_of(&people::roster_key()) };
-        if self.is_faulty()
-            && self.groups.len() > 1
-            && let Some(replica) = self.replica(place)
-        {
-            replica.lags_until = lags_until;
         }
     }
 
