@@ -75,17 +75,19 @@ fn the_rules_of_a_domain_keep_their_etag_and_can_be_changed_during_the_move() {
         let path = format!("/v1/explain?watcher={watcher}@vedette.test&presentity={user}@vedette.test");
         http::get(&server, &path).json()["handling"].clone()
     };
-    let rules =
-        json!({ "rules": [{ "id": "new", "watchers": ["sip:grace2@vedette.test"], "handling": "block" }] });
+    let block = |watcher: &str| {
+        let rule = json!({ "watchers": [watcher], "handling": "block" });
+        http::request(&server, "PUT", &format!("{path}/office1"), &condition, &rule.to_string())
+    };
 
     finish_upgrade(&server);
-    let changed = http::request(&server, "PUT", path, &condition, &rules.to_string());
+    let changed = block("sip:eve2@vedette.test");
 
     assert_eq!(changed.status(), "200", "{changed:?}");
     for user in ["alice1", "alice2", "carol1", "carol2"] {
-        assert_eq!([handling("grace1", user), handling("grace2", user)], ["allow", "block"], "{user}");
+        assert_eq!([handling("grace1", user), handling("eve2", user)], ["allow", "block"], "{user}");
     }
-    assert_eq!(http::request(&server, "PUT", path, &condition, r#"{"rules": []}"#).status(), "412");
+    assert_eq!(block("sip:eve1@vedette.test").status(), "412");
 }
 
 fn wait_for_the_move(server: &Server) {
