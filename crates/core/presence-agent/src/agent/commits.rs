@@ -29,8 +29,8 @@ impl Agent {
             self.maintenance.note_gap(&self.shard, entry.stamp, now.monotonic);
         }
         debug_assert!(
-            entry.index > self.status.applied,
-            "each entry is applied once, in the order of the log"
+            entry.index > self.status.applied || self.status.applied == 0,
+            "each entry is applied once, in the order of the log, which begins at 0"
         );
         self.shard.begin_entry(entry.term, entry.calendar);
         let level = self.shard.level();
