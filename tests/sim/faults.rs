@@ -57,6 +57,17 @@ impl World {
         }
     }
 
+    /// Adds a time in which no manager reaches another manager, so that every attempt of a write fails.
+    pub fn plan_partition(&mut self) {
+        let (from, until) = self.any_span_of_faults();
+        for one in 0..self.managers.len() {
+            for other in 0..one {
+                let cut = Fault::Cut(Host::Manager(one), Host::Manager(other));
+                self.at(from, move |world| world.begin_fault(cut, until));
+            }
+        }
+    }
+
     /// Returns the beginning and the end of a fault.
     pub fn any_span_of_faults(&mut self) -> (u64, u64) {
         let from = self.any_time_of_faults();

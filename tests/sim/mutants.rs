@@ -20,7 +20,7 @@ fn an_epoch_that_does_not_grow_with_a_new_owner_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_accepted_end_of_subscription_from_an_older_epoch_is_found() {
-    is_found(Mutant::LateEndCounts, presence, Rule::OneOwner, 0);
+    is_found(Mutant::LateEndCounts, presence, Rule::OneOwner, 251);
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn a_removal_without_a_tombstone_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_notify_without_a_lease_is_found() {
-    is_found(Mutant::NoLease, presence, Rule::OnlyWithLease, 0);
+    is_found(Mutant::NoLease, presence, Rule::OnlyWithLease, 1);
 }
 
 #[test]
@@ -50,19 +50,19 @@ fn a_pending_watcher_that_receives_the_state_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_missed_change_of_a_billing_decision_is_found() {
-    is_found(Mutant::ReportsIgnored, presence, Rule::BillingApplies, 0);
+    is_found(Mutant::ReportsIgnored, presence, Rule::BillingApplies, 44);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_gate_that_ignores_the_rules_is_found() {
-    is_found(Mutant::RulesIgnored, features, Rule::OnlyPermittedReaders, 0);
+    is_found(Mutant::RulesIgnored, features, Rule::OnlyPermittedReaders, 13);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_subscription_that_outlasts_its_right_is_found() {
-    is_found(Mutant::RulesIgnored, features, Rule::RightsEnd, 0);
+    is_found(Mutant::RulesIgnored, features, Rule::RightsEnd, 20);
 }
 
 #[test]
@@ -80,13 +80,13 @@ fn a_copy_of_a_write_that_takes_effect_again_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_unknown_result_that_is_answered_as_a_refusal_is_found() {
-    is_found(Mutant::LostIsFailed, directory, Rule::RefusedIsNotStored, 0);
+    is_found(Mutant::LostIsFailed, statuses, Rule::RefusedIsNotStored, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_list_that_misses_the_changes_of_another_group_is_found() {
-    is_found(Mutant::GroupsSilent, features, Rule::LastState, 0);
+    is_found(Mutant::GroupsSilent, features, Rule::LastState, 15);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn a_kept_message_with_another_identity_at_each_attempt_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_that_is_removed_undelivered_is_found() {
-    is_found(Mutant::AbsentIsDelivered, features, Rule::MessageNotLost, 0);
+    is_found(Mutant::AbsentIsDelivered, features, Rule::MessageNotLost, 15);
 }
 
 #[test]
@@ -110,55 +110,55 @@ fn a_kept_message_that_overtakes_an_earlier_one_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_address_that_is_free_before_all_groups_have_erased_is_found() {
-    is_found(Mutant::ErasureEndsEarly, |shape| directory(shape) && shape.groups > 1, Rule::ErasedIsGone, 0);
+    is_found(Mutant::ErasureEndsEarly, |shape| directory(shape) && shape.groups > 1, Rule::ErasedIsGone, 47);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_side_effect_without_the_lease_is_found() {
-    is_found(Mutant::NoLease, features, Rule::OnlyWithLease, 0);
+    is_found(Mutant::NoLease, features, Rule::OnlyWithLease, 15);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_repeated_cseq_of_a_pbx_that_is_ignored_is_found() {
-    is_found(Mutant::RepeatedCSeqIgnored, lamps, Rule::LampIsTrue, 0);
+    is_found(Mutant::RepeatedCSeqIgnored, lamps, Rule::LampIsTrue, 155);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_late_notify_of_a_pbx_that_counts_is_found() {
-    is_found(Mutant::LateNotifyCounts, lamps, Rule::InOrder, 0);
+    is_found(Mutant::LateNotifyCounts, lamps, Rule::InOrder, 16);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_unnoticed_restart_of_a_pbx_is_found() {
-    is_found(Mutant::RestartUnnoticed, lamps, Rule::LampIsTrue, 0);
+    is_found(Mutant::RestartUnnoticed, lamps, Rule::LampIsTrue, 16);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_lit_lamp_of_a_lost_pbx_is_found() {
-    is_found(Mutant::SilenceIsNoLoss, lamps, Rule::LostIsDark, 0);
+    is_found(Mutant::SilenceIsNoLoss, lamps, Rule::LostIsDark, 155);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_second_dialog_at_a_pbx_is_found() {
-    is_found(Mutant::StrayDialogStays, lamps, Rule::OneDialogEach, 0);
+    is_found(Mutant::StrayDialogStays, lamps, Rule::OneDialogEach, 16);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_source_from_a_pbx_without_a_watcher_is_found() {
-    is_found(Mutant::PbxSourceStays, lamps, Rule::NothingUnwatched, 0);
+    is_found(Mutant::PbxSourceStays, lamps, Rule::NothingUnwatched, 16);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_request_to_a_pbx_without_the_lease_is_found() {
-    is_found(Mutant::NoLease, lamps, Rule::RequestsWithLease, 0);
+    is_found(Mutant::NoLease, lamps, Rule::RequestsWithLease, 82);
 }
 
 #[test]
@@ -170,49 +170,49 @@ fn a_log_that_does_not_wait_for_a_majority_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_is_acknowledged_without_a_majority_is_found() {
-    expect_violation(features, Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true }, 0);
+    expect_violation(features, Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true }, 13);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_late_change_of_a_person_over_a_newer_change_is_found() {
-    is_found(Mutant::RosterDeadlineRenewed, directory, Rule::NoLateWrite, 0);
+    is_found(Mutant::RosterDeadlineRenewed, directory, Rule::NoLateWrite, 47);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_change_that_adds_an_erased_person_again_is_found() {
-    is_found(Mutant::ConditionAtDoor, directory, Rule::ConditionHolds, 0);
+    is_found(Mutant::ConditionAtDoor, directory, Rule::ConditionHolds, 139);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_status_that_is_stored_after_the_erasure_of_its_person_is_found() {
-    is_found(Mutant::ErasureUnchecked, directory, Rule::ErasedIsGone, 0);
+    is_found(Mutant::ErasureUnchecked, directory, Rule::ErasedIsGone, 170);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_the_move_to_the_catalogue_leaves_behind_is_found() {
-    is_found(Mutant::NoFreeze, catalogue_moves, Rule::AcknowledgedIsStored, 0);
+    is_found(Mutant::NoFreeze, catalogue_moves, Rule::AcknowledgedIsStored, 162);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_move_that_ends_before_its_copy_is_found() {
-    is_found(Mutant::MarkBeforeCopy, catalogue_moves, Rule::AcknowledgedIsStored, 0);
+    is_found(Mutant::MarkBeforeCopy, catalogue_moves, Rule::AcknowledgedIsStored, 133);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_domain_without_its_rules_during_the_move_is_found() {
-    is_found(Mutant::AbsenceIsNoRules, catalogue_moves, Rule::OnlyPermittedReaders, 0);
+    is_found(Mutant::AbsenceIsNoRules, catalogue_moves, Rule::OnlyPermittedReaders, 25);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_is_acknowledged_before_the_groups_have_recorded_it_is_found() {
-    is_found(Mutant::AnsweredBeforeRecorded, features, Rule::RightsArePrompt, 0);
+    is_found(Mutant::AnsweredBeforeRecorded, features, Rule::RightsArePrompt, 15);
 }
 
 #[test]

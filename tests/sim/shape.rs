@@ -26,7 +26,7 @@ pub struct Shape {
 pub enum Stress {
     /// The rules of the domain change, while a replica of the catalogue lags.
     Catalogue,
-    /// Statuses change, while links from the API server are slow.
+    /// Statuses change, while links from the API server are slow and the managers lose each other.
     Statuses,
     /// Messages go to phones that are absent now and then.
     Messages,

@@ -12,7 +12,7 @@ use crate::invariants::{History, Rule};
 use crate::names::{Marker, node_id};
 use crate::network::Host;
 use crate::rng::Rng;
-use crate::shape::Shape;
+use crate::shape::{Shape, Stress};
 use crate::world::{Options, World};
 
 pub struct Group {
@@ -32,7 +32,11 @@ impl Group {
             timeouts: ProposalTimeouts {
                 leaderless: rng.between(1_000, 3_000),
                 propose_again: rng.between(300, 4_000),
-                give_up: rng.between(1_500, 12_000),
+                give_up: match shape.stress {
+                    // A command is then reported as lost before the deadline of its write.
+                    Some(Stress::Statuses) => rng.between(500, 2_000),
+                    _ => rng.between(1_500, 12_000),
+                },
             },
             snapshot_every: rng.between(4, 50),
             kept: rng.between(0, 10),

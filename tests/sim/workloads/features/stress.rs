@@ -8,8 +8,9 @@ use crate::world::World;
 impl World {
     pub fn plan_stress(&mut self) {
         let Some(stress) = self.shape.stress else { return };
-        if stress == Stress::Statuses {
+        if stress == Stress::Statuses && self.shape.has_faults {
             self.plan_slow_api();
+            self.plan_partition();
         }
         self.at(self.faults.start, move |world| world.stress(stress));
     }
