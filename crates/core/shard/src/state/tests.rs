@@ -278,7 +278,7 @@ fn replicas_with_equal_states_report_equal_checksums_and_a_differing_one_is_dete
     let index = 256 * slot;
     let report = |shard: &Shard, node| shard.checksum(NodeId(node), index).expect("a position to compare");
     let (one, same) = (report(&shard, 1), report(&Shard::restore(shard.snapshot().chunks(), 2).unwrap(), 2));
-    let mut astray = shard.clone();
+    let mut astray = booted(&[1, 2]);
     astray.apply(publish(2, "", "open", 600), at(2), Timestamp(0));
     let other = report(&astray, 3);
 
