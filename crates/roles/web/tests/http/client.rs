@@ -68,6 +68,14 @@ impl Request {
         self.header(CONTENT_TYPE, "application/json").body(body.to_string())
     }
 
+    /// Sends a JSON string as a file with that text.
+    pub fn json_or_file(self, body: &Value) -> Request {
+        match body {
+            Value::String(file) => self.body(file.clone()),
+            _ => self.json(body),
+        }
+    }
+
     pub async fn send(self) -> Result<Response, HttpError> {
         let request = self.head.body(self.body).unwrap();
         self.client.send(request, Timeouts::total(Duration::from_secs(20))).await.map(Response)

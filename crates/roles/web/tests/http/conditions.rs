@@ -1,11 +1,11 @@
-//! The conditions of writes, and writes that a later write or an erasure overtakes on their way to the manager.
+//! The conditions of writes, and writes that a later write overtakes on their way to the manager.
 
 use http_client::Method;
 use serde_json::{Value, json};
 use tonic::Code;
 
 use crate::manager::Setup;
-use crate::server::{Api, TOKEN, until};
+use crate::server::{Api, TOKEN};
 
 const BOB: &str = "/v1/people/bob@vedette.test";
 const LIST: &str = "/v1/lists/team@vedette.test";
@@ -15,12 +15,17 @@ async fn a_document_is_changed_only_with_its_present_etag() {
     let (_manager, api) = Api::with_manager().await;
     let rule = |handling| json!({"watchers": ["alice"], "handling": handling});
     let forward = |target| json!({"forward": {"default": {"always": target}}});
-    let calendar = |name| json!({"url": format!("https://calendars.test/{name}.ics")});
+    let calendar = |hour| {
+        let event = format!("UID:1\r\nDTSTART:20200101T{hour}0000Z\r\nDURATION:PT1H\r\nRRULE:FREQ=WEEKLY");
+        json!(format!(
+            "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\n{event}\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"
+        ))
+    };
     for (read, part, [first, second]) in [
         (LIST, "", ["alice", "bob"].map(list)),
         ("/v1/rules/bob@vedette.test", "/alice", ["allow", "block"].map(rule)),
         ("/v1/call-rules/bob@vedette.test", "", ["201", "202"].map(forward)),
-        ("/v1/calendars/bob@vedette.test", "", ["work", "home"].map(calendar)),
+        ("/v1/calendars/bob@vedette.test", "", [10, 14].map(calendar)),
     ] {
         let path = &format!("{read}{part}");
         assert_eq!(send(&api, Method::PUT, path, ("if-match", "*"), &first).await.0, 412, "{path}");
@@ -88,47 +93,6 @@ async fn a_change_of_a_person_that_arrives_after_its_504_is_not_stored_also_at_l
     assert_eq!(etag(&api, BOB).await, before);
 }
 
-#[tokio::test]
-async fn a_write_that_an_erasure_overtakes_leaves_nothing_of_the_person() {
-    let (manager, api) = Api::with_manager().await;
-    for (rpc, method, path, body, refusal) in [
-        ("People/SetPerson", Method::PATCH, BOB, name("Rob"), Code::NotFound),
-        (
-            "Presence/SetDocument",
-            Method::PUT,
-            "/v1/call-rules/bob@vedette.test",
-            json!({"forward": {"default": {"always": "201"}}}),
-            Code::Unavailable,
-        ),
-        (
-            "Presence/Publish",
-            Method::PUT,
-            "/v1/presence/bob@vedette.test/sources/desk",
-            json!({"status": "away"}),
-            Code::Unavailable,
-        ),
-    ] {
-        until("the manager serves", async || api.get("/readyz").await.status() == 200).await;
-        api.add_person("bob", "Bob").await;
-        let own = json!({"name": "own", "role": "user", "scope": "bob@vedette.test"});
-        let own = api.operate(Method::POST, "/v1/tokens", own).await;
-        let token = if path == BOB { TOKEN } else { own["token"].as_str().unwrap() };
-        let held = manager.link.hold(rpc);
-        let erase = async {
-            held.arrived().await;
-            assert_eq!(api.operate(Method::DELETE, BOB, Value::Null).await["finished"], true);
-            held.release().await
-        };
-
-        let (_, code) = tokio::join!(api.ask(method, path, token, &body), erase);
-
-        assert_eq!(code, refusal, "{rpc}");
-        assert_eq!(api.ask(Method::GET, BOB, TOKEN, &Value::Null).await.0, 404, "{rpc}");
-        assert_eq!(manager.document("bob", "call-rules").await, "", "{rpc}");
-        assert_eq!(manager.sources("bob").await, [], "{rpc}");
-    }
-}
-
 fn list(entry: &str) -> Value {
     json!({"entries": [entry]})
 }
@@ -151,7 +115,7 @@ async fn send(
     body: &Value,
 ) -> (u16, String) {
     let request = api.http.request(method, api.url(path)).bearer_auth(TOKEN).header(header, value);
-    let response = request.json(body).send().await.unwrap();
+    let response = request.json_or_file(body).send().await.unwrap();
     let etag = response.headers().get("etag").map_or("", |etag| etag.to_str().unwrap());
     (response.status().as_u16(), etag.to_owned())
 }

@@ -88,12 +88,7 @@ async fn a_refusal_has_the_remedy_of_the_manager() {
 
 /// Also returns the settings of a webhook on this machine, which only the operator may store.
 async fn with_webhook() -> (TestManager, Api, Value) {
-    let adjust = |config: &mut subscription_manager::Config| {
-        let network =
-            Network { connector_networks: vec!["127.0.0.1/32".parse().unwrap()], ..Network::default() };
-        config.connectors = Connectors::new(Vec::new(), network).unwrap();
-    };
-    let (manager, api) = Api::with_setup(Setup { adjust, ..Setup::default() }).await;
+    let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
     let url = format!("https://{}/", nowhere().await);
     (
         manager,
@@ -118,4 +113,9 @@ fn deliveries(number: u64) -> v1::ConnectorList {
         ..Default::default()
     };
     v1::ConnectorList { connectors: vec![helpdesk] }
+}
+
+pub fn allow_loopback(config: &mut subscription_manager::Config) {
+    let network = Network { connector_networks: vec!["127.0.0.1/32".parse().unwrap()], ..Network::default() };
+    config.connectors = Connectors::new(Vec::new(), network).unwrap();
 }

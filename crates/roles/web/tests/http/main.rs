@@ -14,6 +14,7 @@ mod events;
 mod grpc;
 mod grpc_tools;
 mod history;
+mod late_writes;
 mod link;
 mod manager;
 mod members;
