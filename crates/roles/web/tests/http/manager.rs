@@ -139,11 +139,13 @@ impl TestManager {
                 sip: manager.sip_address().unwrap(),
                 folder: folder.clone(),
             });
-            checks.push(manager.ready());
             tokio::spawn(pass_bytes(detour, grpc));
-            tokio::spawn(manager.serve(CancellationToken::new()));
+            checks.push((manager.ready(), tokio::spawn(manager.serve(CancellationToken::new()))));
         }
-        until("the managers serve", async || checks.iter().all(|ready| ready().is_ok())).await;
+        for (ready, task) in checks {
+            until("the manager serves", async || task.is_finished() || ready().is_ok()).await;
+            assert!(!task.is_finished(), "the manager has ended: {:?}", task.await);
+        }
         for manager in &managers {
             until("every group has a leader", async || {
                 manager.status().await.groups.iter().all(|group| group.leader != 0)
