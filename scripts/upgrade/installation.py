@@ -56,9 +56,10 @@ class Installation:
         for name in names:
             settings = self.folder / f"{name}.toml"
             settings.write_text(self.settings(name))
-            role = name.partition("-")[0]
+            command = [binary, name.partition("-")[0], "--config", str(settings)]
             with (self.folder / f"{name}.log").open("ab") as log:
-                self.running[name] = subprocess.Popen([binary, role, "--config", settings], stdout=log, stderr=log)
+                # Linux shares the CPU between process sessions. In one session, a busy machine would starve the whole cluster.
+                self.running[name] = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
         for name in names:
             await eventually(self.request, name, "GET", "/readyz")
 

@@ -129,7 +129,8 @@ class Rehearsal:
         leader = await eventually(self.leader_of_catalogue)
 
         async def kill_leader() -> None:
-            unmoved = await eventually(self.unmoved_slots, leader, SLOTS - 1, pause=0.005)
+            # The one slot of the catalogue itself has nothing to copy, so wait for another group.
+            unmoved = await eventually(self.unmoved_slots, leader, SLOTS - 2, pause=0.005)
             self.cluster.kill(leader)
             say(f"{leader} led the catalogue, and was killed with {unmoved} of {SLOTS} slots still to move")
 
@@ -244,8 +245,9 @@ def main() -> None:
     old, new, folder = sys.argv[1:]
     cluster = Installation(Path(folder).resolve(), DOMAINS)
     cluster.folder.mkdir(mode=0o700)
-    # Ends the processes also after SIGTERM.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # Ends the processes also after these signals.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
     try:
         asyncio.run(Rehearsal(cluster, old, new).run())
     finally:
