@@ -198,7 +198,7 @@ pub fn missing(seen: &BTreeMap<Workload, Coverage>) -> Vec<(Workload, &'static s
     let mut missing = Vec::new();
     for workload in Workload::ALL {
         for (row, is_required) in required_of(workload).into_iter().enumerate() {
-            if is_required && seen[&workload].0[row] == 0 {
+            if is_required && seen.get(&workload).is_none_or(|coverage| coverage.0[row] == 0) {
                 missing.push((workload, NAMES[row]));
             }
         }

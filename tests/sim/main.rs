@@ -62,9 +62,11 @@ fn every_seed_keeps_the_invariants() {
          SIM_SEED={} SIM_TRACE=1 cargo test -p vedette-sim every_seed -- --nocapture",
         broken[0]
     );
+    let missing = [coverage::missing(&seen), regressions::missing(&runs)].concat();
     if shape.is_empty() && runs.len() as u64 >= SEEDS {
-        let missing = coverage::missing(&seen);
         assert!(missing.is_empty(), "no seed covered: {missing:?}");
+    } else if runs.len() > 1 {
+        println!("not reached by these seeds: {missing:?}");
     }
 }
 

@@ -26,13 +26,13 @@ fn an_accepted_end_of_subscription_from_an_older_epoch_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn subscriptions_that_are_not_scanned_after_a_snapshot_are_found() {
-    is_found(Mutant::SnapshotUnscanned, presence, None, 0);
+    is_found(Mutant::SnapshotUnscanned, presence, Rule::OneOwner, 562);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_removal_without_a_tombstone_is_found() {
-    is_found(Mutant::NoTombstones, presence, None, 0);
+    is_found(Mutant::NoTombstones, presence, Rule::PublicationsFollowLog, 249);
 }
 
 #[test]
@@ -68,19 +68,19 @@ fn a_subscription_that_outlasts_its_right_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_after_its_deadline_is_found() {
-    is_found(Mutant::NoDeadline, statuses, Rule::NoLateWrite, 0);
+    is_found(Mutant::NoDeadline, statuses, Rule::NoLateWrite, 805);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_copy_of_a_write_that_takes_effect_again_is_found() {
-    is_found(Mutant::NoTombstones, statuses, Rule::OnceOnly, 0);
+    is_found(Mutant::NoTombstones, statuses, Rule::OnceOnly, 466);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_unknown_result_that_is_answered_as_a_refusal_is_found() {
-    is_found(Mutant::LostIsFailed, statuses, Rule::RefusedIsNotStored, 0);
+    is_found(Mutant::LostIsFailed, statuses, Rule::RefusedIsNotStored, 225);
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn a_list_that_misses_the_changes_of_another_group_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_with_another_identity_at_each_attempt_is_found() {
-    is_found(Mutant::MessageTagChanges, messages, Rule::MessageOnce, 0);
+    is_found(Mutant::MessageTagChanges, messages, Rule::MessageOnce, 268);
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_kept_message_that_is_removed_undelivered_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_kept_message_that_overtakes_an_earlier_one_is_found() {
-    is_found(Mutant::MessagesOvertake, messages, Rule::InOrder, 0);
+    is_found(Mutant::MessagesOvertake, messages, Rule::InOrder, 202);
 }
 
 #[test]
@@ -218,13 +218,11 @@ fn a_write_that_is_acknowledged_before_the_groups_have_recorded_it_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn an_owner_that_notifies_by_an_old_catalogue_is_found() {
-    is_found(Mutant::OldCatalogueSends, catalogue_lags, Rule::OnlyPermittedReaders, 0);
+    is_found(Mutant::OldCatalogueSends, catalogue_lags, Rule::OnlyPermittedReaders, 729);
 }
 
-/// Without a rule any violation counts.
-fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: impl Into<Option<Rule>>, first_seed: u64) {
-    let rule = rule.into();
-    let options = Options { only: rule, ..Options::default() };
+fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {
+    let options = Options { only: Some(rule), ..Options::default() };
 
     mutants::choose(Some(mutant));
     let seed = expect_violation(is_wanted, options, first_seed);
