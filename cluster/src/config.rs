@@ -55,7 +55,7 @@ pub struct Spread {
     pub rebuild_after: Option<Duration>,
 }
 
-/// When the cluster's level rises after an upgrade; see `membership/upgrade.rs`.
+/// When the cluster's level rises after an upgrade; see `control/upgrade.rs`.
 #[derive(Clone, Debug)]
 pub struct Levels {
     /// The highest level that this node supports: [`LEVEL`], or less in tests that stand for an older build.
