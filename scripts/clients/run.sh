@@ -34,14 +34,19 @@ main() {
 start_server() {
   token=token-of-the-generated-clients-$SRANDOM
   printf '[http]\ntoken = "%s"\n' "$token" >vedette.toml
-  touch server.log
-  "$binary" up --managers 1 --auth directory --sip 127.0.0.1:0 --http 127.0.0.1:0 --data data --config vedette.toml >server.log 2>&1 &
+  api=http://127.0.0.1:$(free_port)
+  "$binary" up --managers 1 --auth directory --sip "127.0.0.1:$(free_port)" --http "${api#http://}" \
+    --data data --config vedette.toml >server.log 2>&1 &
   server=$!
   local deadline=$((SECONDS + 60))
-  until api=$(grep -oEm 1 'http://127\.0\.0\.1:[0-9]+' server.log) && curl --fail --silent "$api/readyz" >/dev/null; do
+  until grep --quiet --no-messages 'Vedette is serving' server.log && curl --fail --silent "$api/readyz" >/dev/null; do
     if ((SECONDS > deadline)) || ! kill -0 "$server" 2>/dev/null; then cat server.log >&2 && exit 1; fi
     sleep 0.2
   done
+}
+
+free_port() {
+  python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])'
 }
 
 check_python() {
