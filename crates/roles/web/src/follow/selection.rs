@@ -130,12 +130,11 @@ impl PeopleSelector<'_> {
         if caller.rights.is_some() && !slug.is_empty() {
             let request =
                 v1::FindPeopleRequest { addresses: vec![literal.to_string()], ..Default::default() };
-            // Below level 3 there is no directory.
-            let found = service.people.find(caller, request).await.unwrap_or_default();
-            if !found.people.is_empty() {
+            if self.finds_anybody(request).await {
                 return Ok(literal.clone());
             }
-            if found.departments.iter().any(|department| department.slug == slug) {
+            let request = v1::FindPeopleRequest { department: slug.clone(), ..Default::default() };
+            if self.finds_anybody(request).await {
                 return service.addresses.presentity(&people::list_address(&slug, literal.domain()));
             }
             match service.people.find_name(caller, word).await {
@@ -145,12 +144,22 @@ impl PeopleSelector<'_> {
             }
         }
         check_form(word, literal)?;
+        // The word may be a list that this caller cannot read. The board refuses every address of another user.
+        if caller.sees_only_itself() {
+            return Ok(literal.clone());
+        }
         // Parking slots, queues and night switches have no accounts, but they have a digit or a state.
         let is_unknown = billing.is_some_and(|user| user.is_denied);
         if is_unknown && !word.contains(char::is_numeric) && !self.may_have_state(literal).await {
             return Err(unknown_name(word, literal));
         }
         Ok(literal.clone())
+    }
+
+    /// Returns false also below level 3, which has no directory.
+    async fn finds_anybody(&self, request: v1::FindPeopleRequest) -> bool {
+        let request = v1::FindPeopleRequest { limit: 1, ..request };
+        self.service.people.find(self.caller, request).await.is_ok_and(|found| !found.people.is_empty())
     }
 
     async fn may_have_state(&self, address: &PresentityKey) -> bool {

@@ -139,6 +139,8 @@ async fn a_user_exports_everything_of_itself_without_secrets_and_the_export_is_a
     for (sender, body) in [("bob", &b"Hello"[..]), ("carol", b"\xff")] {
         manager.send_sip("MESSAGE", sender, "Content-Type: text/plain\r\n", body).await;
     }
+    // A registered phone would get the messages.
+    let offline = json(&api, "/v1/people/alice@vedette.test/export", ALICE).await;
     manager.send_sip("REGISTER", "alice", "", b"").await;
     Browser::new(&api).log_in(PASSWORD).await;
     let session = manager.link.calls("People/AddPass")[0].message::<v1::AddPassRequest>().pass.unwrap();
@@ -151,7 +153,7 @@ async fn a_user_exports_everything_of_itself_without_secrets_and_the_export_is_a
     assert_eq!(export["documents"]["calendar"]["url"], "https://cal.example/");
     assert_eq!(export["documents"]["pres-rules"], rules);
     assert_eq!(
-        (&export["messages"][0]["text"], &export["messages"][1]["base64"]),
+        (&offline["messages"][0]["text"], &offline["messages"][1]["base64"]),
         (&json!("Hello"), &json!("/w=="))
     );
     assert_eq!((&export["person"]["name"], &export["state"]["notes"][0]), (&json!("Alice"), &json!("Lunch")));

@@ -124,7 +124,7 @@ impl TestManager {
                 data: folder.path().join(&member.name),
                 detours: detours.clone(),
                 internal_tls: InternalTls::plain(),
-                timings: if N == 1 { quick_election() } else { Timings::default() },
+                timings: timings(N),
                 limits: Default::default(),
                 levels: Levels { supports: setup.level, raise_after: None },
                 spread: Spread { common: subscription_manager::roster_slot(), ..Spread::default() },
@@ -268,9 +268,11 @@ fn uri(user: &str) -> String {
     if user.contains('@') { user.to_owned() } else { format!("sip:{user}@vedette.test") }
 }
 
-/// A single manager has no rival, so it need not wait for its election.
-fn quick_election() -> Timings {
-    let [heartbeat, lease, election_min, election_max] = [40, 90, 100, 110].map(Duration::from_millis);
+/// A single manager has no rival, so it need not wait long for its election. Several managers share the thread of their test, so they
+/// get a lease that outlasts the pauses of a busy machine.
+fn timings(managers: usize) -> Timings {
+    let milliseconds = if managers == 1 { [50, 240, 250, 260] } else { [300, 1_400, 1_500, 2_500] };
+    let [heartbeat, lease, election_min, election_max] = milliseconds.map(Duration::from_millis);
     Timings { heartbeat, lease, election_min, election_max, ..Timings::default() }
 }
 
