@@ -82,6 +82,7 @@ crash_and_roll_back() {
   ctl backup "$DIR/vedette.backup" >/dev/null
   publish_notes >"$DIR/acknowledged" 2>/dev/null &
   writer=$!
+  while [[ ! -s $DIR/acknowledged ]] && kill -0 "$writer" 2>/dev/null; do sleep 0.1; done
   sleep "$PAUSE"
   for manager in 1 2 3; do "$here/cluster/local.sh" kill "$manager"; done
   wait "$writer"
