@@ -84,7 +84,7 @@ fn the_rules_of_a_domain_keep_their_etag_and_can_be_changed_during_the_move() {
     let changed = block("sip:eve2@vedette.test");
 
     assert_eq!(changed.status(), "200", "{changed:?}");
-    for user in ["alice1", "alice2", "carol1", "carol2"] {
+    for user in ["alice1", "bob1", "bob2", "carol1"] {
         assert_eq!([handling("grace1", user), handling("eve2", user)], ["allow", "block"], "{user}");
     }
     assert_eq!(block("sip:eve1@vedette.test").status(), "412");
