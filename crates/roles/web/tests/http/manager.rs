@@ -147,6 +147,9 @@ impl TestManager {
             assert!(!task.is_finished(), "the manager has ended: {:?}", task.await);
         }
         for manager in &managers {
+            // A manager that has waited long for its first lease refuses requests until that lease arrives.
+            let read = v1::GetRequest { presentity: uri("alice"), consistent: true };
+            until("the log is read", async || manager.presence().get(read.clone()).await.is_ok()).await;
             until("every group has a leader", async || {
                 manager.status().await.groups.iter().all(|group| group.leader != 0)
             })

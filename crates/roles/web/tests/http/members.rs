@@ -18,7 +18,9 @@ async fn a_member_is_drained_removed_and_resumed_by_its_name() {
         (Method::PUT, "/v1/members/m2", "voter"),
         (Method::DELETE, "/v1/members/m2", "leaving"),
     ] {
-        api.operate(method, path, json!(null)).await;
+        // A change is refused while a member is slow to answer.
+        until(path, async || api.ask(method.clone(), path, TOKEN, &json!(null)).await.0 == StatusCode::OK)
+            .await;
 
         until(state, async || {
             let listed = api.operate(Method::GET, "/v1/members", json!(null)).await;
