@@ -206,7 +206,12 @@ fn a_move_that_ends_before_its_copy_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_domain_without_its_rules_during_the_move_is_found() {
-    is_found(Mutant::AbsenceIsNoRules, catalogue_moves, Rule::OnlyPermittedReaders, 25);
+    is_found(
+        Mutant::AbsenceIsNoRules,
+        |shape| features(shape) && shape.level < 4,
+        Rule::OnlyPermittedReaders,
+        25,
+    );
 }
 
 #[test]
