@@ -96,7 +96,7 @@ mod tests {
             (Some(1), IF_NONE_MATCH, r#""1""#, Err(IfNoneMatch)),
             (Some(1), IF_NONE_MATCH, "*", Err(IfNoneMatch)),
         ] {
-            let headers = HeaderMap::from_iter([(name, value.parse().unwrap())]);
+            let headers = HeaderMap::from_iter([(name, HeaderValue::from_bytes(value.as_bytes()).unwrap())]);
 
             assert_eq!(Precondition::read(&headers).check(revision), expected, "{headers:?}");
             assert_eq!(Precondition::NONE.check(revision), Ok(()));
