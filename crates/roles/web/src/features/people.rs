@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
+use axum::http::header::IF_MATCH;
+use axum::http::{HeaderMap, StatusCode};
 use people::Maker;
 use placement::PresentityKey;
 use proto::{Precondition, Right, op, v1};
@@ -260,6 +261,20 @@ impl PeopleApi {
             condition.add_to(request.metadata_mut().as_mut());
         }
         Ok(request)
+    }
+
+    /// Returns the condition that a person still has the revision of a form. A form must work also during an upgrade.
+    pub async fn unchanged_since(&self, revision: Option<u64>) -> Precondition {
+        let mut headers = HeaderMap::new();
+        if let Some(revision) = revision
+            && self.managers.check_level(CONDITIONS_OF_PEOPLE).await.is_ok()
+        {
+            headers.insert(
+                IF_MATCH,
+                Precondition::entity_tag(revision).parse().expect("quoted digits are a valid header"),
+            );
+        }
+        Precondition::read(&headers)
     }
 
     async fn stored_person(

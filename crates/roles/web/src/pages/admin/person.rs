@@ -183,7 +183,8 @@ async fn save(
             fields.sip_password = Some(String::new());
         }
     }
-    let warning =
-        visit.service().people.set(visit.caller(), fields, is_new, Precondition::NONE).await?.warning;
+    let people = &visit.service().people;
+    let condition = people.unchanged_since(typed.get("revision").parse().ok()).await;
+    let warning = people.set(visit.caller(), fields, is_new, &condition).await?.warning;
     Ok(Outcome::saved(&warning, PATH, &[("of", address.as_str())]))
 }
