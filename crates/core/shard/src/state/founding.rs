@@ -67,6 +67,8 @@ impl Founding {
                 header.uploads.clear();
                 // The backup may have an older catalogue than this group has recorded, and no manager would ever serve the group.
                 header.catalogue = None;
+                // That catalogue uses its next versions again, and their erasures must not count as done.
+                header.erased = 0;
             }
             Kind::Roster(_) | Kind::Catalogue(_) => {}
             Kind::Slot(slot) => {
