@@ -40,9 +40,14 @@ impl Served {
     /// Returns the name of a person for a watcher of the same tenant.
     pub fn name_for(&self, watcher: &str, address: &str) -> Option<String> {
         let person = self.roster.present(address).filter(|person| !person.name.is_empty())?;
+        self.is_colleague(watcher, &person).then_some(person.name)
+    }
+
+    /// Returns whether a watcher and a person have the same tenant, here and at billing.
+    pub fn is_colleague(&self, watcher: &str, person: &v1::Person) -> bool {
         let own = self.roster.person(watcher).unwrap_or_default().billing_tenant;
-        let is_colleague = self.tenant_of(domain_of(watcher)) == self.tenant_of(domain_of(address));
-        (is_colleague && are_colleagues(&own, &person.billing_tenant)).then_some(person.name)
+        let has_tenant = self.tenant_of(domain_of(watcher)) == self.tenant_of(domain_of(&person.address));
+        has_tenant && are_colleagues(&own, &person.billing_tenant)
     }
 
     /// Returns the address that a user, a number or a part of a name means.

@@ -255,6 +255,12 @@ impl Board {
                 changed.extend(tile);
             }
         }
+        // A stream of states cannot show "unknown", and another manager may still reach the groups. One known person keeps the board
+        // open, so that a lost group does not silence the people of other groups.
+        let is_unknown = |place: &Place| place.sent.as_ref().is_some_and(|tile| tile.state.is_none());
+        if self.content == Content::States && !changed.is_empty() && self.places.iter().all(is_unknown) {
+            return Err(no_majority());
+        }
         Ok(changed)
     }
 
@@ -316,11 +322,11 @@ impl Place {
         }
         let main = &self.watch.main;
         tile.owner = main.to_string();
-        let is_colleague = match reader {
-            BoardReader::User(user) => served.tenant_of(user.domain()) == served.tenant_of(main.domain()),
+        let is_colleague = |person: &v1::Person| match reader {
+            BoardReader::User(user) => served.is_colleague(user.as_str(), person),
             BoardReader::Colleague(_) | BoardReader::Token => true,
         };
-        if is_colleague && let Some(person) = served.roster.present(main.as_str()) {
+        if let Some(person) = served.roster.present(main.as_str()).filter(is_colleague) {
             tile.number = people::number(&person);
             tile.name = person.name;
             tile.department = person.department;
