@@ -170,7 +170,7 @@ impl World {
         let dialog = self.phones.dialogs.get_mut(call_id).expect("a phone has sent the Call-ID");
         let is_live = dialog.shown().is_some_and(|shown| !shown.is_terminated) && !dialog.is_refreshing;
         let Some((to, uri)) = dialog.confirmed.clone().filter(|_| is_live) else { return };
-        dialog.cseq = dialog.cseq + 1;
+        dialog.cseq += 1;
         dialog.is_refreshing = true;
         dialog.is_ending |= ends;
         let draft = Request {

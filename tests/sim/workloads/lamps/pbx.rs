@@ -80,7 +80,7 @@ impl World {
     pub fn set_hint(&mut self, hint: Address, lamp: Lamp) {
         let (state, changes) = self.pbx.hints.entry(hint).or_default();
         *state = lamp;
-        *changes = *changes + 1;
+        *changes += 1;
         self.trace(|| format!("the PBX has {:?} for {hint}", self.pbx.hints[&hint]));
         let of_hint =
             self.pbx.dialogs.iter().filter(|(_, dialog)| dialog.hint == hint && !self.pbx.is_stopped);

@@ -59,6 +59,10 @@ pub struct Driver {
     gauges: Gauges,
 }
 
+#[expect(
+    clippy::large_enum_variant,
+    reason = "never stored, and a box would cost an allocation for each request"
+)]
 enum Wakeup {
     Log(Option<Event>),
     Input(Option<Input>),

@@ -162,11 +162,11 @@ pub async fn warning(service: &Service, caller: &Caller, who: &PresentityKey) ->
 }
 
 /// Why a form changes nothing: the name of the field, empty if no single field is the cause, and the error.
-struct BadForm(String, ApiError);
+struct BadForm(String, Box<ApiError>);
 
 impl From<ApiError> for BadForm {
     fn from(error: ApiError) -> BadForm {
-        BadForm(String::new(), error)
+        BadForm(String::new(), Box::new(error))
     }
 }
 
@@ -187,11 +187,11 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     };
     let refused = match forbidden(&sent, &error) {
         Some((field, problem)) => Refused { typed, field, problem: sentence(&problem.to_string()) },
-        None if error.status() != StatusCode::BAD_REQUEST => return Err(error.into()),
+        None if error.status() != StatusCode::BAD_REQUEST => return Err((*error).into()),
         None if field.is_empty() => Refused::by(typed, &error),
         None => Refused { typed, field, problem: sentence(error.reason()) },
     };
-    refused.show(&pages, &visitor, &who, error).await
+    refused.show(&pages, &visitor, &who, *error).await
 }
 
 /// Returns the field with the target that a manager has refused because the tenant forbids it.
@@ -336,7 +336,7 @@ fn check(name: &str, value: &str, who: &PresentityKey) -> Result<(), String> {
 }
 
 fn bad(field: &str, reason: impl Into<String>) -> BadForm {
-    BadForm(field.to_owned(), ApiError::bad_request(reason, "correct the field"))
+    BadForm(field.to_owned(), Box::new(ApiError::bad_request(reason, "correct the field")))
 }
 
 /// Changes the first forward of a kind, and moves it to the front, because the first forward applies. An empty target removes it.
