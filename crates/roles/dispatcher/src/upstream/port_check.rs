@@ -45,7 +45,8 @@ mod tests {
             check.send(b"OPTIONS", server);
             assert_eq!(check.is_closed(server), Some(false), "{host}");
 
-            drop(mute);
+            // Closes the port for all other senders. A dropped socket would stay open while another test starts a process.
+            mute.connect(server).unwrap();
             check.send(b"OPTIONS", server);
             assert_eq!(
                 [check.is_closed(server), check.is_closed(server)],
