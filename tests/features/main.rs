@@ -23,15 +23,15 @@ fn the_first_start_and_the_tests_share_one_build() {
 #[test]
 fn only_the_simulation_can_be_built_with_mutants() {
     let all = packages(&["--edges", "normal,build,dev", "--workspace", "--all-features"]);
-    let above_simulation = packages(&["--edges", "all", "--workspace", "--invert", "vedette-sim"]);
+    let above_mutants = packages(&["--edges", "all", "--workspace", "--invert", "sim-mutants"]);
 
     let with_mutants =
         all.iter().filter(|package| package.contains("mutants]") || package.contains("mutants,"));
 
-    for package in with_mutants.chain(&above_simulation) {
-        assert!(package.starts_with("vedette-sim "), "{package}");
+    for package in with_mutants.chain(&above_mutants) {
+        assert!(package.starts_with("vedette-sim ") || package.starts_with("sim-"), "{package}");
     }
-    assert!(!above_simulation.is_empty());
+    assert!(!above_mutants.is_empty());
 }
 
 /// Returns a line with name, version and features for each package that `cargo tree` lists.
